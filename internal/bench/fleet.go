@@ -189,7 +189,7 @@ func (f *fleet) work(ctx context.Context, w *fakeWorker, i int) {
 func (w *fakeWorker) hello() *pb.Hello {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	h := &pb.Hello{WorkerId: w.id, Address: w.listener.Addr().String(), Incarnation: w.id, Isa: "none", Threads: 1, Version: buildinfo.Version(), Edition: buildinfo.Edition, MemoryBytes: 1 << 34}
+	h := &pb.Hello{WorkerId: w.id, Address: w.listener.Addr().String(), Incarnation: w.id, Isa: "none", Threads: 1, Version: buildinfo.Version(), Edition: buildinfo.Protocol, MemoryBytes: 1 << 34}
 	h.Tunnels, h.Reachability = true, w.verdict.Load()
 	if w.job != nil {
 		h.Held = []*pb.Held{{JobId: w.job.JobId, Cursor: cursorAt(w.plan.steps(time.Now())), Generation: w.job.Generation}}

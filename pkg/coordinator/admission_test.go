@@ -256,7 +256,7 @@ func TestWhatJoinersMayCall(t *testing.T) {
 		}
 		stream, err := pb.NewSessionsClient(g.dialWith(files, "c1")).Connect(g.ctx())
 		if err == nil {
-			_ = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: &pb.Hello{WorkerId: "other", Address: "127.0.0.1:1", Incarnation: "1", Edition: buildinfo.Edition}}})
+			_ = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: &pb.Hello{WorkerId: "other", Address: "127.0.0.1:1", Incarnation: "1", Edition: buildinfo.Protocol}}})
 			_, err = stream.Recv()
 		}
 		if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "was issued to w") {

@@ -111,7 +111,7 @@ func (c *crowd) startWorkers() {
 	c.t.Cleanup(running.Wait)
 	orders := make(chan wire.Order, 10*len(c.connected))
 	for i := range c.connected {
-		hello := &pb.Hello{WorkerId: fmt.Sprint("w", i), Address: "lab:1", Incarnation: "1", Edition: buildinfo.Edition}
+		hello := &pb.Hello{WorkerId: fmt.Sprint("w", i), Address: "lab:1", Incarnation: "1", Edition: buildinfo.Protocol}
 		s := &wire.Session{
 			Coordinators: []string{c.peers["c1"], c.peers["c2"], c.peers["c3"]}, Dial: dial, Timeout: 3 * time.Second,
 			Hello: func() *pb.Hello { return hello }, Heartbeat: func() *pb.Heartbeat { return nil }, Progress: func(bool) *pb.Progress { return nil },

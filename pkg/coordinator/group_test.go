@@ -282,7 +282,7 @@ func (g *group) connect(hello *pb.Hello) *worker {
 	if hello.Incarnation == "" {
 		hello.Incarnation = "first"
 	}
-	hello.Address, hello.Edition = cmp.Or(hello.Address, "127.0.0.1:1"), buildinfo.Edition
+	hello.Address, hello.Edition = cmp.Or(hello.Address, "127.0.0.1:1"), buildinfo.Protocol
 	ctx, cancel := context.WithCancel(g.ctx())
 	stream, first := g.hello(ctx, hello)
 	for first == nil { // its former process still counts as alive

@@ -38,7 +38,7 @@ type admin struct {
 // State describes this node.
 func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse, error) {
 	out := &pb.StateResponse{
-		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Edition,
+		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
 		LogVersion: buildinfo.LogVersion, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
@@ -126,8 +126,8 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 		return status.Errorf(codes.FailedPrecondition, "%s runs release %s, which cannot form a group with %s: install the same build on all coordinators", r.Id, state.Version, buildinfo.Version())
 	case state.Id != r.Id:
 		return status.Errorf(codes.FailedPrecondition, "the coordinator at %s is called %s, not %s", r.Address, state.Id, r.Id)
-	case state.Edition != buildinfo.Edition:
-		return status.Errorf(codes.FailedPrecondition, "%s has edition %d, this cluster has %d: install the same build", r.Id, state.Edition, buildinfo.Edition)
+	case state.Edition != buildinfo.Protocol:
+		return status.Errorf(codes.FailedPrecondition, "%s has edition %d, this cluster has %d: install the same build", r.Id, state.Edition, buildinfo.Protocol)
 	case len(state.Members) > 0 && known[r.Id] == "", a.c.identity.Foreign(state.ClusterId):
 		return status.Errorf(codes.FailedPrecondition, "%s belongs to a group of its own (%s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
 	}

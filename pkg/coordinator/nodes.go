@@ -94,8 +94,8 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 			return
 		case err == nil && state.Id != node.Id: // another one has its address now
 			return
-		case err == nil && state.Edition != buildinfo.Edition:
-			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, buildinfo.Edition)
+		case err == nil && state.Edition != buildinfo.Protocol:
+			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, buildinfo.Protocol)
 		case err == nil && state.LogVersion != buildinfo.LogVersion:
 			node.Trouble = fmt.Sprintf("it runs release %s, which cannot form a group with %s: upgrade all coordinators", state.Version, buildinfo.Version())
 		case err == nil && state.Failure != "":

@@ -43,7 +43,7 @@ func (all *refusals) recent(now time.Time) refusals {
 
 func (r refusedWorker) worker(drained bool) *pb.Worker {
 	return &pb.Worker{Id: r.id, Address: r.address, Version: r.version, LastSeen: toTime(r.at), Drained: drained,
-		Incompatible: fmt.Sprintf("it has edition %d, the leader has %d; install lockstep %s there, and start it again", r.edition, buildinfo.Edition, buildinfo.Version())}
+		Incompatible: fmt.Sprintf("it has edition %d, the leader has %d; install lockstep %s there, and start it again", r.edition, buildinfo.Protocol, buildinfo.Version())}
 }
 
 // refuse remembers a worker of another edition.

@@ -82,12 +82,12 @@ type session struct {
 // enter opens a session for a worker, in place of any older one. It refuses workers of
 // another edition, and a worker whose id belongs to another process that is still alive.
 func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
-	if hello.Edition != buildinfo.Edition {
+	if hello.Edition != buildinfo.Protocol {
 		if checkName(ctx, hello.WorkerId) == nil {
 			l.refuse(hello)
 		}
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has edition %d, but coordinator %s (version %s) has edition %d: "+
-			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Edition)
+			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Protocol)
 	}
 	if err := checkName(ctx, hello.WorkerId); err != nil {
 		return nil, err

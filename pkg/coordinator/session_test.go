@@ -134,7 +134,7 @@ func testDuplicateWorkerIDIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hello := &pb.Hello{WorkerId: "w1", Address: "b:1", Incarnation: "other", Edition: buildinfo.Edition}
+	hello := &pb.Hello{WorkerId: "w1", Address: "b:1", Incarnation: "other", Edition: buildinfo.Protocol}
 	if err := stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: hello}}); err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestWorkerOfAnotherEditionIsRefused(t *testing.T) {
 func testWorkerOfAnotherEditionIsRefused(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
-	for _, edition := range []uint32{0, buildinfo.Edition + 1} {
+	for _, edition := range []uint32{0, buildinfo.Protocol + 1} {
 		stream, err := pb.NewSessionsClient(g.dial(g.leader())).Connect(g.ctx())
 		if err != nil {
 			t.Fatal(err)
@@ -167,14 +167,14 @@ func testWorkerOfAnotherEditionIsRefused(t *testing.T) {
 		_, err = stream.Recv()
 		s := status.Convert(err)
 		want := fmt.Sprintf("worker w1 (version v7) has edition %d, but coordinator c1 (version %s) has edition %d: install the same build",
-			edition, buildinfo.Version(), buildinfo.Edition)
+			edition, buildinfo.Version(), buildinfo.Protocol)
 		if s.Code() != codes.FailedPrecondition || len(s.Details()) != 0 || !strings.HasPrefix(s.Message(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	w := g.connect(&pb.Hello{WorkerId: "w2"})
 	checkMembers(t, w.assignment(), 1, "w2")
-	if j, err := g.nodes["c1"].c.fsm.job("a-1"); err != nil || j.Edition != buildinfo.Edition {
+	if j, err := g.nodes["c1"].c.fsm.job("a-1"); err != nil || j.Edition != buildinfo.Protocol {
 		t.Errorf("the job's edition is not recorded: %+v, %v", j, err)
 	}
 }
@@ -425,7 +425,7 @@ func testSlowWorkerIsDropped(t *testing.T) {
 	g := newGroup(t, 1)
 	g.leader()
 	l := g.nodes["c1"].c.leading.Load()
-	s, err := l.enter(g.ctx(), &pb.Hello{WorkerId: "w1", Address: "a:1", Incarnation: "i", Edition: buildinfo.Edition})
+	s, err := l.enter(g.ctx(), &pb.Hello{WorkerId: "w1", Address: "a:1", Incarnation: "i", Edition: buildinfo.Protocol})
 	if err != nil {
 		t.Fatal(err)
 	}

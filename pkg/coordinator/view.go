@@ -26,7 +26,7 @@ func (l *leader) view(now time.Time) cluster.View {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Edition, KeepFor: l.c.conf.KeepFor, TimeSlice: l.c.conf.TimeSlice, Stopped: map[string]string{}, Workers: make([]cluster.Worker, 0, len(l.sessions))}
+	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Protocol, KeepFor: l.c.conf.KeepFor, TimeSlice: l.c.conf.TimeSlice, Stopped: map[string]string{}, Workers: make([]cluster.Worker, 0, len(l.sessions))}
 	for id, s := range l.sessions {
 		if s.stopped != "" {
 			v.Stopped[id] = s.stopped

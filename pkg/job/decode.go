@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -72,6 +73,10 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 
 // decode checks the tree and builds its Spec.
 func (s source) decode(ps *problems) (*Spec, error) {
+	if !checkEdition(s.root, ps) {
+		return nil, ps.err()
+	}
+
 	r, root, schema := s.reader, s.root, Schema()
 	for i, f := range schema {
 		if hasDefaults(root) && f.Name == "model" || hasTrainingDefaults(root) && isDefaulted(f.Name) {
@@ -131,6 +136,7 @@ func (d *decoder) spec() *Spec {
 	workers, checkpoint := d.Mapping("workers"), d.Mapping("checkpoint")
 	s := &Spec{
 		Name:          d.Text("name"),
+		Edition:       cmp.Or(d.Int("edition"), edition.First),
 		Seed:          d.Uint64("seed"),
 		Priority:      d.Int("priority"),
 		Data:          d.data(),

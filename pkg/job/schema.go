@@ -3,6 +3,7 @@ package job
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -13,6 +14,8 @@ import (
 func Schema() []nn.Field {
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short identifier; job ids and file names begin with it"},
+		{Name: "edition", Type: nn.TypeInteger, Min: bound(edition.First),
+			Summary: "the version of the numerics; a resolved job gives the same model file in every release that knows its edition, which is 9 if it names none"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 64),
 			Summary: "seeds weight initialization, dropout, augmentation and shuffling"},
 		{Name: "priority", Type: nn.TypeInteger, Default: 0, Min: bound(-1000), Max: bound(1000),

@@ -9,6 +9,8 @@ import (
 type Spec struct {
 	// Name is a short word; job ids and file names begin with it.
 	Name string
+	// Edition is the version of the numerics that compute the job; 9 if the file names none.
+	Edition int
 	// Seed decides initial values, dropout masks, augmentation and the order of records.
 	Seed uint64
 	// Priority orders queued jobs: the highest starts first. Usually 0.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -67,7 +67,7 @@ func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	if err != nil {
 		return nil, fmt.Errorf("provenance: %w", err)
 	}
-	p := &Provenance{Edition: buildinfo.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
+	p := &Provenance{Edition: spec.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
 	for name, s := range j.Splits() {
 		d := DigestOf(s.Manifest)
 		d.Isolated = j.Isolated(name)
@@ -93,7 +93,10 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 // anonymous returns the settings that remove from a job what its weights do not depend on.
 func anonymous(spec *job.Spec) []job.Setting {
 	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
-		{Path: "data.rules", Value: startmodel.StateRules(spec, buildinfo.Edition)}}
+		{Path: "data.rules", Value: startmodel.StateRules(spec, spec.Edition)}}
+	if spec.Edition == edition.First {
+		set = append(set, job.Setting{Path: "edition"})
+	}
 	for field := range Paths(spec) {
 		set = append(set, job.Setting{Path: field, Value: Unnamed})
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -44,7 +44,7 @@ func TestBitsAreThoseOfEveryProcessor(t *testing.T) {
 	diff := cmp.Diff(string(want), got)
 	switch changed := redefined(string(want), got); {
 	case diff == "":
-	case len(changed) > 0 && !slices.Contains(changed, edition):
+	case len(changed) > 0 && !slices.Contains(changed, editionText):
 		t.Errorf("other bits of %s: if that is meant, raise Edition in internal/base/buildinfo, then run this with -update\n(-want +got)\n%s",
 			strings.Join(changed, ", "), diff)
 	case !*rewrite:
@@ -87,7 +87,7 @@ func digests(t *testing.T, isa string) string {
 		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
 	}
 	var got strings.Builder
-	fmt.Fprintf(&got, "%-24s %d\n", edition, buildinfo.Edition)
+	fmt.Fprintf(&got, "%-24s %d\n", editionText, edition.First)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n := all[name]
 		tr, err := NewTrainer(newEngineOf(t, tensor.Config{ISA: isa, Threads: 1}), mustPlan(t, n.spec, n.in), 8, 2)
@@ -124,7 +124,7 @@ func digests(t *testing.T, isa string) string {
 
 // edition is the name of the first line. The committed bits may change only together with
 // it.
-const edition = "edition"
+const editionText = "edition"
 
 // redefined lists the names whose values differ between the two texts.
 func redefined(old, now string) (names []string) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,11 +24,11 @@ type position struct {
 // from different checkpoints, and so have different states at the same cursor.
 func (p position) lineage() int {
 	const bits = 16
-	if p.Edition%(1<<bits) == buildinfo.Edition {
+	if p.Edition%(1<<bits) == edition.Newest {
 		return p.Edition
 	}
 	h := mix(mix(mix(uint64(p.Edition), uint64(p.Epoch)), uint64(p.Step)), uint64(p.Attempt))
-	return int(1+h>>(64-bits+2))<<bits | buildinfo.Edition // less than 1<<31
+	return int(1+h>>(64-bits+2))<<bits | edition.Newest // less than 1<<31
 }
 
 func (p position) compare(q position) int {

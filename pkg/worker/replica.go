@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -166,7 +166,7 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 // start gives the replica the job's initial state.
 func (r *replica) start() {
 	r.learner.Init()
-	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: buildinfo.Edition}, nil, nil, ""
+	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: edition.Newest}, nil, nil, ""
 	r.initial, r.repeats, r.conclusion = nil, 0, nil
 }
 

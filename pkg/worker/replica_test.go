@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -27,7 +27,7 @@ func TestReplicaTravels(t *testing.T) {
 	if err := receive(job, to, data); err != nil {
 		t.Fatal(err)
 	}
-	if want := (position{1, 1, 2, buildinfo.Edition}); to.at != want || !to.held || to.repeats != 1 {
+	if want := (position{1, 1, 2, edition.First}); to.at != want || !to.held || to.repeats != 1 {
 		t.Errorf("position %v with %d repeats, want %v with 1", to.at, to.repeats, want)
 	}
 	a, _ := r.digest()
@@ -133,11 +133,11 @@ func TestSpan(t *testing.T) {
 }
 
 func TestLineage(t *testing.T) {
-	if got := (position{3, 4, 5, buildinfo.Edition}).lineage(); got != buildinfo.Edition {
+	if got := (position{3, 4, 5, edition.First}).lineage(); got != edition.First {
 		t.Errorf("lineage of a state from this build: %d", got)
 	}
-	seen := map[int]position{buildinfo.Edition: {}}
-	for _, p := range []position{{}, {0, 1, 0, 0}, {1, 0, 0, 0}, {0, 0, 1, 0}, {0, 0, 0, buildinfo.Edition + 1}, {0, 0, 0, 5<<16 | buildinfo.Edition + 1}} {
+	seen := map[int]position{edition.First: {}}
+	for _, p := range []position{{}, {0, 1, 0, 0}, {1, 0, 0, 0}, {0, 0, 1, 0}, {0, 0, 0, edition.First + 1}, {0, 0, 0, 5<<16 | edition.First + 1}} {
 		got := p.lineage()
 		if q, twice := seen[got]; twice || got < 0 || got > math.MaxInt32 {
 			t.Errorf("%+v has the lineage %d, as %+v", p, got, q)

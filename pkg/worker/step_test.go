@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
@@ -66,7 +66,7 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.commit()
 				r.overflow(false)
 			}
-		}, position{0, 1, 1, buildinfo.Edition}},
+		}, position{0, 1, 1, edition.First}},
 		"one has the checkpoint of an earlier build": {func(rank int, r *replica) {
 			r.start()
 			r.commit()
@@ -74,7 +74,7 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.at.Edition--
 				r.learner.(*toy).w[0]++
 			}
-		}, position{0, 1, 0, buildinfo.Edition}},
+		}, position{0, 1, 0, edition.First}},
 		"both continued from different checkpoints of it": {func(rank int, r *replica) {
 			r.start()
 			for step := range 2 {
@@ -84,11 +84,11 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.commit()
 			}
 			r.learner.(*toy).w[0] += float32(rank)
-		}, position{0, 2, 0, max(position{0, 0, 0, buildinfo.Edition - 1}.lineage(), position{0, 1, 0, buildinfo.Edition - 1}.lineage())}},
+		}, position{0, 2, 0, max(position{0, 0, 0, edition.First - 1}.lineage(), position{0, 1, 0, edition.First - 1}.lineage())}},
 		"both have the checkpoint of an earlier build": {func(_ int, r *replica) {
 			r.start()
 			r.at.Edition--
-		}, position{Edition: buildinfo.Edition - 1}}, // until they compute a step
+		}, position{Edition: edition.First - 1}}, // until they compute a step
 	} {
 		t.Run(name, func(t *testing.T) {
 			states := agreement(t, c.prepare)

@@ -247,7 +247,7 @@ func (w *worker) hello() *pb.Hello {
 	}
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
-		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
+		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Protocol, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
 		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), Remembers: true, EncodingThreads: int32(w.dataThreads),
 	}

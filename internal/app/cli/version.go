@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 )
 
 func newVersion() *cobra.Command {
@@ -23,9 +24,9 @@ same edition; coordinators refuse others.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			platform := runtime.GOOS + "/" + runtime.GOARCH
 			if asJSON {
-				return display.JSONLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": buildinfo.Edition, "go": runtime.Version(), "platform": platform})
+				return display.JSONLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": edition.Newest, "go": runtime.Version(), "platform": platform})
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (edition %d, %s, %s)\n", buildinfo.Version(), buildinfo.Edition, runtime.Version(), platform)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (edition %d, %s, %s)\n", buildinfo.Version(), edition.Newest, runtime.Version(), platform)
 			return err
 		},
 	}

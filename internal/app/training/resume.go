@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -50,7 +49,7 @@ func (r *Resumption) identify(ctx context.Context, file *jobfile.File, spec *job
 	if err != nil {
 		return s, nil, err
 	}
-	n = &resume.Successor{Job: resume.Job{Spec: string(spec.Canonical()), Edition: buildinfo.Edition}, Spec: spec, Root: root, Reader: file.Reader}
+	n = &resume.Successor{Job: resume.Job{Spec: string(spec.Canonical()), Edition: spec.Edition}, Spec: spec, Root: root, Reader: file.Reader}
 	if n.Job.Source, err = filepath.Abs(file.Path); err != nil {
 		return s, nil, err
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/provenance"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -68,8 +68,8 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if spec, err = stateRules(file.KeepRules(spec)); err != nil {
 		return nil, err
 	}
-	if !v.DataOnly && p.Edition != buildinfo.Edition {
-		return nil, usererr.Usage(fmt.Errorf("edition %d trained the model, and this program is of edition %d: use a release of edition %[1]d, or --data-only", p.Edition, buildinfo.Edition))
+	if !v.DataOnly && p.Edition != edition.Newest {
+		return nil, usererr.Usage(fmt.Errorf("edition %d trained the model, and this program is of edition %d: use a release of edition %[1]d, or --data-only", p.Edition, edition.Newest))
 	}
 	if !v.DataOnly && p.UnfinishedAt > 0 {
 		return nil, usererr.Usage(fmt.Errorf("the model is unfinished: it was taken after step %d of an interrupted training, so its job gives another; --data-only checks its data", p.UnfinishedAt))

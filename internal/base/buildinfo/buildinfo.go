@@ -1,6 +1,5 @@
-// Package buildinfo identifies this program by the version of its source and by its
-// edition. Builds of the same edition train the same models, bit for bit, whatever
-// their versions.
+// Package buildinfo identifies this program by the version of its source, and by the versions of the messages
+// that it exchanges. What a job computes depends on none of them: see package edition.
 package buildinfo
 
 import (
@@ -11,19 +10,9 @@ import (
 // Number is the release that this source is, or will be. deploy/version.sh reads it.
 const Number = "0.8"
 
-// Edition is the numerics version: from the same job and data, builds of the
-// same edition train the same model, bit for bit. It covers everything else that a model
-// depends on: kernels, layers, losses, optimizers, the exact sum of gradients, the way
-// records are sampled and augmented, and random numbers.
-//
-// Raise it by one whenever any of these changes a bit of a result. The digests in
-// pkg/tensor/pinned_test.go, pkg/nn/testdata/bits.txt and pkg/dataset/augment_test.go
-// reveal most such changes. Also raise it when workers exchange other messages in a ring, as after
-// a change to the trials of pkg/allreduce or internal/transport/overlap.
-//
-// Coordinators admit only workers and coordinators of their own edition. If a ring mixed
-// editions, its replicas would differ, and a healthy machine would be blamed for it.
-const Edition = 9
+// Protocol is the version of the messages in a ring and in a worker's session, which includes the trials of
+// pkg/allreduce and internal/transport/overlap. Releases up to 0.7 call it the edition, and refuse a peer with another.
+const Protocol = 9
 
 // LogVersion is the version of the entries in the Raft log. Raise it, at most once per release, when operations or
 // their effects change. A coordinator reads the entries of earlier versions, but forms a group only with its own.

@@ -32,7 +32,7 @@ const (
 )
 
 // greeting is the line that precedes a child's messages.
-func greeting() string { return fmt.Sprintln(argument, buildinfo.Version(), buildinfo.Edition) }
+func greeting() string { return fmt.Sprintln(argument, buildinfo.Version(), buildinfo.Protocol) }
 
 // Is reports whether this process was started by a Runner.
 func Is() bool { return len(os.Args) > 1 && os.Args[1] == argument }

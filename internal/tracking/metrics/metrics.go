@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -67,7 +68,7 @@ func Handler(conf secure.Config, families []Family, histograms ...Histogram) (ht
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	families = append(families, Family{
 		Name: "lockstep_build_info", Help: "1, with the version and the edition of the program.", Labels: []string{"version", "edition"},
-		Read: func(add func(float64, ...string)) { add(1, buildinfo.Version(), strconv.Itoa(buildinfo.Edition)) },
+		Read: func(add func(float64, ...string)) { add(1, buildinfo.Version(), strconv.Itoa(edition.Newest)) },
 	})
 	if conf.Enabled() {
 		families = append(families, Family{

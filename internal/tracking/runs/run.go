@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -46,7 +47,7 @@ type Machine struct {
 // ThisMachine describes the machine and the build that run.
 func ThisMachine() Machine {
 	host, _ := os.Hostname() // it may have none
-	return Machine{Host: host, System: runtime.GOOS + "/" + runtime.GOARCH, Cores: runtime.NumCPU(), Version: buildinfo.Version(), Edition: buildinfo.Edition}
+	return Machine{Host: host, System: runtime.GOOS + "/" + runtime.GOARCH, Cores: runtime.NumCPU(), Version: buildinfo.Version(), Edition: edition.Newest}
 }
 
 // Ended reports whether the training is over, whatever its outcome.

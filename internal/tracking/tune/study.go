@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
@@ -69,14 +69,14 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 	if err := s.load(ctx); err != nil {
 		return nil, err
 	}
-	if b := &s.report.Baseline; !b.Complete() || b.Edition != buildinfo.Edition {
+	if b := &s.report.Baseline; !b.Complete() || b.Edition != edition.Newest {
 		*b = Trial{}
 	}
 	if _, err := s.Continue(ctx, s.report); err != nil {
 		return nil, err
 	}
 	// Another edition's result is not exactly what this build gets from the job file.
-	for best := s.report.Best(); best != nil && best.Edition != buildinfo.Edition; best = s.report.Best() {
+	for best := s.report.Best(); best != nil && best.Edition != edition.Newest; best = s.report.Best() {
 		if err := s.trainAlone(ctx, best); err != nil {
 			return nil, err
 		}
@@ -135,7 +135,7 @@ func (s *Study) WorkersFor(t Trial, workers int) int {
 
 // trainAlone trains t to its end, replacing its results. No other trial may be running.
 func (s *Study) trainAlone(ctx context.Context, t *Trial) error {
-	t.Results, t.Edition = []jobjson.Number{}, buildinfo.Edition
+	t.Results, t.Edition = []jobjson.Number{}, edition.Newest
 	outcome, failure := s.Run(ctx, *t, func(v float64) { t.Results = append(t.Results, finite(v)) })
 	if err := s.checkData(ctx); err != nil {
 		return err
@@ -205,7 +205,7 @@ func (s *Study) next(ctx context.Context) (*Trial, error) {
 	if x == nil {
 		return nil, nil
 	}
-	t := Trial{Number: n, Results: []jobjson.Number{}, Edition: buildinfo.Edition}
+	t := Trial{Number: n, Results: []jobjson.Number{}, Edition: edition.Newest}
 	t.Settings, t.Places = s.Search.settings(x)
 	t.Baseline = s.IsBaseline != nil && s.report.Baseline.Error == "" && s.IsBaseline(t.Settings)
 	s.report.Trials = append(s.report.Trials, t)

@@ -91,7 +91,7 @@ func parseGreeting(text string) (g greeting) {
 
 // PeerName returns the name that a node of this edition sends in the handshake.
 func PeerName(id, address string) string {
-	return fmt.Sprintf("%s=%s edition %d log %d", id, address, buildinfo.Edition, buildinfo.LogVersion)
+	return fmt.Sprintf("%s=%s edition %d log %d", id, address, buildinfo.Protocol, buildinfo.LogVersion)
 }
 
 // Admit completes the handshake of an incoming connection, as a mux.Admitter. It refuses callers that

@@ -79,8 +79,8 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 	n := startNode(t)
 	for name, want := range map[string]byte{
 		"c1=" + n.conf.Advertise: raftEdition, // from a build without editions
-		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Edition):                                raftEdition, // with a log of version 1
-		fmt.Sprintf("c1=%s edition %d log %d", n.conf.Advertise, buildinfo.Edition+1, buildinfo.LogVersion): raftEdition,
+		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Protocol):                                raftEdition, // with a log of version 1
+		fmt.Sprintf("c1=%s edition %d log %d", n.conf.Advertise, buildinfo.Protocol+1, buildinfo.LogVersion): raftEdition,
 		PeerName("c1", n.conf.Advertise):     raftMagic,
 		PeerName("c1", n.conf.Advertise+"0"): raftStranger,
 

@@ -1,0 +1,22 @@
+package job
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+)
+
+// checkEdition reports whether the job can be read at all. A job of a newer edition may have fields that
+// this program does not know, and errors about those would hide the cause.
+func checkEdition(root *node, ps *problems) bool {
+	stated, err := strconv.Atoi(fmt.Sprint(scalarOf(root.field("edition"))))
+	if err != nil || stated <= edition.Newest {
+		return true
+	}
+
+	ps.add(root.locate("edition"), "edition: the job needs edition %d, and lockstep %s computes editions up to %d; install a newer release",
+		stated, buildinfo.Number, edition.Newest)
+	return false
+}
