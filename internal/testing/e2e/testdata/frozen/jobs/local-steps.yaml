@@ -1,0 +1,15 @@
+name: local-steps
+data: {format: text, train: text.txt, length: 8, test: {fraction: 0.25}}
+loss: cross_entropy
+metrics:
+  - perplexity
+epochs: 2
+global_batch: 8
+lanes: 4
+optimizer: adam
+local_steps: {steps: 3, outer_lr: 0.7, outer_momentum: 0.6}
+model:
+  - {embedding: 16}
+  - positions
+  - {repeat: {layers: [{residual: [layer_norm, {attention: {heads: 2, causal: true}}]}, {residual: [{dense: 16}, gelu, {dropout: 0.1}]}]}}
+  - dense
