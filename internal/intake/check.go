@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
@@ -123,6 +124,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels, Rules: spec.Data.Rules(),
 		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
+	}
+	if spec.Edition > edition.First {
+		op.MinEdition = uint32(spec.Edition)
 	}
 	if j.Start != nil {
 		spec.PinWeights(j.Start.SHA256)

@@ -205,7 +205,7 @@ func TestLogEntryForm(t *testing.T) {
 		t.Errorf("the entry of version 2 is read as %s, %v", got, err)
 	}
 	for _, bad := range []string{
-		"", "{}", "null", want + "x", strings.Replace(want, `"v":4`, `"v":5`, 1), strings.Replace(want, "saved", "sawed", 1),
+		"", "{}", "null", want + "x", strings.Replace(want, `"v":4`, `"v":99`, 1), strings.Replace(want, "saved", "sawed", 1),
 		strings.Replace(want, "bytes", "newer_field", 1), strings.Replace(want, "node", "nodule", 1), want[:40],
 	} {
 		if c, err := Decode([]byte(bad)); err == nil {

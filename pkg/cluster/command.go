@@ -11,16 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// entryVersion is the version of log entries that this program writes. An entry is the JSON object
+// Command is one entry of the replicated log. An entry is the JSON object
 //
 //	{"v":4,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
 //
-// in which kind names the operation and op is its struct. Entries are decoded
+// in which v is the log version that it needs, kind names the operation and op is its struct. Entries are decoded
 // strictly: an unknown field means that a newer program wrote the log, and
 // skipping it would let replicas diverge. Version 1 has the same form, but its Submit also drops old jobs.
-const entryVersion = buildinfo.LogVersion
-
-// Command is one entry of the replicated log.
 type Command struct {
 	// At is the leader's time when it proposed the command. The state knows no other clock.
 	At time.Time
@@ -37,14 +34,20 @@ type Op interface {
 	apply(s *State, c Command) (string, error)
 }
 
-// newOp returns an empty operation of this kind, or nil if there is none.
-func newOp(kind string) Op {
-	for _, op := range []Op{
+// operations returns an empty operation of each kind.
+func operations() []Op {
+	return []Op{
 		&Revoke{}, &Submit{}, &MoveTexts{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
 		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{}, &SetID{}, &Reconcile{},
-	} {
+		&Upgrade{},
+	}
+}
+
+// newOp returns an empty operation of this kind, or nil if there is none.
+func newOp(kind string) Op {
+	for _, op := range operations() {
 		if op.kind() == kind {
 			return op
 		}
@@ -69,7 +72,7 @@ func (c Command) Encode() ([]byte, error) {
 	data, err := json.Marshal(struct {
 		header
 		Op Op `json:"op"`
-	}{header{entryVersion, c.Op.kind(), c.At.UTC().Round(0), c.Node}, c.Op})
+	}{header{int(versionOf(c.Op)), c.Op.kind(), c.At.UTC().Round(0), c.Node}, c.Op})
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", c.Op.kind(), err)
 	}
@@ -89,8 +92,8 @@ func Decode(data []byte) (Command, error) {
 	if err := strict(append(bytes.Clone(head), '}'), &e); err != nil {
 		return Command{}, fmt.Errorf("decode log entry: %w", err)
 	}
-	if e.Version < 1 || e.Version > entryVersion {
-		return Command{}, fmt.Errorf("decode log entry: version %d, this program knows %d", e.Version, entryVersion)
+	if e.Version < 1 || e.Version > buildinfo.LogVersion {
+		return Command{}, fmt.Errorf("decode log entry: version %d, this program knows %d", e.Version, buildinfo.LogVersion)
 	}
 	op := newOp(e.Kind)
 	if op == nil {

@@ -6,7 +6,7 @@
 //	command     an operation with the time and the node that proposed it; one entry of the replicated log
 //	operation   one change of the state: Submit, Start, Hold, Progress, Saved, Broken, Done, Fail, Cancel, Resume, Note,
 //	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Reclaim, Mismatch,
-//	            StartSearch, RecordTrial, EndSearch, Invite, Calibrate, Preempt, Vacate, Drain, Archive, Reconcile
+//	            StartSearch, RecordTrial, EndSearch, Invite, Calibrate, Preempt, Vacate, Drain, Archive, Reconcile, Upgrade
 //	generation  one fixed set of members with their lanes, numbered from 1
 //	view        what the leader knows but does not replicate: which workers are alive and what they hold
 //	decision    an operation that Plan proposes, with its reason
@@ -32,6 +32,7 @@
 //   - Memory is bounded: a job keeps its last 200 events and its last 5 checkpoints. Older jobs are archived or
 //     deleted (see retain), and above MaxJobs new ones are refused.
 //   - After the state has gone back in time, ids stay unique, and revocations and successes only add up (reconcile.go).
+//   - The log and the snapshots hold nothing that a coordinator of the cluster cannot read (logversion.go).
 //   - Only a user or View.KeepFor deletes the model of a job that has succeeded, unless that is a trial that lost its search.
 //
 // Which of the workers that a job may have make it fastest is decided by internal/perf/placement.

@@ -71,7 +71,7 @@ func (p *planner) rewinds(j *Job) bool {
 }
 
 func (p *planner) mayRewind(j *Job) bool {
-	return j.Edition == p.edition || slices.ContainsFunc(j.Checkpoints, Checkpoint.durable)
+	return j.Edition == p.editionOf(j) || slices.ContainsFunc(j.Checkpoints, Checkpoint.durable)
 }
 
 // handingOver returns a member that stops and still uploads a state of j that no other member has,

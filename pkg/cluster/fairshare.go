@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
 // preemptAfter is the minimum age of a generation before the job gives workers to others.
@@ -15,33 +13,33 @@ const preemptAfter = 5 * time.Second
 
 // division is the working state of shares.
 type division struct {
-	left     int
-	jobs     map[string]int // job -> its share
-	users    map[string]int // user -> the sum of the shares of their jobs
-	labelled map[string]int // labels -> the sum of the shares of the jobs that require them
+	left  int
+	jobs  map[string]int       // job -> its share
+	users map[string]int       // user -> the sum of the shares of their jobs
+	alike map[requirements]int // the sum of the shares of the jobs that have these
 }
 
-func (d *division) give(j *Job, n int) {
+func (p *planner) allot(j *Job, n int, d *division) {
 	d.left -= n
 	d.jobs[j.ID] += n
 	d.users[j.Owner] += n
-	d.labelled[j.Labels] += n
+	d.alike[p.requirements(j)] += n
 }
 
 // available returns how many more workers j can get in a division.
 func (p *planner) available(j *Job, d *division) int {
-	return min(d.left, p.quota(j.Owner)-d.users[j.Owner], p.suitable(j)-d.labelled[j.Labels])
+	return min(d.left, p.quota(j.Owner)-d.users[j.Owner], p.suitable(j)-d.alike[p.requirements(j)])
 }
 
 // shares returns how many workers each job should have, whichever jobs run now. Overdue jobs get what they
 // need. The other workers go to the jobs of the highest priority that they are enough for, in equal parts for each user
 // and then for each of the user's jobs, and what those cannot use to the jobs of the next priority.
 func (p *planner) shares(queue []*Job) map[string]int {
-	d := &division{left: p.suitable(&Job{}), jobs: map[string]int{}, users: map[string]int{}, labelled: map[string]int{}}
+	d := &division{left: p.suitable(&Job{}), jobs: map[string]int{}, users: map[string]int{}, alike: map[requirements]int{}}
 	jobs := slices.DeleteFunc(slices.Clone(queue), func(j *Job) bool { return !p.standings[j].feasible || j.Turn.Saving })
 	for _, j := range jobs {
 		if p.standings[j].overdue && p.need(j) <= p.available(j, d) {
-			d.give(j, p.need(j))
+			p.allot(j, p.need(j), d)
 		}
 	}
 	slices.SortStableFunc(jobs, p.byPriority)
@@ -66,7 +64,7 @@ func (p *planner) divide(jobs []*Job, d *division) {
 		case len(u.pending) > 0:
 			j := u.pending[0]
 			if n := p.need(j); n <= p.available(j, d) && users.allow(u, n, d.left) {
-				d.give(j, n)
+				p.allot(j, n, d)
 				heap.Push(&u.jobs, p.claimOf(j, d))
 			}
 			if u.pending = u.pending[1:]; len(u.pending) > 0 {
@@ -78,7 +76,7 @@ func (p *planner) divide(jobs []*Job, d *division) {
 		case u.jobs[0].share >= u.jobs[0].most || p.available(u.jobs[0].job, d) <= 0:
 			heap.Pop(&u.jobs)
 		default:
-			d.give(u.jobs[0].job, 1)
+			p.allot(u.jobs[0].job, 1, d)
 			u.jobs[0].share++
 			heap.Fix(&u.jobs, 0)
 		}
@@ -155,7 +153,7 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	room := p.allowed(j) - free // beyond that, only its owner's other jobs can lend workers
 	p.donors = slices.DeleteFunc(p.donors, func(from *Job) bool { return len(p.owned[from.ID]) <= p.share[from.ID] })
 	donors := p.donors
-	if j.Labels != "" {
+	if p.selective(j) {
 		donors = p.intact
 	}
 	for _, from := range slices.Backward(donors) {
@@ -177,9 +175,9 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 }
 
 // surplus returns how many workers a running job should give to another: those beyond its share. A job that requires
-// labels may get more from one that does not, which can replace them by others.
+// labels or an edition may get more from one that does not, which can replace them by others.
 func (p *planner) surplus(from, to *Job) int {
-	if from.Labels != to.Labels && labels.Contains(to.Labels, from.Labels) && p.byPriority(to, from) <= 0 {
+	if p.requirements(to).exceed(p.requirements(from)) && p.byPriority(to, from) <= 0 {
 		return len(p.owned[from.ID])
 	}
 	return len(p.owned[from.ID]) - p.share[from.ID]

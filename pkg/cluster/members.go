@@ -66,10 +66,10 @@ func (p *planner) tooFew(j *Job, free int) string {
 		needed += " for the job's memory"
 	}
 	alive := len(p.alive)
-	if j.Labels != "" {
+	if p.selective(j) {
 		alive = p.suitable(j)
 	}
-	text := fmt.Sprintf("%s: %s, %d free, %d alive", waitingForWorkers(j), needed, free, alive)
+	text := fmt.Sprintf("%s: %s, %d free, %d alive", p.waitingForWorkers(j), needed, free, alive)
 	if missing := j.MinWorkers - len(p.alive); missing > 0 {
 		text += fmt.Sprintf("; start %d more, or ask for fewer", missing)
 	} else if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.sound[other.ID] || len(p.owned[other.ID]) > 0) }) {

@@ -15,7 +15,7 @@ type Start struct {
 	// Generation is the job's last plus one, or more if workers already know a later one
 	// because the coordinators were restored from a backup.
 	Generation uint64 `json:"generation"`
-	// Edition is the edition of the members' builds; 0 if it was not recorded.
+	// Edition is the edition in which the members train; 0 if it was not recorded.
 	Edition uint32   `json:"edition,omitempty"`
 	Members []Member `json:"members"`
 	Reason  string   `json:"reason"`

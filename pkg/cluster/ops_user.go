@@ -43,6 +43,8 @@ type Submit struct {
 
 	// Labels lists those that its workers must have, separated by commas.
 	Labels string `json:"labels,omitempty"`
+	// MinEdition is the edition of the job, which its workers must compute; 0 stands for View.Edition.
+	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
 
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`
@@ -134,7 +136,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
 		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
-		Texts: o.Texts, Recommender: o.Recommender, Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
+		MinEdition: o.MinEdition, Texts: o.Texts, Recommender: o.Recommender, Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID
 	if o.Token != "" {

@@ -32,6 +32,9 @@ type Worker struct {
 	VacatedGeneration uint64
 	// Labels lists its labels, separated by commas.
 	Labels string
+	// Release is the release of its program, such as 0.8, and Edition the newest edition that it computes.
+	Release string
+	Edition uint32
 	// Memory is the bytes that it may use, and Speed the operations per second of each of its Threads.
 	// Each is 0 if unknown.
 	Memory  int64
@@ -44,7 +47,7 @@ type Worker struct {
 // View holds what the leader knows besides the state.
 type View struct {
 	Now time.Time
-	// Edition is the edition of the coordinator's build and of all workers'.
+	// Edition is the edition of jobs without a MinEdition. All workers compute it.
 	Edition uint32
 	// Settled is false just after an election, while workers look for the new
 	// leader: those that seem absent may be alive.
@@ -55,7 +58,7 @@ type View struct {
 	Draining []string
 	// Stopped maps workers to their last incarnation that announced its stop.
 	Stopped map[string]string
-	// Incompatible lists the workers that were refused for their edition.
+	// Incompatible lists the workers that were refused for their protocol.
 	Incompatible []string
 	// KeepFor is how long jobs are kept after they have ended; 0 keeps those that have succeeded for ever.
 	KeepFor time.Duration
@@ -205,11 +208,11 @@ type planner struct {
 	faulty      []string          // quarantined workers, which do not count as alive
 	clusterLink float64           // see highestLink
 
-	largest         []int             // the ranks of the workers, by memory
-	smallest, ample Worker            // can hold no more, and no fewer, lanes than any worker
-	needs           map[string]int    // caches need
-	requires        map[string]Cursor // caches required
-	welcomed        map[string]int    // caches suitable, by labels
+	largest         []int                // the ranks of the workers, by memory
+	smallest, ample Worker               // can hold no more, and no fewer, lanes than any worker
+	needs           map[string]int       // caches need
+	requires        map[string]Cursor    // caches required
+	welcomed        map[requirements]int // caches suitable
 
 	standings map[*Job]*standing // of the jobs that have not ended
 	share     map[string]int     // job -> the workers that it should have
@@ -235,7 +238,7 @@ func newPlanner(s *State, v View) *planner {
 	p := &planner{
 		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining, stopped: v.Stopped, refused: incompatibleNote(v.Incompatible),
 		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{}, promised: map[string]int{},
-		welcomed: map[string]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
+		welcomed: map[requirements]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},
 	}
 	workers := make([]Worker, 0, len(v.Workers))

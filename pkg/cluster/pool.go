@@ -21,6 +21,8 @@ type pool struct {
 	holders  map[string]map[string]bool // key of a job -> the workers that have a state of it; see holding
 	active   map[string]bool            // jobs whose workers count for their owner; see activate
 	busy     map[string]int             // user -> the workers of their active jobs
+
+	commonEdition uint32 // the newest edition that all of the workers compute
 }
 
 // newPool returns a pool in which all workers are free. It owns the slice.
@@ -32,6 +34,9 @@ func newPool(workers []Worker) pool {
 	p.ranked, p.machines = fastestFirst(workers)
 	for i, w := range p.ranked {
 		p.alive[w.ID], p.rank[w.ID] = w, i
+		if i == 0 || w.Edition < p.commonEdition {
+			p.commonEdition = w.Edition
+		}
 	}
 	return p
 }

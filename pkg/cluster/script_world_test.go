@@ -18,9 +18,10 @@ func (s *script) up(f []string) {
 	w := Worker{ID: id, Address: id + ":1", Incarnation: incarnation + "i", Connected: true, Held: map[string]Cursor{}, Joined: map[string]uint64{}}
 	w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
 	w.Labels = word(f, "labels")
+	w.Edition = uint32(option(f, "edition", 0))
 	for _, h := range f[2:] {
 		job, at, _ := strings.Cut(h, "=")
-		if job == "memory" || job == "threads" || job == "speed" || job == "labels" {
+		if job == "memory" || job == "threads" || job == "speed" || job == "labels" || job == "edition" {
 			continue
 		}
 		if job == "at" {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"maps"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
 // snapshotVersion is the version of snapshots that this program writes.
@@ -40,11 +42,18 @@ type snapshot struct {
 	Identities []Identity `json:"identities,omitempty"`
 	IDs        IDs        `json:"ids,omitempty"`
 	Recovery   Recovery   `json:"recovery,omitzero"`
+	// LogVersion is 0 before the first Upgrade.
+	LogVersion uint32 `json:"log_version,omitzero" log:"5"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids, s.recovery})
+	snap := snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids, s.recovery, s.logVersion}
+	if err := s.checkVersion("snapshot", snap); err != nil {
+		return nil, err
+	}
+
+	b, err := json.Marshal(snap)
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -59,6 +68,7 @@ func (s *State) Clone() *State {
 	c.tokens, c.joined, c.identities = s.tokens, s.joined, s.identities
 	c.archive, c.drained, c.ids = s.Archived(), s.drained, s.ids
 	c.recovery, c.renamed = s.recovery, s.renamed
+	c.logVersion = s.logVersion
 	return c
 }
 
@@ -69,13 +79,17 @@ func Restore(r io.Reader) (*State, error) {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	var v struct {
-		Version int `json:"v"`
+		Version    int    `json:"v"`
+		LogVersion uint32 `json:"log_version"`
 	}
 	if err := json.Unmarshal(data, &v); err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	if v.Version != snapshotVersion {
 		return nil, fmt.Errorf("restore: snapshot version %d, this program knows %d", v.Version, snapshotVersion)
+	}
+	if v.LogVersion > buildinfo.LogVersion {
+		return nil, fmt.Errorf("restore: %w", newerLog(v.LogVersion))
 	}
 	var snap snapshot
 	if err := strict(data, &snap); err != nil {
@@ -85,6 +99,7 @@ func Restore(r io.Reader) (*State, error) {
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
 	s.faulty, s.revoked, s.tokens, s.joined = snap.Faulty, snap.Revoked, snap.Tokens, snap.Joined
 	s.identities, s.drained, s.ids, s.recovery = snap.Identities, snap.Drained, snap.IDs, snap.Recovery
+	s.logVersion = snap.LogVersion
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.put(j)

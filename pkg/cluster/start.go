@@ -51,7 +51,7 @@ func (p *planner) place(j *Job) {
 		if j.Turn.Began.IsZero() && !j.Turn.Ended.IsZero() {
 			reason = "suspended, " + reason
 		}
-		p.hold(j, fault, reason+p.refused)
+		p.hold(j, fault, reason+p.outdatedNote(j)+p.refused)
 		p.makeRoom(j)
 	}
 }
@@ -99,7 +99,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
 	}
-	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
+	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.editionOf(j), Reason: reason, Suspend: suspend, Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
 	if floor := j.Floor(); floor != nil && floor.durable() && !p.continues(j, chosen) {
 		op.Restore = true
 		op.Reason += "; fetches the copy of the checkpoint at " + floor.Cursor.String()
@@ -120,7 +120,11 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		}
 		p.reserve(w, j)
 		p.placed[w.ID] = true
-		op.Members = append(op.Members, Member{Worker: w.ID, Incarnation: w.Incarnation, Address: w.Address, Origin: w.Origin, Lanes: lanes})
+		member := Member{Worker: w.ID, Incarnation: w.Incarnation, Address: w.Address, Origin: w.Origin, Lanes: lanes}
+		if p.state.Writes(5) {
+			member.Release = w.Release
+		}
+		op.Members = append(op.Members, member)
 	}
 	p.started[j.ID], p.decisions = op, append(p.decisions, Decision{j.ID, op.Reason, op})
 	return op
@@ -128,13 +132,18 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 
 // incompatibleNote names the first workers of View.Incompatible for the reason of a waiting job, or returns "".
 func incompatibleNote(ids []string) string {
-	const maxNames = 5
 	if len(ids) == 0 {
 		return ""
 	}
+	return "; refused for their version: " + firstNames(ids) + " (see lockstep nodes)"
+}
+
+// firstNames lists the first few ids in alphabetical order.
+func firstNames(ids []string) string {
+	const maxNames = 5
 	names := strings.Join(slices.Sorted(slices.Values(ids))[:min(len(ids), maxNames)], ", ")
 	if len(ids) > maxNames {
 		names += " and others"
 	}
-	return "; refused for their version: " + names + " (see lockstep nodes)"
+	return names
 }

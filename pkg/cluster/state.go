@@ -91,6 +91,8 @@ type Job struct {
 	// Labels lists those that its workers must have, separated by commas: OwnLabels and those of its dataset.
 	Labels    string `json:"labels,omitempty"`
 	OwnLabels string `json:"own_labels,omitempty"`
+	// MinEdition is as in Submit.
+	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
 
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`
@@ -114,7 +116,7 @@ type Job struct {
 	// Generation is the last one started; 0 before the first.
 	Generation   uint64    `json:"generation"`
 	GenerationAt time.Time `json:"generation_at,omitzero"`
-	// Edition is the edition of the builds that train the job; 0 if it was not recorded.
+	// Edition is the edition in which the last generation trained; 0 if it was not recorded.
 	// EditionSince is the first generation that trained with it.
 	Edition      uint32 `json:"edition,omitempty"`
 	EditionSince uint64 `json:"edition_since,omitempty"`
@@ -236,6 +238,8 @@ type State struct {
 
 	identities []Identity // the one changed longest ago first; never changed, only replaced
 	ids        IDs        // never changed, only replaced
+
+	logVersion uint32 // see Upgrade; 0 before the first
 
 	recovery Recovery
 	// renamed maps the keys of the jobs that a Reconcile gave a new id to that id; put derives it, and only replaces it.

@@ -70,6 +70,8 @@ type Member struct {
 	Origin string `json:"origin,omitempty"`
 	// Lanes lists the lanes it owns, ascending.
 	Lanes []int `json:"lanes"`
+	// Release is the release of its program; empty if it was not recorded.
+	Release string `json:"release,omitzero" log:"5"`
 }
 
 // Checkpoint is a saved state of a job.

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -8,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -121,10 +123,13 @@ type Config struct {
 
 	// For tests: noSync does not wait for the disk, so that a crash of the machine loses the log.
 	noSync bool
+	// For tests: newestLog replaces buildinfo.LogVersion.
+	newestLog uint32
 }
 
 // withDefaults returns c with defaults for the settings that are missing.
 func (c Config) withDefaults() Config {
+	c.newestLog = cmp.Or(c.newestLog, buildinfo.LogVersion)
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {
 			*d = v
@@ -162,10 +167,7 @@ func (c Config) raftNode(state *fsm) raftnode.Config {
 	return raftnode.Config{
 		ID: c.ID, Advertise: c.Advertise, DataDir: c.DataDir, Peers: c.Peers, Join: c.Join, ElectionTimeout: c.ElectionTimeout,
 		Log: c.Log.Named(c.ID), Faults: c.Faults, NoSync: c.noSync, FSM: state,
-		CheckCommand: func(data []byte) error {
-			_, err := cluster.Decode(data)
-			return err
-		},
+		CheckCommand: state.checkEntry,
 	}
 }
 
@@ -197,7 +199,7 @@ func (c Config) Validate() error {
 		bad("--peers does not list %q: it must name every coordinator, including this one", c.ID)
 	} else if own != c.Advertise {
 		bad("--peers says %s=%s, --advertise says %s: they must agree", c.ID, own, c.Advertise)
-	} else if n := len(raftnode.PeerName(c.ID, own)); len(c.Peers) > 1 && n > raftnode.MaxName {
+	} else if n := len(raftnode.PeerName(c.ID, own, buildinfo.LogVersion)); len(c.Peers) > 1 && n > raftnode.MaxName {
 		bad("--id and the address are too long: they take %d bytes, at most %d are allowed", n, raftnode.MaxName)
 	}
 	if c.Join && len(c.Peers) < 2 {

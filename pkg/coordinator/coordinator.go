@@ -187,7 +187,7 @@ func (c *Coordinator) startRaft() error {
 	listener = new(congestion.Tuner).Listener(listener) // for the rings that it relays
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked,
-		MembersAt: c.membersAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed}
+		MembersAt: c.membersAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed, LogVersion: c.fsm.logVersion}
 	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
 		c.conns.close()

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -58,11 +59,16 @@ func (c *Coordinator) newEncoders(ctx context.Context, required string) *encoder
 	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}}
 	p.free = func() []*pb.Hello {
 		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
-			return l.freeWorkers(required)
+			return slices.DeleteFunc(l.freeWorkers(required), ofAnotherRelease)
 		}
 		return nil
 	}
 	return p
+}
+
+// ofAnotherRelease reports whether a worker might ignore a setting of a task, and then seem to be faulty.
+func ofAnotherRelease(worker *pb.Hello) bool {
+	return buildinfo.CompareReleases(worker.Version, buildinfo.Version()) != 0
 }
 
 // Size returns the number of tasks that the free workers can take at once.

@@ -25,7 +25,7 @@ func (c *Coordinator) toStatus(err error) error {
 		return c.notLeader(codes.Unavailable, err.Error())
 	case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoSearch):
 		return status.Error(codes.NotFound, err.Error())
-	case errors.Is(err, cluster.ErrPhase), errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrNoData):
+	case errors.Is(err, cluster.ErrPhase), errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrLogVersion):
 		return status.Error(codes.FailedPrecondition, err.Error())
 	case errors.Is(err, cluster.ErrOwner):
 		return status.Error(codes.PermissionDenied, err.Error())

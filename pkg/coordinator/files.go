@@ -52,7 +52,9 @@ func (c Config) disk() *pb.Disk {
 // fileHolders implements filestore.Workers.
 type fileHolders struct{ *leader }
 
-func (l fileHolders) Sample(n int, labels string) []cluster.Member { return l.sampleWorkers(n, labels) }
+func (l fileHolders) Sample(n int, labels string) []cluster.Member {
+	return l.sampleWorkers(n, labels, 0)
+}
 
 func (l fileHolders) LastArrival() time.Time {
 	l.mu.Lock()

@@ -13,6 +13,7 @@ import (
 // fsm adapts cluster.State to Raft. All rules are in pkg/cluster.
 type fsm struct {
 	changed *signal // fires after every change
+	logged  uint32  // the highest cluster.Upgrade that the log had before Raft started
 
 	mu    sync.RWMutex // guards state: Raft writes, handlers read
 	state *cluster.State
@@ -25,6 +26,30 @@ type applied struct {
 }
 
 func newFSM() *fsm { return &fsm{changed: newSignal(), state: cluster.NewState()} }
+
+// checkEntry is called for each stored entry before Raft starts.
+func (f *fsm) checkEntry(data []byte) error {
+	c, err := cluster.Decode(data)
+	if upgrade, ok := c.Op.(*cluster.Upgrade); ok {
+		f.logged = max(f.logged, upgrade.LogVersion)
+	}
+	return err
+}
+
+// logVersion returns the version that another node must read to copy this one's log. After a restart, a leader sends
+// entries that it has not applied yet.
+func (f *fsm) logVersion() uint32 {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return max(f.logged, f.state.LogVersion())
+}
+
+// allows returns an error if op is too new for the cluster; see cluster.State.
+func (f *fsm) allows(op cluster.Op) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Allows(op)
+}
 
 // Apply is called by Raft, in log order, on one goroutine. If the state machine
 // refuses the command, Apply returns that as the answer.

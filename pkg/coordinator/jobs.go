@@ -137,7 +137,7 @@ func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*cluster.Subm
 	}
 	switch cause := context.Cause(ctx); {
 	case err == nil:
-		return op, nil
+		return op, s.c.toStatus(s.c.canQueue(ctx, op))
 	case errors.Is(cause, progress.ErrStalled):
 		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s reads the job's data: %v; check the disk or network that the data is on", s.c.conf.ID, cause)
 	case cause != nil:

@@ -81,6 +81,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l.running.Go(func() { l.models().Adopt(l.ctx) })
 				l.running.Go(func() { l.searches.Run(l.ctx) })
 				l.running.Go(l.renewMemo)
+				l.running.Go(l.awaitUpgrade)
 				l.running.Go(l.loop)
 				c.leading.Store(l)
 				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.jobs())))
@@ -128,6 +129,9 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 		}
 		if err == nil {
 			err = c.admitReturn()
+		}
+		if err == nil && len(c.raft.Members()) == 1 { // a group waits for its members in awaitUpgrade
+			err = c.upgrade(ctx)
 		}
 		if err == nil {
 			return true

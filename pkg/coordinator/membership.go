@@ -40,7 +40,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
-		LogVersion: buildinfo.LogVersion, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
+		LogVersion: a.c.fsm.logVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure = err.Error()
@@ -65,7 +65,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
 	}
-	if _, _, err := net.SplitHostPort(r.Address); err != nil || r.Id == "" || len(raftnode.PeerName(r.Id, r.Address)) > raftnode.MaxName {
+	if _, _, err := net.SplitHostPort(r.Address); err != nil || r.Id == "" || len(raftnode.PeerName(r.Id, r.Address, buildinfo.LogVersion)) > raftnode.MaxName {
 		return nil, status.Errorf(codes.InvalidArgument, "coordinator %q at %q: give a short name and host:port", r.Id, r.Address)
 	}
 	known := a.c.raft.Members()
@@ -122,12 +122,10 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	switch {
 	case err != nil:
 		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s", r.Address, r.Id, status.Convert(err).Message())
-	case state.LogVersion != buildinfo.LogVersion:
-		return status.Errorf(codes.FailedPrecondition, "%s runs release %s, which cannot form a group with %s: install the same build on all coordinators", r.Id, state.Version, buildinfo.Version())
+	case a.c.incompatible(state) != "":
+		return status.Errorf(codes.FailedPrecondition, "%s cannot join: %s", r.Id, a.c.incompatible(state))
 	case state.Id != r.Id:
 		return status.Errorf(codes.FailedPrecondition, "the coordinator at %s is called %s, not %s", r.Address, state.Id, r.Id)
-	case state.Edition != buildinfo.Protocol:
-		return status.Errorf(codes.FailedPrecondition, "%s has edition %d, this cluster has %d: install the same build", r.Id, state.Edition, buildinfo.Protocol)
 	case len(state.Members) > 0 && known[r.Id] == "", a.c.identity.Foreign(state.ClusterId):
 		return status.Errorf(codes.FailedPrecondition, "%s belongs to a group of its own (%s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
 	}

@@ -112,6 +112,7 @@ func (l *leader) learn(worker string, sealed ...[]byte) error {
 		l.c.fsm.read(func(s *cluster.State) {
 			if opened := l.memos.open(one, s.IDs()); opened != nil && s.Lacks(opened, l.c.conf.Faults.Now()) {
 				op = opened
+				s.Trim(op) // the cluster may have gone back to before an upgrade
 			}
 		})
 		if op == nil {

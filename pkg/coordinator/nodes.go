@@ -30,7 +30,8 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 	if err != nil {
 		return nil, err
 	}
-	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers(), JobsWithoutModel: s.c.jobsWithoutModel()}, nil
+	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers(), JobsWithoutModel: s.c.jobsWithoutModel(),
+		LogUpgradePending: s.c.upgradePending()}, nil
 }
 
 func (c *Coordinator) jobsWithoutModel() (ids []string) {
@@ -94,10 +95,8 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 			return
 		case err == nil && state.Id != node.Id: // another one has its address now
 			return
-		case err == nil && state.Edition != buildinfo.Protocol:
-			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, buildinfo.Protocol)
-		case err == nil && state.LogVersion != buildinfo.LogVersion:
-			node.Trouble = fmt.Sprintf("it runs release %s, which cannot form a group with %s: upgrade all coordinators", state.Version, buildinfo.Version())
+		case err == nil && c.incompatible(state) != "":
+			node.Trouble = c.incompatible(state)
 		case err == nil && state.Failure != "":
 			node.Trouble = logTrouble + state.Failure
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID), c.identity.Foreign(state.GetClusterId()):
@@ -176,13 +175,13 @@ func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 	}
 }
 
-// sampleWorkers returns up to n of the workers that are alive and may get data that require some labels, others each time.
-func (l *leader) sampleWorkers(n int, required string) (all []cluster.Member) {
+// sampleWorkers returns up to n of the workers that are alive, compute an edition and may get data that require some labels, others each time.
+func (l *leader) sampleWorkers(n int, required string, minEdition uint32) (all []cluster.Member) {
 	state := l.c.fsm.clone()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {
-		if len(all) < n && s.alive(time.Now(), l.c.conf) && state.Serves(id, s.hello.Labels, required) {
+		if len(all) < n && s.alive(time.Now(), l.c.conf) && s.edition() >= minEdition && state.Serves(id, s.hello.Labels, required) {
 			all = append(all, cluster.Member{Worker: id, Address: s.hello.Address})
 		}
 	}

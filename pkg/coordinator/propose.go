@@ -32,6 +32,9 @@ func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.
 // proposeAsync gives a command to Raft. The function that it returns waits for the answer, as propose
 // does. Commands are applied in the order in which one goroutine offers them.
 func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, err error)) {
+	if err := c.fsm.allows(op); err != nil {
+		return func() (string, error) { return "", err }
+	}
 	data, err := cluster.Command{At: c.conf.Faults.Now(), Node: c.conf.ID, Op: op}.Encode()
 	if err != nil {
 		return func() (string, error) { return "", err }

@@ -9,16 +9,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A worker of another edition exits when it is refused, so the leader remembers it for longer than a lost one.
+// A worker of another protocol exits when it is refused, so the leader remembers it for longer than a lost one.
 const (
 	refusalTTL  = 7 * 24 * time.Hour
 	maxRefusals = 2000
 )
 
-// refusedWorker is a worker whose edition is not the leader's.
+// refusedWorker is a worker whose protocol is not the leader's.
 type refusedWorker struct {
 	id, address, version string
-	edition              uint32
+	protocol             uint32
 	at                   time.Time
 }
 
@@ -43,10 +43,10 @@ func (all *refusals) recent(now time.Time) refusals {
 
 func (r refusedWorker) worker(drained bool) *pb.Worker {
 	return &pb.Worker{Id: r.id, Address: r.address, Version: r.version, LastSeen: toTime(r.at), Drained: drained,
-		Incompatible: fmt.Sprintf("it has edition %d, the leader has %d; install lockstep %s there, and start it again", r.edition, buildinfo.Protocol, buildinfo.Version())}
+		Incompatible: fmt.Sprintf("it has protocol %d, the leader has %d; install lockstep %s there, and start it again", r.protocol, buildinfo.Protocol, buildinfo.Version())}
 }
 
-// refuse remembers a worker of another edition.
+// refuse remembers a worker of another protocol.
 func (l *leader) refuse(hello *pb.Hello) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,7 +21,7 @@ func TestWorkersOfAnotherEditionAreNamed(t *testing.T) {
 			}
 		}
 		g.eventually("the reason", func() bool { return strings.Contains(g.get("c1", id).Reason, "refused for their version: old (") })
-		if all := l.workers(); len(all) != 1 || all[0].Alive || all[0].Version != "0.1" || !strings.Contains(all[0].Incompatible, "edition 1,") {
+		if all := l.workers(); len(all) != 1 || all[0].Alive || all[0].Version != "0.1" || !strings.Contains(all[0].Incompatible, "protocol 1,") {
 			t.Errorf("workers: %v", all)
 		}
 		w := g.connect(&pb.Hello{WorkerId: "old"})

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
@@ -143,7 +144,7 @@ func dialAsCoordinator(address string, conf *tls.Config) error {
 		return err
 	}
 	defer conn.Close()
-	name := raftnode.PeerName("c1", address)
+	name := raftnode.PeerName("c1", address, buildinfo.LogVersion)
 	if _, err := conn.Write(append([]byte{mux.RaftMagic, byte(len(name))}, name...)); err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ var errSuperseded = errors.New("the worker opened another session")
 // The leader's lock guards all but out, ctx and memos.
 type session struct {
 	hello        *pb.Hello
+	release      string // of hello.Version
 	out          chan *pb.ConnectResponse
 	ctx          context.Context // ends with the session
 	cancel       context.CancelCauseFunc
@@ -80,20 +81,20 @@ type session struct {
 }
 
 // enter opens a session for a worker, in place of any older one. It refuses workers of
-// another edition, and a worker whose id belongs to another process that is still alive.
+// another protocol, and a worker whose id belongs to another process that is still alive.
 func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	if hello.Edition != buildinfo.Protocol {
 		if checkName(ctx, hello.WorkerId) == nil {
 			l.refuse(hello)
 		}
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has edition %d, but coordinator %s (version %s) has edition %d: "+
+		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has protocol %d, but coordinator %s (version %s) has protocol %d: "+
 			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Protocol)
 	}
 	if err := checkName(ctx, hello.WorkerId); err != nil {
 		return nil, err
 	}
 	s := &session{
-		hello: hello, out: make(chan *pb.ConnectResponse, queueLength),
+		hello: hello, release: buildinfo.ReleaseOf(hello.Version), out: make(chan *pb.ConnectResponse, queueLength),
 		connected: true, opened: time.Now(), heartbeat: l.paced.Load().heartbeat, seen: time.Now(), minTTL: transport.MinTTL(ctx),
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
 		finishing: map[string]bool{}, handOvers: map[string]handOver{},

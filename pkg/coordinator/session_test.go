@@ -166,7 +166,7 @@ func testWorkerOfAnotherEditionIsRefused(t *testing.T) {
 		}
 		_, err = stream.Recv()
 		s := status.Convert(err)
-		want := fmt.Sprintf("worker w1 (version v7) has edition %d, but coordinator c1 (version %s) has edition %d: install the same build",
+		want := fmt.Sprintf("worker w1 (version v7) has protocol %d, but coordinator c1 (version %s) has protocol %d: install the same build",
 			edition, buildinfo.Version(), buildinfo.Protocol)
 		if s.Code() != codes.FailedPrecondition || len(s.Details()) != 0 || !strings.HasPrefix(s.Message(), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -191,6 +191,9 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 		l.saved(s, key, saved.Cursor)
 		return nil
 	}
+	if mismatch, ok := op.(*cluster.Mismatch); ok {
+		l.excuse(j, mismatch)
+	}
 	if b := m.GetRingBroken(); b != nil {
 		l.mu.Lock()
 		s.brokeLocked(j, b)

@@ -43,7 +43,7 @@ func (l *leader) fits(op *cluster.Submit) error {
 	defer l.mu.Unlock()
 	var largest *pb.Hello
 	for _, s := range l.sessions {
-		if !s.alive(time.Now(), l.c.conf) || !labels.Contains(s.hello.Labels, op.Labels) {
+		if !s.alive(time.Now(), l.c.conf) || s.edition() < op.MinEdition || !labels.Contains(s.hello.Labels, op.Labels) {
 			continue
 		}
 		threads := float64(float64(max(s.hello.Threads-1, 0)) * op.Cost.Memory.PerThread)

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -26,7 +26,7 @@ func (l *leader) view(now time.Time) cluster.View {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Protocol, KeepFor: l.c.conf.KeepFor, TimeSlice: l.c.conf.TimeSlice, Stopped: map[string]string{}, Workers: make([]cluster.Worker, 0, len(l.sessions))}
+	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: edition.First, KeepFor: l.c.conf.KeepFor, TimeSlice: l.c.conf.TimeSlice, Stopped: map[string]string{}, Workers: make([]cluster.Worker, 0, len(l.sessions))}
 	for id, s := range l.sessions {
 		if s.stopped != "" {
 			v.Stopped[id] = s.stopped
@@ -63,8 +63,12 @@ func (s *session) workerLocked() cluster.Worker {
 		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed, Labels: s.hello.Labels,
 		Int8Speedup: s.hello.Int8Speedup, Int8MixedSpeedup: s.hello.Int8MixedSpeedup, MixedSpeedup: s.hello.MixedSpeedup,
 		Vacated: s.vacated.key, VacatedGeneration: s.vacated.number,
+		Release: s.release, Edition: s.edition(),
 	}
 }
+
+// edition returns the newest edition that the worker computes.
+func (s *session) edition() uint32 { return max(s.hello.NewestEdition, edition.First) }
 
 // usableLocked reports whether the worker is connected, its address was checked, and it has said which jobs it has finished.
 func (s *session) usableLocked() bool { return s.connected && s.reach.verdict != nil && !s.recalling }

@@ -14,9 +14,12 @@ const Number = "0.8"
 // pkg/allreduce and internal/transport/overlap. Releases up to 0.7 call it the edition, and refuse a peer with another.
 const Protocol = 9
 
-// LogVersion is the version of the entries in the Raft log. Raise it, at most once per release, when operations or
-// their effects change. A coordinator reads the entries of earlier versions, but forms a group only with its own.
-const LogVersion = 4
+// LogVersion is the newest version of the Raft log that this program reads. Raise it, at most once per release, when
+// operations or their effects change. A cluster writes it once all coordinators read it: see pkg/cluster/logversion.go.
+const LogVersion = 5
+
+// BaseLogVersion is the log version of release 0.7, which a cluster writes until it has raised its own.
+const BaseLogVersion = 4
 
 // version is set by the linker (see the Makefile).
 var version string

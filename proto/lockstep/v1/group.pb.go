@@ -741,9 +741,10 @@ func (x *StateRequest) GetDigest() bool {
 }
 
 type StateResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Edition uint32                 `protobuf:"varint,2,opt,name=edition,proto3" json:"edition,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// As in Hello.
+	Edition uint32 `protobuf:"varint,2,opt,name=edition,proto3" json:"edition,omitempty"`
 	// The last entry of the replicated log that it has applied.
 	Applied uint64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
 	// The ids of the coordinators of its group; empty if it waits to join one.
@@ -760,14 +761,16 @@ type StateResponse struct {
 	Disk      *Disk             `protobuf:"bytes,10,opt,name=disk,proto3" json:"disk,omitempty"`
 	// The bytes that still fit into its blob store, after eviction.
 	StoreAvailableBytes int64 `protobuf:"varint,11,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
-	// The version of the log entries that it writes; 0 stands for 1. All coordinators of a group need the same.
+	// The log version of its cluster, as far as it knows; 0 stands for 1.
 	LogVersion uint32 `protobuf:"varint,12,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// What its blob store lacks; not set if it has everything.
 	Backlog *Backlog `protobuf:"bytes,13,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	// The id of its cluster; empty until it has learned that.
-	ClusterId     string `protobuf:"bytes,14,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterId string `protobuf:"bytes,14,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The newest log version that it reads; 0 stands for log_version.
+	NewestLogVersion uint32 `protobuf:"varint,15,opt,name=newest_log_version,json=newestLogVersion,proto3" json:"newest_log_version,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StateResponse) Reset() {
@@ -898,6 +901,13 @@ func (x *StateResponse) GetClusterId() string {
 	return ""
 }
 
+func (x *StateResponse) GetNewestLogVersion() uint32 {
+	if x != nil {
+		return x.NewestLogVersion
+	}
+	return 0
+}
+
 var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
@@ -951,7 +961,7 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x05_jobsB\v\n" +
 	"\t_priority\"&\n" +
 	"\fStateRequest\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\bR\x06digest\"\xd2\x04\n" +
+	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x80\x05\n" +
 	"\rStateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\rR\aedition\x12\x18\n" +
@@ -969,7 +979,8 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"logVersion\x12.\n" +
 	"\abacklog\x18\r \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x0e \x01(\tR\tclusterId\x1a<\n" +
+	"cluster_id\x18\x0e \x01(\tR\tclusterId\x12,\n" +
+	"\x12newest_log_version\x18\x0f \x01(\rR\x10newestLogVersion\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x91\x03\n" +

@@ -1065,8 +1065,10 @@ type NodesResponse struct {
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The ids of the succeeded jobs of whose model no coordinator has an intact copy, as far as that is known.
 	JobsWithoutModel []string `protobuf:"bytes,4,rep,name=jobs_without_model,json=jobsWithoutModel,proto3" json:"jobs_without_model,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// True while the cluster writes an older log version than the leader could, because not all coordinators are known to read that.
+	LogUpgradePending bool `protobuf:"varint,5,opt,name=log_upgrade_pending,json=logUpgradePending,proto3" json:"log_upgrade_pending,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *NodesResponse) Reset() {
@@ -1125,6 +1127,13 @@ func (x *NodesResponse) GetJobsWithoutModel() []string {
 		return x.JobsWithoutModel
 	}
 	return nil
+}
+
+func (x *NodesResponse) GetLogUpgradePending() bool {
+	if x != nil {
+		return x.LogUpgradePending
+	}
+	return false
 }
 
 type DownloadRequest struct {
@@ -2115,13 +2124,14 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\":\n" +
 	"\fLogsResponse\x12*\n" +
 	"\x06events\x18\x01 \x03(\v2\x12.lockstep.v1.EventR\x06events\"\x0e\n" +
-	"\fNodesRequest\"\xc9\x01\n" +
+	"\fNodesRequest\"\xf9\x01\n" +
 	"\rNodesResponse\x12<\n" +
 	"\fcoordinators\x18\x01 \x03(\v2\x18.lockstep.v1.CoordinatorR\fcoordinators\x12-\n" +
 	"\aworkers\x18\x02 \x03(\v2\x13.lockstep.v1.WorkerR\aworkers\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12,\n" +
-	"\x12jobs_without_model\x18\x04 \x03(\tR\x10jobsWithoutModel\"l\n" +
+	"\x12jobs_without_model\x18\x04 \x03(\tR\x10jobsWithoutModel\x12.\n" +
+	"\x13log_upgrade_pending\x18\x05 \x01(\bR\x11logUpgradePending\"l\n" +
 	"\x0fDownloadRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\fwithout_base\x18\x02 \x01(\bR\vwithoutBase\x12\x1f\n" +

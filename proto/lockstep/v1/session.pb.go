@@ -521,8 +521,8 @@ type Hello struct {
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	// The jobs whose state it has. One that is in memory follows the checkpoint of the same job.
 	Held []*Held `protobuf:"bytes,7,rep,name=held,proto3" json:"held,omitempty"`
-	// The edition of its build (see internal/base/buildinfo). Coordinators refuse workers of another
-	// edition. Builds from before there were editions send 0.
+	// The version of its ring and session messages (buildinfo.Protocol), which up to release 0.7 was also
+	// its edition. Coordinators refuse workers of another. The first builds send 0.
 	Edition uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
 	// The memory that the worker may use; 0 if unknown.
 	MemoryBytes int64 `protobuf:"varint,9,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
@@ -544,7 +544,9 @@ type Hello struct {
 	// The last memo of each cluster that it has worked for lately.
 	Memos []*Memo `protobuf:"bytes,19,rep,name=memos,proto3" json:"memos,omitempty"`
 	// True if it keeps memos and receipts, and names its models in held.
-	Remembers     bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
+	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
+	// The newest edition of jobs that it computes; 0 stands for 9.
+	NewestEdition uint32 `protobuf:"varint,21,opt,name=newest_edition,json=newestEdition,proto3" json:"newest_edition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +712,13 @@ func (x *Hello) GetRemembers() bool {
 		return x.Remembers
 	}
 	return false
+}
+
+func (x *Hello) GetNewestEdition() uint32 {
+	if x != nil {
+		return x.NewestEdition
+	}
+	return 0
 }
 
 // Memo is what a worker remembers for a cluster, in case that goes back in time.
@@ -2199,7 +2208,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xf9\x04\n" +
+	"generation\"\xa0\x05\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -2220,7 +2229,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x12int8_mixed_speedup\x18\x11 \x01(\x01R\x10int8MixedSpeedup\x12)\n" +
 	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\x12'\n" +
 	"\x05memos\x18\x13 \x03(\v2\x11.lockstep.v1.MemoR\x05memos\x12\x1c\n" +
-	"\tremembers\x18\x14 \x01(\bR\tremembers\"=\n" +
+	"\tremembers\x18\x14 \x01(\bR\tremembers\x12%\n" +
+	"\x0enewest_edition\x18\x15 \x01(\rR\rnewestEdition\"=\n" +
 	"\x04Memo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -19,6 +20,15 @@ var ErrConflict = errors.New("the coordinators have changed meanwhile")
 func (n *Node) beginChange() (end func()) {
 	n.changing <- struct{}{}
 	return func() { <-n.changing }
+}
+
+// WithMembers calls f if the group still has these members, and lets none join meanwhile.
+func (n *Node) WithMembers(members Peers, f func() error) error {
+	defer n.beginChange()()
+	if !maps.Equal(n.Members(), members) {
+		return ErrConflict
+	}
+	return f()
 }
 
 // Add makes a node a member without a vote, and reports whether it is new. The newcomer finds this node in the log,

@@ -51,9 +51,9 @@ func refusal(answer byte) error {
 	case raftMagic:
 		return nil
 	case raftEdition:
-		// A leader admits only workers of its own edition, so a leader of another edition
+		// A leader admits only workers of its own protocol, so a leader of another protocol
 		// would send all workers away. A follower would stop at an entry of a later version.
-		return errors.New("its own edition or log version differs: install the same build on all machines of the cluster")
+		return errors.New("its own protocol or log version differs: install the same build on all machines of the cluster")
 	case raftCluster:
 		return errors.New("the two belong to different clusters: stop the one that was installed anew, and let it --join with an empty data directory")
 	case raftCallee:
@@ -89,9 +89,21 @@ func parseGreeting(text string) (g greeting) {
 	return g
 }
 
-// PeerName returns the name that a node of this edition sends in the handshake.
-func PeerName(id, address string) string {
-	return fmt.Sprintf("%s=%s edition %d log %d", id, address, buildinfo.Protocol, buildinfo.LogVersion)
+// PeerName returns the name that a node sends in the handshake. Release 0.7 compares the whole text, and calls the
+// protocol an edition.
+func PeerName(id, address string, logVersion uint32) string {
+	return fmt.Sprintf("%s=%s edition %d log %d", id, address, buildinfo.Protocol, logVersion)
+}
+
+// compatible reports whether the caller has this program's protocol, and a log that it can share. One with an older
+// version than the cluster's may just be behind, and cannot win an election.
+func (g greeting) compatible() bool {
+	for version := uint32(buildinfo.BaseLogVersion); version <= buildinfo.LogVersion; version++ {
+		if g.name == PeerName(g.id, g.address, version) {
+			return true
+		}
+	}
+	return false
 }
 
 // Admit completes the handshake of an incoming connection, as a mux.Admitter. It refuses callers that
@@ -130,7 +142,7 @@ func (n *Node) check(g greeting) byte {
 	case identified && g.cluster != own:
 		n.network.Claimed(g.address)
 		return raftCluster
-	case g.name != PeerName(g.id, g.address):
+	case !g.compatible():
 		return raftEdition
 	case g.callee != "" && g.callee != n.conf.ID:
 		return raftCallee
@@ -185,6 +197,7 @@ type streamLayer struct {
 	net.Listener
 	id, advertise string
 	cluster       func() string
+	logVersion    func() uint32
 	tls           func() *tls.Config // for the next connection; nil means no TLS
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
@@ -251,7 +264,7 @@ func (s *streamLayer) dial(ctx context.Context, to string) (net.Conn, error) {
 
 // handshake sends the greeting, and waits until the other node accepts it.
 func (s *streamLayer) handshake(conn net.Conn, callee string) error {
-	name := PeerName(s.id, s.advertise)
+	name := PeerName(s.id, s.advertise, s.logVersion())
 	text := name
 	for _, part := range []string{clusterMark + s.cluster(), calleeMark + callee} {
 		if len(text)+len(part) > MaxName { // a name may take all of it

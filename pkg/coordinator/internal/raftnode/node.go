@@ -3,7 +3,7 @@
 //
 //	logstore.go, logfile.go   the log and Raft's variables, in one file: boltfile.go, or journal.go without file locks
 //	snapshots.go              two snapshots, so that one may be damaged
-//	handshake.go              admits only members of this group and edition
+//	handshake.go              admits only members of this group whose log this node reads
 //	transport.go              bounds messages, so that a slow follower catches up
 //	ballot.go                 keeps a node that has lost its log out of elections
 //	bootstrap.go, members.go  the first and the current members
@@ -66,6 +66,8 @@ type Network struct {
 	Cluster func() string
 	// Claimed is told the address of a node of another cluster that expects one of its members at this one's.
 	Claimed func(by string)
+	// LogVersion returns the version that a node must read to copy the log of this one.
+	LogVersion func() uint32
 }
 
 // Node is one member of a Raft group.
@@ -111,7 +113,7 @@ func (n *Node) Start(network Network) (err error) {
 	}
 	n.network = network
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster,
-		dismissed: make(chan dismissal, 1)}
+		logVersion: network.LogVersion, dismissed: make(chan dismissal, 1)}
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  fence{n.streams, n.Disk()},
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),

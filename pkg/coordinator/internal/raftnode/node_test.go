@@ -22,6 +22,8 @@ const patient = 30 * time.Second
 
 func ours() string { return "ours" }
 
+func newestLog() uint32 { return buildinfo.LogVersion }
+
 // startNode starts a group of one, c1, on loopback.
 func startNode(t *testing.T) *Node {
 	t.Helper()
@@ -36,7 +38,7 @@ func startNode(t *testing.T) *Node {
 		t.Fatal(err)
 	}
 	m := mux.New(l, nil, nil, n.Admit, zap.NewNop())
-	if err := n.Start(Network{Listener: m.Raft(), TLS: func() *tls.Config { return nil }, Cluster: ours, Claimed: func(string) {}}); err != nil {
+	if err := n.Start(Network{Listener: m.Raft(), TLS: func() *tls.Config { return nil }, Cluster: ours, LogVersion: newestLog, Claimed: func(string) {}}); err != nil {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
@@ -61,12 +63,13 @@ func TestRaftOfAnotherGroup(t *testing.T) {
 		{id: "c2", advertise: "127.0.0.1:1"}, {id: "c1", advertise: "127.0.0.1:1"}, {id: "c2", advertise: n.conf.Advertise}, {},
 	} {
 		caller.tls, caller.cluster = unsecured, ours
+		caller.logVersion = newestLog
 		_, err := caller.Dial(at, patient)
-		if err == nil || !strings.Contains(err.Error(), "it refuses "+PeerName(caller.id, caller.advertise)+": not among --peers") {
+		if err == nil || !strings.Contains(err.Error(), "it refuses "+PeerName(caller.id, caller.advertise, newestLog())+": not among --peers") {
 			t.Errorf("coordinator %s at %s: %v", caller.id, caller.advertise, err)
 		}
 	}
-	conn, err := (&streamLayer{id: "c1", advertise: n.conf.Advertise, tls: unsecured, cluster: ours}).Dial(at, patient)
+	conn, err := (&streamLayer{id: "c1", advertise: n.conf.Advertise, tls: unsecured, cluster: ours, logVersion: newestLog}).Dial(at, patient)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,13 +84,17 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 		"c1=" + n.conf.Advertise: raftEdition, // from a build without editions
 		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Protocol):                                raftEdition, // with a log of version 1
 		fmt.Sprintf("c1=%s edition %d log %d", n.conf.Advertise, buildinfo.Protocol+1, buildinfo.LogVersion): raftEdition,
-		PeerName("c1", n.conf.Advertise):     raftMagic,
-		PeerName("c1", n.conf.Advertise+"0"): raftStranger,
+		PeerName("c1", n.conf.Advertise, newestLog()):                                                        raftMagic,
+		PeerName("c1", n.conf.Advertise+"0", newestLog()):                                                    raftStranger,
 
-		PeerName("c1", n.conf.Advertise) + " cluster ours to c1":   raftMagic,
-		PeerName("c1", n.conf.Advertise) + " cluster  to c1":       raftMagic,
-		PeerName("c1", n.conf.Advertise) + " cluster ours to c2":   raftCallee,
-		PeerName("c1", n.conf.Advertise) + " cluster theirs to c1": raftCluster,
+		"c1=" + n.conf.Advertise + " edition 9 log 4":   raftMagic, // from release 0.7
+		PeerName("c1", n.conf.Advertise, 3):             raftEdition,
+		PeerName("c1", n.conf.Advertise, newestLog()+1): raftEdition,
+
+		PeerName("c1", n.conf.Advertise, newestLog()) + " cluster ours to c1":   raftMagic,
+		PeerName("c1", n.conf.Advertise, newestLog()) + " cluster  to c1":       raftMagic,
+		PeerName("c1", n.conf.Advertise, newestLog()) + " cluster ours to c2":   raftCallee,
+		PeerName("c1", n.conf.Advertise, newestLog()) + " cluster theirs to c1": raftCluster,
 	} {
 		conn, err := net.Dial("tcp", n.conf.Advertise)
 		if err != nil {
@@ -108,7 +115,7 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 		theirs.Read(make([]byte, 1+1+MaxName))
 		theirs.Write([]byte{raftEdition})
 	}()
-	if err := (&streamLayer{id: "c1", advertise: "a:1", cluster: ours}).handshake(near, "c2"); err == nil || !strings.Contains(err.Error(), "its own edition or log version differs") {
+	if err := (&streamLayer{id: "c1", advertise: "a:1", cluster: ours, logVersion: newestLog}).handshake(near, "c2"); err == nil || !strings.Contains(err.Error(), "its own protocol or log version differs") {
 		t.Errorf("the caller reports %v", err)
 	}
 }

@@ -235,16 +235,18 @@ class NodesRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class NodesResponse(_message.Message):
-    __slots__ = ["cluster_id", "coordinators", "jobs_without_model", "workers"]
+    __slots__ = ["cluster_id", "coordinators", "jobs_without_model", "log_upgrade_pending", "workers"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COORDINATORS_FIELD_NUMBER: _ClassVar[int]
     JOBS_WITHOUT_MODEL_FIELD_NUMBER: _ClassVar[int]
+    LOG_UPGRADE_PENDING_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     coordinators: _containers.RepeatedCompositeFieldContainer[Coordinator]
     jobs_without_model: _containers.RepeatedScalarFieldContainer[str]
+    log_upgrade_pending: bool
     workers: _containers.RepeatedCompositeFieldContainer[Worker]
-    def __init__(self, coordinators: _Optional[_Iterable[_Union[Coordinator, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[Worker, _Mapping]]] = ..., cluster_id: _Optional[str] = ..., jobs_without_model: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, coordinators: _Optional[_Iterable[_Union[Coordinator, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[Worker, _Mapping]]] = ..., cluster_id: _Optional[str] = ..., jobs_without_model: _Optional[_Iterable[str]] = ..., log_upgrade_pending: bool = ...) -> None: ...
 
 class ResumeRequest(_message.Message):
     __slots__ = ["job_id"]

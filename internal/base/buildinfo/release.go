@@ -1,0 +1,30 @@
+package buildinfo
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// ReleaseOf returns the release in a Version of any build, such as 0.4 for 0.4+1a2b3c4d5e6f, or "" if it names none.
+func ReleaseOf(version string) string {
+	major, minor := parseRelease(version)
+	if major == 0 && minor == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d.%d", major, minor)
+}
+
+// CompareReleases orders versions by their releases. Those that name none come first.
+func CompareReleases(a, b string) int {
+	majorA, minorA := parseRelease(a)
+	majorB, minorB := parseRelease(b)
+	return cmp.Or(cmp.Compare(majorA, majorB), cmp.Compare(minorA, minorB))
+}
+
+func parseRelease(version string) (major, minor uint) {
+	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &major, &minor); err != nil {
+		return 0, 0
+	}
+	return major, minor
+}

@@ -1,0 +1,135 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// How coordinators of two releases form a group. Each states the log version of the cluster, not that of its program,
+// in the Raft handshake and in State. The previous release therefore accepts it until the leader commits a
+// cluster.Upgrade, and refuses it afterwards, before it gets an entry that it cannot read.
+
+// upgradeEvery is the time between two attempts to raise the log version.
+const upgradeEvery = time.Second
+
+// upgradePending reports whether this program reads a newer log version than the cluster writes.
+func (c *Coordinator) upgradePending() (pending bool) {
+	c.fsm.read(func(s *cluster.State) { pending = !s.Writes(c.conf.newestLog) })
+	return pending
+}
+
+// awaitUpgrade raises the log version as soon as that is possible, unless the leadership ends first.
+func (l *leader) awaitUpgrade() {
+	for l.c.upgrade(l.ctx) != nil {
+		if ctxtime.Sleep(l.ctx, upgradeEvery) != nil {
+			return
+		}
+	}
+}
+
+// upgrade raises the log version to that of this program, if all members say that they read it, also those
+// without a vote. Otherwise it names the first that does not.
+func (c *Coordinator) upgrade(ctx context.Context) error {
+	if !c.upgradePending() {
+		return nil
+	}
+
+	members := c.raft.Members()
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if id == c.conf.ID {
+			continue
+		}
+		state, err := c.stateOf(ctx, members[id])
+		if err != nil || state.Id != id || c.identity.Foreign(state.ClusterId) {
+			return fmt.Errorf("coordinator %s does not answer: start it, or remove it", id)
+		}
+		if newestLogOf(state) < c.conf.newestLog {
+			return fmt.Errorf("coordinator %s runs lockstep %s: upgrade it", id, state.Version)
+		}
+	}
+
+	err := c.raft.WithMembers(members, func() error {
+		_, err := c.propose(&cluster.Upgrade{LogVersion: c.conf.newestLog})
+		return err
+	})
+	if err == nil {
+		c.log.Info("log version raised; earlier releases can no longer be coordinators", zap.Uint32("version", c.conf.newestLog))
+	}
+	return err
+}
+
+// canQueue returns an error unless all coordinators can read a job. One that cannot would not know, as the leader,
+// which workers compute its edition.
+func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
+	if c.fsm.allows(op) == nil {
+		return nil
+	}
+	if err := c.upgrade(ctx); err != nil { // a new cluster may not have got to it yet
+		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w", cluster.ErrLogVersion, buildinfo.Number, err)
+	}
+	return nil
+}
+
+func newestLogOf(state *pb.StateResponse) uint32 {
+	return max(state.NewestLogVersion, state.LogVersion)
+}
+
+// incompatible says why another coordinator cannot be in this group, or returns "".
+func (c *Coordinator) incompatible(state *pb.StateResponse) string {
+	var why string
+	switch own := c.fsm.logVersion(); {
+	case state.Edition != buildinfo.Protocol:
+		why = fmt.Sprintf("has protocol %d, and the cluster has %d", state.Edition, buildinfo.Protocol)
+	case newestLogOf(state) < own:
+		why = fmt.Sprintf("cannot read the cluster's log version %d", own)
+	case state.LogVersion > c.conf.newestLog:
+		why = fmt.Sprintf("writes log version %d, and the cluster has %d", state.LogVersion, own)
+	default:
+		return ""
+	}
+	return fmt.Sprintf("it runs lockstep %s, which %s: install %s there", state.Version, why, buildinfo.Version())
+}
+
+// excuse takes the blame out of a mismatch in a ring of several releases, where a vote may only show which release has
+// more workers. The job is still rolled back, and then fails.
+func (l *leader) excuse(j *cluster.Job, op *cluster.Mismatch) {
+	releases := l.releases(j, append([]string{op.Worker}, op.Suspects...))
+	if len(releases) < 2 {
+		return
+	}
+
+	op.Outvoted = false
+	op.Error = truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
+		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))
+}
+
+// releases returns the known releases of the members of j and of some other workers, in order.
+func (l *leader) releases(j *cluster.Job, workers []string) []string {
+	found := map[string]bool{}
+	for _, m := range j.Members {
+		found[m.Release] = true // it may have restarted, or not yet have found this leader
+		workers = append(workers, m.Worker)
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range workers {
+		if s := l.sessions[id]; s != nil {
+			found[s.release] = true
+		}
+	}
+
+	delete(found, "")
+	return slices.SortedFunc(maps.Keys(found), buildinfo.CompareReleases)
+}
