@@ -14,6 +14,8 @@ type Nodes struct {
 	ClusterID string `json:"cluster_id,omitempty"`
 	// JobsWithoutModel has the succeeded jobs of whose model no coordinator has an intact copy.
 	JobsWithoutModel []string `json:"jobs_without_model,omitempty"`
+	// Upgrade is nil unless the nodes have different releases.
+	Upgrade *Upgrade `json:"upgrade,omitempty"`
 }
 
 // Coordinator holds one coordinator.
@@ -88,7 +90,7 @@ type Disk struct {
 
 // NodesOf returns the view of the nodes.
 func NodesOf(r *pb.NodesResponse) Nodes {
-	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}, ClusterID: r.GetClusterId(), JobsWithoutModel: r.GetJobsWithoutModel()}
+	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}, ClusterID: r.GetClusterId(), JobsWithoutModel: r.GetJobsWithoutModel(), Upgrade: UpgradeOf(r)}
 	for _, c := range r.GetCoordinators() {
 		v.Coordinators = append(v.Coordinators, Coordinator{
 			c.GetId(), c.GetAddress(), c.GetLeader(), c.GetAlive(), TimeOf(c.GetCertificateEnds()), c.GetTrouble(), c.GetVersion(), diskOf(c.GetDisk()), c.GetStoreAvailableBytes(),

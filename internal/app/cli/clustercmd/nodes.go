@@ -103,6 +103,11 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 			return err
 		}
 	}
+	if upgrade := jobjson.UpgradeOf(nodes); upgrade != nil {
+		if _, err := fmt.Fprintln(out, upgrade.Summary); err != nil {
+			return err
+		}
+	}
 	return renew(out, nodes)
 }
 

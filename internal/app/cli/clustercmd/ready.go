@@ -16,7 +16,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -33,7 +35,8 @@ func newReady() *cobra.Command {
 		Short: "Wait until all coordinators and workers are alive, as between the steps of an upgrade",
 		Long: `Wait until there is a leader, all coordinators are alive and have all stored files, and
 at least --workers workers are alive. Of three coordinators, any one may then be lost.
-Run it after each machine of an upgrade. It fails after two minutes without progress.
+A cluster that refuses all of its workers is not ready. It fails after two minutes without
+progress. Run it after each machine of an upgrade: it says how far that has come.
 A model that no coordinator has gets a warning, and delays nothing.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -80,9 +83,7 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 			}
 		}
 		if missing == "" && time.Since(since) >= steady {
-			if lost := lostModels(nodes); lost != "" { // waiting would not help
-				fmt.Fprintln(info, "lockstep: warning:", lost)
-			}
+			remark(info, nodes)
 			return nil
 		}
 		if missing != "" && time.Since(told) >= tellAgain {
@@ -97,6 +98,33 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 	return fmt.Errorf("not ready after %s: %s", manageTimeout, cmp.Or(missing, "no leader answers"))
 }
 
+// remark prints what waiting would not change.
+func remark(info io.Writer, nodes *pb.NodesResponse) {
+	if lost := lostModels(nodes); lost != "" {
+		fmt.Fprintln(info, "lockstep: warning:", lost)
+	}
+	if refused := refusedWorkers(nodes); refused != "" {
+		fmt.Fprintln(info, "lockstep: warning: workers are refused for their version:", refused)
+	}
+	if upgrade := jobjson.UpgradeOf(nodes); upgrade != nil {
+		fmt.Fprintln(info, upgrade.Summary)
+	}
+}
+
+// refusedWorkers names the workers whose version the leader refuses, or returns "".
+func refusedWorkers(nodes *pb.NodesResponse) string {
+	var ids []string
+	for _, w := range nodes.GetWorkers() {
+		if w.GetIncompatible() != "" {
+			ids = append(ids, w.GetId())
+		}
+	}
+	if len(ids) == 0 {
+		return ""
+	}
+	return suggest.Shortened(ids) + " (`lockstep nodes` says what to install)"
+}
+
 // backlog says what a coordinator has yet to copy.
 func backlog(c *pb.Coordinator) string {
 	b := c.GetBacklog()
@@ -104,7 +132,7 @@ func backlog(c *pb.Coordinator) string {
 		blobstore.Bytes(b.GetBytes()), strings.Join(b.GetNames(), ", "), b.GetProblem()), ": ")
 }
 
-// absent says which coordinators and how many workers are not alive, or "" if all are.
+// absent says which coordinators and workers the cluster waits for, or returns "".
 func absent(nodes *pb.NodesResponse, workers int) string {
 	var lost []string
 	for _, n := range nodes.GetCoordinators() {
@@ -123,6 +151,12 @@ func absent(nodes *pb.NodesResponse, workers int) string {
 	}
 	if alive < workers {
 		lost = append(lost, fmt.Sprintf("%d of %d workers are alive", alive, workers))
+	}
+	if refused := refusedWorkers(nodes); alive == 0 && refused != "" {
+		lost = append(lost, "every worker is refused for its version: "+refused)
+	}
+	if upgrade := jobjson.UpgradeOf(nodes); nodes.GetLogUpgradePending() && (upgrade == nil || !upgrade.Reversible) {
+		lost = append(lost, "the coordinators have yet to raise the log version")
 	}
 	return strings.Join(lost, ", ")
 }

@@ -47,3 +47,36 @@ func TestLostModelsAreNamed(t *testing.T) {
 		}
 	})
 }
+
+func TestReadyAndNodesShowTheUpgrade(t *testing.T) {
+	c1, w1 := &pb.Coordinator{Id: "c1", Alive: true, Version: "0.10+abc"}, &pb.Worker{Id: "w1", Alive: true, Version: "0.10"}
+	refused := &pb.Worker{Id: "w2", Version: "0.6", Incompatible: "it has protocol 8"}
+	for _, test := range []struct {
+		second        *pb.Coordinator
+		workers       []*pb.Worker
+		pending       bool
+		line, failure string
+	}{
+		{second: c1, workers: []*pb.Worker{w1, {Id: "lost", Version: "0.9"}}},
+		{second: c1, pending: true, failure: "log version"},
+		{second: c1, workers: []*pb.Worker{refused}, line: "2 of 2 coordinators, 0 of 1 workers; left: w2\n", failure: "every worker is refused"},
+		{second: c1, workers: []*pb.Worker{w1, refused}, line: "2 of 2 coordinators, 1 of 2 workers; left: w2\n"},
+		{second: &pb.Coordinator{Id: "c2"}, failure: "c2 is not alive"},
+		{second: &pb.Coordinator{Id: "c2", Alive: true, Version: "0.9"}, pending: true,
+			line: "1 of 2 coordinators, 0 of 0 workers; left: c2; the previous release can still be put back\n"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := &pb.NodesResponse{Coordinators: []*pb.Coordinator{c1, test.second}, Workers: test.workers, LogUpgradePending: test.pending}
+			var table, info strings.Builder
+			err := listNodes(&table, nodes)
+			if _, line, _ := strings.Cut(table.String(), "upgrade to 0.10: "); err != nil || line != test.line {
+				t.Errorf("want %q: %v\n%s", test.line, err, &table)
+			}
+
+			err = awaitReady(t.Context(), func(context.Context) (*pb.NodesResponse, error) { return nodes, nil }, 0, &info)
+			if (err == nil) != (test.failure == "") || !strings.Contains(fmt.Sprint(err), test.failure) || err == nil && !strings.Contains(info.String(), test.line) {
+				t.Errorf("%v: %v\n%s", nodes, err, &info)
+			}
+		})
+	}
+}

@@ -52,6 +52,7 @@ export class ClusterPage {
       const { nodes, next, users } = await ask('api/nodes');
       this.totals.hidden = false;
       this.totals.replaceChildren(totals(nodes.workers, this.runs.all.filter((r) => !ended(r))));
+      if (nodes.upgrade) this.totals.append(h('p', {}, nodes.upgrade.summary));
       this.workers.show(nodes.workers, next);
       this.machines.replaceChildren(...usage(users), h('h2', {}, 'Coordinators'),
         table(['Coordinator', 'State', 'Stored files', 'Role', 'Disk free', 'Address', 'Version'],
