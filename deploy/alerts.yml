@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Worker {{ $labels.instance }} has no coordinator
-          description: Its log says why. Check --coordinators, the network, and the editions of both builds.
+          description: Its log says why. Check --coordinators, the network, and the releases of both programs.
       - alert: LockstepJobsWait
         expr: max(lockstep_jobs{state="waiting"}) > 0
         for: 15m

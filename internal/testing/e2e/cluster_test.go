@@ -122,14 +122,18 @@ func freeAddresses(t *testing.T, n int) []string {
 }
 
 func (c *cluster) startCoordinator(number int) {
+	name, args := daemonCommand("coordinator", c.coordinatorArgs(number)...)
+	c.start(fmt.Sprintf("c%d", number), name, nil, args...)
+}
+
+func (c *cluster) coordinatorArgs(number int) []string {
 	peers := make([]string, len(c.addresses))
 	for i, a := range c.addresses {
 		peers[i] = fmt.Sprintf("c%d=%s", i+1, a)
 	}
 	id := fmt.Sprintf("c%d", number)
-	name, args := daemonCommand("coordinator", "--id", id, "--listen", c.addresses[number-1],
-		"--peers", strings.Join(peers, ","), "--data-dir", filepath.Join(c.dir, id))
-	c.start(id, name, nil, args...)
+	return []string{"--id", id, "--listen", c.addresses[number-1],
+		"--peers", strings.Join(peers, ","), "--data-dir", filepath.Join(c.dir, id)}
 }
 
 // startWorker starts a worker with one thread that writes an audit.
@@ -208,8 +212,8 @@ func (c *cluster) until(what string, ok func() bool) {
 	}
 }
 
-// submit queues a job file.
-func (c *cluster) submit(file string, overrides ...string) string {
+// request returns the request that queues a job file.
+func (c *cluster) request(file string, overrides ...string) *pb.SubmitRequest {
 	c.t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -219,7 +223,13 @@ func (c *cluster) submit(file string, overrides ...string) string {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	answer, err := c.client.Submit(c.context(), &pb.SubmitRequest{JobYaml: text, FileName: file, DataRoot: root, Overrides: overrides})
+	return &pb.SubmitRequest{JobYaml: text, FileName: file, DataRoot: root, Overrides: overrides}
+}
+
+// submit queues a job file.
+func (c *cluster) submit(file string, overrides ...string) string {
+	c.t.Helper()
+	answer, err := c.client.Submit(c.context(), c.request(file, overrides...))
 	if err != nil {
 		c.t.Fatal(err)
 	}
