@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -131,7 +132,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if j.Start != nil {
 		spec.PinWeights(j.Start.SHA256)
 	}
-	op.Spec = spec.Canonical()
+	op.Spec = resolve.Text(spec)
 	if op.ModelBytes, op.Base, err = modelSize(j); err != nil {
 		return nil, err
 	}

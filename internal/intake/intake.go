@@ -41,9 +41,11 @@ type Request struct {
 	// Cluster describes the workers, for Check to suggest the field scale; nil if they are on one machine.
 	Cluster *Cluster
 
-	// Search and Resolved are for Search: the search of the job, and the canonical job of its baseline.
+	// Search and Resolved are for Search: the search of the job, and the resolved job of its baseline.
 	Search   *pb.SubmitSearchRequest
 	Resolved []byte
+	// Before07 says that the search began before release 0.7.
+	Before07 bool
 	// Notes are those of the baseline.
 	Notes []string
 	// Settings are those of a trial, for IsBaseline.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -17,8 +19,8 @@ type Search struct {
 	// Epochs and EarlyStop are as in tune.Study.
 	Epochs    int
 	EarlyStop bool
-	// Rules is the version by which this build reads the data of the resolved job, or 0 if their format has none.
-	Rules int
+	// JobYAML is the job file for the trials. It gives them the defaults that the baseline has got.
+	JobYAML []byte
 }
 
 // Search reads the search section of r.Search, and checks it against r.Job.
@@ -50,7 +52,8 @@ func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err 
 	s.Warnings = append(s.Warnings, j.StartWarnings(r.Notes)...)
 	study := j.Study(s.Plan, 0)
 	s.Objective, s.Epochs, s.EarlyStop = j.Objective(s.Plan), study.Epochs, study.EarlyStop
-	s.Rules = j.Resolved.Data.Rules()
+	versions := resolve.SearchVersions(defaults.Of(j.Resolved).Version, r.Before07)
+	s.JobYAML = j.WithDefaults(versions[0]).Text
 	return s, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -34,7 +35,7 @@ func withUpload(reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (text []
 	if spec, err = pinCommits(spec, r.Upload); err != nil {
 		return nil, nil, err
 	}
-	return spec.Canonical(), nil, nil
+	return resolve.Text(spec), nil, nil
 }
 
 // pathsOf returns the files, folders and models that a job names, except those of a named dataset.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -24,9 +25,15 @@ func TestJobsResolveAsInRelease07(t *testing.T) {
 	for _, line := range tier.Sample(t, tier.CI, 3, strings.Split(strings.TrimSpace(string(text)), "\n")) {
 		fields := strings.Fields(line)
 		t.Run(strings.Join(fields[1:], " "), func(t *testing.T) {
-			spec := resolved(t, root, jobs[fields[1]], fields[2:]...).Spec
+			trial := defaults.Mark{Version: defaults.Release07}.AddTo([]byte(jobs[fields[1]]))
+			spec := resolved(t, root, string(trial), fields[2:]...).Spec
 			if got := digest(spec); got != fields[0] {
 				t.Errorf("the digest is %s, want %s:\n%s", got, fields[0], spec.Canonical())
+			}
+
+			// That release stored it without a mark.
+			if again := resolved(t, root, string(spec.Canonical())).Spec; digest(again) != digest(spec) {
+				t.Errorf("the stored job\n%s\nbecomes\n%s", spec.Canonical(), again.Canonical())
 			}
 		})
 	}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -30,6 +32,13 @@ type Job struct {
 // Trial returns the job of a trial.
 func (j *Job) Trial(settings []string) (*job.Spec, error) {
 	return j.Reader.Decode(j.File, j.Text, slices.Concat(j.Overrides, settings))
+}
+
+// WithDefaults returns the job with trials that get a version of the defaults, unless its file names one.
+func (j *Job) WithDefaults(v defaults.Version) *Job {
+	marked := *j
+	marked.Text = defaults.Mark{Version: v}.AddTo(yamltext.Clean(j.Text))
+	return &marked
 }
 
 // IsBaseline reports whether settings leave the job as it is.
@@ -114,7 +123,7 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 // muonWarnings warns of trials that name a rate, and so lack the settings that Muon gets without one.
 func (j *Job) muonWarnings(trial *job.Spec) []string {
 	baseline, err := j.Trial(nil)
-	if err != nil || !draft.LacksMuonRate(baseline) || trial.Net.Optimizer.Kind != "muon" || draft.LacksMuonRate(trial) {
+	if err != nil || baseline.Net.Optimizer.Kind != "muon" || baseline.Net.Optimizer.Fields["lr"] != nil || !trial.Has("optimizer.muon") || trial.Net.Optimizer.Fields["lr"] == nil {
 		return nil
 	}
 	lost := slices.DeleteFunc([]string{"optimizer.muon.momentum", "optimizer.muon.beta1", "optimizer.muon.beta2", "schedule.cosine.hold"},

@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
@@ -68,7 +69,8 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	defaultFormat(root)
 	autoFormat(root)
 	checkStoredSize(root, len(text), ps)
-	return source{file: file, text: text, root: root, reader: r}.decode(ps)
+	record := defaults.Record{Mark: defaults.MarkOf(text)}
+	return source{file: file, text: text, root: root, reader: r, record: record}.decode(ps)
 }
 
 // decode checks the tree and builds its Spec.

@@ -1,6 +1,10 @@
 package job
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+)
 
 // Setting gives a field of a job a value: a bool, an int, a float64, a string, an nn.Node, a slice of
 // one of the last four, or a []any or map[string]any of such values. nil removes the field.
@@ -12,6 +16,13 @@ type Setting struct {
 // With returns the job with some fields replaced. Errors keep their places in the job file.
 func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	from := *s.source
+	if len(settings) == 1 && settings[0].Path == defaults.Key { // no field changes
+		from.record, _ = settings[0].Value.(defaults.Record)
+		recorded := *s
+		recorded.source = &from
+		return &recorded, nil
+	}
+
 	from.root = from.root.clone()
 	ps := newProblems(from.file, from.text)
 	for _, set := range settings {
@@ -34,6 +45,9 @@ func (s *Spec) Has(path string) bool { return s.node(path) != nil }
 
 // Value returns a field as the job gives it: nil, a bool, int64, float64, string, []any or map[string]any.
 func (s *Spec) Value(path string) any {
+	if path == defaults.Key && s.source != nil {
+		return s.source.record
+	}
 	if n := s.node(path); n != nil {
 		return plain(n)
 	}

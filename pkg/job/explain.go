@@ -4,6 +4,7 @@ import (
 	"errors"
 	"regexp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -15,6 +16,7 @@ type source struct {
 	text   []byte
 	root   *node
 	reader Reader
+	record defaults.Record
 }
 
 // FieldError is an error about a field of the job file.

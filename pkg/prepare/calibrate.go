@@ -1,12 +1,8 @@
 package prepare
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // Calibrates reports whether the job calibrates its intervals: it asks for that, has one output with
@@ -25,14 +21,6 @@ func (j *Job) scaling() *heldout.Job {
 	return of
 }
 
-// setCalibration calibrates a classifier that is a pretrained model with a new head.
-func setCalibration(d *draft.Draft, j *Job) {
-	p := d.Pretrained[0]
-	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && j.scaling().CanScale() {
-		d.Set("calibrate", true)
-	}
-}
-
 // calibrationWarnings warns of a field calibrate that has no effect.
 func (j *Job) calibrationWarnings() []dataset.Warning {
 	if !j.Spec.Calibrate || j.Calibrates() || j.scaling().CanScale() {
@@ -40,14 +28,4 @@ func (j *Job) calibrationWarnings() []dataset.Warning {
 	}
 	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs data.validation, and one output with several quantiles, " +
 		"or with cross_entropy on a trained dense layer; add those, or set calibrate: false"}}
-}
-
-// calibrationForLoss returns a completed automatic job without its default calibration, if the job inherits a loss
-// such as label smoothing from its start model.
-func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
-	old := draft.Draft{Spec: h.old.Job}
-	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {
-		return completed, nil
-	}
-	return completed.With(h.Copy("calibrate"))
 }

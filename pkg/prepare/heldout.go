@@ -5,24 +5,10 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
-
-// keepSplitter returns the job with the first splitter if its start model had that, so that the same
-// data are split as they were.
-func keepSplitter(spec *job.Spec, old *startmodel.Model) *job.Spec {
-	drawn := spec.Data.Test.Fraction+spec.Data.Validation.Fraction > 0
-	first := old.Data != nil && old.Data.Fit.Splitter == 0 && !old.Imported() && (old.Training == nil || old.Training.Data.Splitter == 1)
-	if !drawn || !first || spec.Data.Splitter != 0 || spec.Has("data.splitter") || !dataset.Has(spec.Data.Format, "splitter") {
-		return spec
-	}
-	if with, err := spec.With(job.Setting{Path: "data.splitter", Value: 1}); err == nil { // it lacks some kinds of split
-		return with
-	}
-	return spec
-}
 
 // Isolated reports whether a split is known to leak nothing from earlier training: a held-out split that
 // the start model was not trained on, or the training split if it was trained on no other records.
@@ -46,11 +32,8 @@ func (j *Job) isolate(old *startmodel.Model) {
 	if j.Validation != nil {
 		judged, files = shard.Validation, j.Spec.Data.Validation
 	}
-	j.FairStart = !inTrainingFile(files) || j.Isolated(judged)
+	j.FairStart = !resolve.InTrainingFile(files) || j.Isolated(judged)
 }
-
-// inTrainingFile reports whether a split has no files of its own.
-func inTrainingFile(f dataset.Files) bool { return f.Path == "" && f.Images == "" }
 
 // leaks returns a warning for each held-out split that the start model may have been trained on.
 func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
@@ -68,7 +51,7 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 		case old.Splits[shard.Train].SHA256 == startmodel.Digest(j.Train.Manifest):
 			cause = "it continued another model, whose data may have differed"
 		}
-		if !inTrainingFile(files) {
+		if !resolve.InTrainingFile(files) {
 			remedy = "make sure that they are new to it"
 		}
 		all = append(all, dataset.Warning{Field: "data." + string(name), Message: fmt.Sprintf(

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // Sizes in a worker's memory, in bytes.
 const (
-	maxFeatureCache = 4 << 30 // by default
 	// maxActivations bounds the activations by default. Computing more lanes at once hardly gains speed.
 	maxActivations = 768 << 20
 	// processBytes is what a worker needs besides its trainer: the program, the buffers and the
@@ -128,17 +126,6 @@ func (j *Job) featureBytes() int64 {
 
 // FeatureCache returns the bytes that a worker with all lanes uses, at most, to cache the output of frozen layers.
 func (j *Job) FeatureCache() int64 { return min(j.featureBytes(), int64(j.Spec.Workers.Features)<<20) }
-
-// setFeatureCache has the frozen layers compute each record once: the cache has room for all, and
-// a record stays in its lane, and so with its worker.
-func setFeatureCache(d *draft.Draft, j *Job) {
-	if need := int(min(j.featureBytes()>>20+1, maxFeatureCache>>20)); need > d.Workers.Features {
-		d.Set("workers.features", need)
-	}
-	if j.Plan.Features() > 0 && len(d.Augment) == 0 {
-		d.Set("shuffle", "lane")
-	}
-}
 
 // MemoryNote says how much memory each worker needs, with the fewest and the most workers. It is
 // empty for a job that needs less than a gigabyte and has no pretrained model.

@@ -17,7 +17,7 @@
 // result, Job.Spec, is a complete job that gives the same bits when it is run again. For "model: auto", New
 // begins with Complete, which chooses the model from the data.
 //
-// A job with the field scale is first resolved as for one machine, and then planned for its cluster (scale.go).
+// A job with the field scale is first resolved as for one machine, and then planned for its cluster.
 //
 // A job that starts from a model of lockstep inherits from it what it leaves open. Pin does that too.
 //
@@ -38,11 +38,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -77,10 +75,9 @@ type Job struct {
 	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
 	Table *profile.Table
 
-	folders    *folderCheck   // nil from Fit
-	choice     *choice        // nil unless Resolve has planned the job for a cluster
-	isolated   [3]shard.Split // see Isolated; an array, so that a Job stays comparable
-	choseMixed bool           // the precision is the default of Resolve
+	folders  *folderCheck    // nil from Fit
+	planned  resolve.Scaling // zero unless Resolve has planned the job for a cluster
+	isolated [3]shard.Split  // see Isolated; an array, so that a Job stays comparable
 }
 
 // Split is one part of a job's data.
@@ -108,7 +105,7 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 	if err != nil {
 		return nil, err
 	}
-	announceWeights(ctx, j.Spec)
+	resolve.AnnounceWeights(ctx, j.Spec)
 	if err := start(j); err != nil {
 		return nil, err
 	}
@@ -116,74 +113,6 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 		return nil, err
 	}
 	j.folders = checkFolders(j, false)
-	return j, nil
-}
-
-// Resolve is New without loading the weights to start from. The Spec of the result has every
-// setting that a job with pretrained models leaves open.
-func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
-	ctx, end := parsecache.With(ctx)
-	defer end()
-	if spec.Auto != nil {
-		progress.Report(ctx, "choosing a model for the training data", 0, 0)
-	}
-	spec, table, err := Complete(ctx, spec, root)
-	if err == nil {
-		announceWeights(ctx, spec)
-		spec, err = Pin(ctx, spec, root, Downloads{})
-	}
-	if err != nil {
-		return nil, err
-	}
-	if spec, err = tasks.Claim(ctx, spec, root); err != nil { // a task may refuse layers that misread its data
-		return nil, err
-	}
-	start, _ := startmodel.Read(spec, root) // OriginOf reports an error
-	j, err := resolveGrowing(keepSplitter(spec, start), start, func(spec *job.Spec) (*Job, error) { return resolvePinned(ctx, spec, root, start) })
-	if err == nil {
-		j.Table = table
-	}
-	return j, err
-}
-
-// resolvePinned reads the data of a complete and pinned job, and fills in the defaults that depend on them.
-func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *startmodel.Model) (*Job, error) {
-	old, err := weights.OriginOf(&spec.Start, root)
-	if err != nil {
-		return nil, spec.Explain(err)
-	}
-	var own int // classes of the data alone
-	data, seen, err := dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error {
-		own = len(m.ClassNames())
-		return adapt(spec, old, m)
-	})
-	if err != nil {
-		return nil, spec.Explain(err)
-	}
-	progress.Report(ctx, "fitting the model to the data", 0, 0)
-	plan := (*Job).planned
-	if leavesPrecisionOpen(spec) {
-		plan = (*Job).plannedWithPrecision
-	}
-	if spec, err = keepDraws(spec, start, data.Train); err != nil {
-		return nil, err
-	}
-	if spec, err = withDefaults(spec, data, (&heir{draft.Draft{Spec: spec}, start}).sameTask()); err != nil {
-		return nil, err
-	}
-	j, err := fit(spec, root, data)
-	if err != nil {
-		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
-	}
-	if j, err = j.withMuonDefaults(data); err == nil {
-		j, err = plan(j, data)
-	}
-	if err != nil {
-		return nil, err
-	}
-	j.isolate(start)
-	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), unreadColumns(spec, start, seen.Train), j.leaks(start))
-	j.Data = seen
 	return j, nil
 }
 
@@ -254,7 +183,7 @@ func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job)
 	}
 	old, err := startmodel.Read(spec, root)
 	if err != nil {
-		return nil, spec.Explain(fieldError{"start.weights", err})
+		return nil, spec.Explain(nn.Error{Path: "start.weights", Msg: err.Error()})
 	}
 	j.isolate(old)
 	return j, nil

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
-	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -50,7 +48,8 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 }
 
 func (u Use) prepare(ctx context.Context) (*Job, error) {
-	spec, err := u.job(ctx)
+	use := finetune.Use{Model: u.Model, Text: u.Text, Target: u.Target, Labeled: u.Labeled}
+	spec, err := resolve.Published(ctx, use, u.Overrides, resolve.Downloads(u.Downloads))
 	if err != nil {
 		return nil, err
 	}
@@ -93,43 +92,4 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 	j.Inference = j.Plan
 	j.folders = checkFolders(j, p.Output == pretrained.Tokens && u.Labeled == "")
 	return j, j.loadWeights()
-}
-
-// job returns the job that describes the use.
-func (u Use) job(ctx context.Context) (*job.Spec, error) {
-	base := ""
-	for _, override := range u.Overrides {
-		if name, ok := strings.CutPrefix(override, "model.base="); ok {
-			base = name
-		}
-	}
-	s, err := newPinner(&job.Spec{}, "", u.Downloads).open(ctx, u.Model, base)
-	if err != nil {
-		return nil, err
-	}
-	kind, err := pretrained.KindOf(s.Config)
-	if err != nil {
-		return nil, err
-	}
-	p := tasks.Published(finetune.Use{Model: u.Model, Text: u.Text, Target: u.Target, Labeled: u.Labeled, Folder: s.Folder, Kind: kind})
-	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\n"+
-		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", p.Data, s.name, p.Output)
-	if p.Loss != "" {
-		text += "loss: " + p.Loss + "\n"
-	}
-	if p.Output == pretrained.Tokens { // a lane of one record needs the least memory
-		u.Overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, u.Overrides)
-	}
-	spec, err := job.Decode(u.Model, []byte(text), u.Overrides)
-	switch {
-	case err != nil || nn.BaseLoss(spec.Net.Loss) != "cross_entropy" || len(spec.Pretrained) == 0:
-		return spec, err
-	case spec.Pretrained[0].Output == pretrained.Embedding: // of a classifier, by an override
-		return spec.With(job.Setting{Path: "loss", Value: "mse"})
-	case spec.Has("metrics"):
-		return spec, nil
-	case p.Metrics != nil:
-		return spec.With(job.Setting{Path: "metrics", Value: p.Metrics})
-	}
-	return spec.With(job.Setting{Path: "metrics", Value: []string{"accuracy"}})
 }

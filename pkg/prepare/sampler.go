@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -29,24 +28,9 @@ func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Dealer, error) {
 	return d, nil
 }
 
-// drawRecords returns how many of a job's training records belong to one epoch.
-func drawRecords(spec *job.Spec, all int64) int { return max(int(all)/max(spec.Draws, 1), 1) }
-
-// keepDraws gives a job the draws of its start model and their order, if it has the same training records.
-// Other records need not consist of draws.
-func keepDraws(spec *job.Spec, start *startmodel.Model, train *shard.Manifest) (*job.Spec, error) {
-	old := start.Training
-	if old == nil || old.Draws <= 1 || spec.Has("draws") || start.Splits[shard.Train].SHA256 != startmodel.Digest(train) {
-		return spec, nil
-	}
-	h := &heir{draft.Draft{Spec: spec}, start}
-	h.copy(old, "draws", "shuffle")
-	return h.Apply()
-}
-
 // checkBatchLoss refuses data that a loss of the whole batch cannot compute.
 func (j *Job) checkBatchLoss() error {
-	entries, _ := j.Spec.Value(draft.BatchLossField).(list)
+	entries, _ := j.Spec.Value(draft.BatchLossField).([]any)
 	if len(entries) == 0 {
 		return nil
 	}
@@ -55,7 +39,7 @@ func (j *Job) checkBatchLoss() error {
 	}
 	var sizes []int
 	for _, entry := range entries {
-		fields, _ := entry.(object)
+		fields, _ := entry.(map[string]any)
 		records, _ := fields["records"].(int64)
 		if records == 0 { // any size
 			return nil

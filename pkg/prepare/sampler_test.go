@@ -7,9 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 const lossOfEight = "loss={composed: {name: total, like: raw, layers: [{subtract: {from: [output, target]}}], batch: [{records: 8, layers: [flatten, reduce]}]}}"
@@ -41,30 +39,5 @@ func TestBatchLossIsCheckedAgainstTheData(t *testing.T) {
 		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", set, err, want)
 		}
-	}
-}
-
-func TestBatchStaysForItsLossAndForSmallDraws(t *testing.T) {
-	root := scaleRoot(t)
-	for grows, sets := range map[bool][][]string{true: {nil}, false: {{"draws=40", "epochs=80000"}, {lossOfEight, "loss.composed.batch[0].records=0"}}} {
-		for _, set := range sets {
-			p := newPlanner(resolveScaled(t, root, decodeScaled(t, tunedLayers, set...)), job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e8, Adjust: job.AdjustableSettings()})
-			if c := p.bestGrowth(variant{machines: 8, lanes: 8}); (c.growth > 1) != grows {
-				t.Errorf("%q: the batch grows %d times", set, c.growth)
-			}
-		}
-	}
-}
-
-func TestDefaultLengthCountsOneDraw(t *testing.T) {
-	length := func(draws int64) string {
-		spec, err := withDefaults(decodeScaled(t, ownLayers, eight, fmt.Sprint("draws=", draws)), dataset.Manifests{Train: &shard.Manifest{Records: 2000 * draws}}, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return fmt.Sprint(spec.Epochs, " epochs in batches of ", spec.GlobalBatch)
-	}
-	if one, many := length(1), length(50); one != many {
-		t.Errorf("one draw: %s; 50 draws: %s", one, many)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -35,7 +36,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
 	}
-	warnings = append(warnings, slices.Concat(tasks.Of(j.Spec).Warnings(j.Spec, &j.Train.Manifest.Fit), j.calibrationWarnings(), j.answerWarnings(), j.loraWarnings(), j.scaleWarnings(), j.qualityWarnings())...)
+	warnings = append(warnings, slices.Concat(tasks.Of(j.Spec).Warnings(j.Spec, &j.Train.Manifest.Fit), j.calibrationWarnings(), j.answerWarnings(), resolve.LoRAWarnings(j.Spec), j.planned.Warnings())...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}

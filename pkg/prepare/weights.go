@@ -1,15 +1,6 @@
 package prepare
 
 import (
-	"context"
-	"iter"
-	"slices"
-	"strings"
-
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
@@ -21,25 +12,6 @@ func (j *Job) WithWeights() (*Job, error) {
 		return nil, err
 	}
 	return &loaded, nil
-}
-
-// announceWeights reports that the files which a job starts from are about to be read. It names each
-// model or file once, without its revision or credentials.
-func announceWeights(ctx context.Context, spec *job.Spec) {
-	var names []string
-	for _, fields := range []iter.Seq2[string, string]{spec.Models(), spec.Start.Fields()} {
-		for _, name := range fields {
-			if ref, err := hub.ParseRef(name); err == nil {
-				name = hub.Scheme + ref.Repo
-			}
-			if name = pathscope.Redact(name); !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
-	if len(names) > 0 {
-		progress.Report(ctx, "reading "+strings.Join(names, " and "), 0, 0)
-	}
 }
 
 // loadWeights makes the plans start from the job's weights.

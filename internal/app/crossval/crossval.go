@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -65,7 +66,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 	for number := 1; number <= v.Count; number++ {
 		f := &Fold{Number: number, Test: maps.Clone(split)}
 		f.Test["fold"] = number
-		if f.Spec, err = v.File.Reader.Decode(v.File.Path, spec.Canonical(), f.settings(spec)); err != nil {
+		if f.Spec, err = v.File.Reader.Decode(v.File.Path, resolve.Text(spec), f.settings(spec)); err != nil {
 			return nil, usererr.Usage(err)
 		}
 		if folds = append(folds, f); !local {
@@ -127,7 +128,7 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 // train runs a fold as a job, records it as a run, and downloads its model if that is needed.
 func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root string) error {
 	began := time.Now()
-	answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: f.Spec.Canonical(), FileName: v.File.Path, DataRoot: root})
+	answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -121,7 +122,7 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
 		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
 		f.SearchDropped = tune.HasSearch(request.JobYaml)
-		request.JobYaml, request.Overrides = spec.Canonical(), nil
+		request.JobYaml, request.Overrides = resolve.Text(spec), nil
 	}
 	request.DataRoot = root
 	return spec, request, nil

@@ -7,8 +7,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -44,7 +44,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
-	if spec, err = Pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 && spec.Scale == nil && !draft.LacksMuonRate(spec) {
+	if spec, err = Pin(ctx, spec, root, warn); err != nil || !resolve.NeedsData(spec) {
 		return spec, err
 	}
 	j, err := prepare.Resolve(ctx, spec, root)

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -47,7 +48,7 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 		if note := j.PrecisionNote(); note != "" { // the coordinator gets it as named
 			fmt.Fprintln(log, note)
 		}
-		fitted.JobYaml, fitted.Overrides = j.Spec.Canonical(), []string{"workers.labels=null"}
+		fitted.JobYaml, fitted.Overrides = resolve.Text(j.Spec), []string{"workers.labels=null"}
 	}
 	fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.min=", workers))
 	return fitted, nil

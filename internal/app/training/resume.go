@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -147,7 +148,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 	}
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), runner.TotalSteps(reader, j)
-	r.kept.Runs(string(j.GetSpecYaml()))
+	r.kept.Runs(string(defaults.Unmarked(j.GetSpecYaml())))
 	if err := r.kept.Save(); err != nil {
 		fmt.Fprintln(warn, "lockstep: warning:", err)
 	}

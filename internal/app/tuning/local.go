@@ -1,6 +1,8 @@
 package tuning
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,9 +17,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -47,7 +52,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	}
 	t.warn(warnings)
 	fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
-	report, err := t.runAsBegun(ctx, spec)
+	report, err := t.runAsBegun(ctx, request.GetDataRoot())
 	if errors.Is(err, tune.ErrOther) {
 		return nil, usererr.Usage(err)
 	}
@@ -74,10 +79,49 @@ func (t *Tuning) report(trial tune.Trial) {
 	}
 }
 
+// runAsBegun is runStudy with the defaults that the search has begun with.
+func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Report, err error) {
+	given, current := t.job, defaults.Of(t.job.Resolved).Version
+	versions := []defaults.Version{current}
+	if stored, ok := tune.Begun(t.StudyFile); ok {
+		versions = resolve.SearchVersions(stored.Defaults, stored.Edition < edition.First)
+	}
+
+	for _, v := range versions {
+		t.job = *given.WithDefaults(v)
+		if v != current {
+			spec, failed := t.resolve(ctx, nil, root)
+			if failed != nil {
+				return nil, cmp.Or(err, failed)
+			}
+			t.job.Resolved = spec
+		}
+		if report, err = t.runStudy(ctx); !errors.Is(err, tune.ErrOther) {
+			break
+		}
+	}
+	if err == nil && !bytes.Equal(t.job.Resolved.Canonical(), given.Resolved.Canonical()) {
+		fmt.Fprintf(t.On.Log, "lockstep: the search of %s has kept the defaults with which it began\n", t.StudyFile)
+	}
+	return report, err
+}
+
+// resolve returns the job of a trial with its defaults.
+func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*job.Spec, error) {
+	spec, err := t.job.Trial(settings)
+	if err != nil {
+		return nil, err
+	}
+	return jobfile.Resolve(ctx, spec, root, t.On.Log)
+}
+
 // runStudy starts the cluster and runs the trials that the study file lacks.
 func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) {
 	s := t.job.Study(t.Plan, t.Parallel)
-	s.Job = hfconfig.Strip(s.Job) // so that a study of release 0.6 continues
+	if s.Job, err = resolve.SearchKey(t.job.Resolved); err != nil {
+		return nil, err
+	}
+	s.Defaults = defaults.Of(t.job.Resolved).Version
 	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
 	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
 	s.Finished = func(trial tune.Trial) {
@@ -142,21 +186,18 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 
 // request returns the job of a trial with its part of the workers.
 func (t *Tuning) request(ctx context.Context, trial tune.Trial) (*pb.SubmitRequest, error) {
-	spec, err := t.job.Trial(trial.Settings)
+	root, err := t.File.Root()
 	if err != nil {
 		return nil, err
 	}
-	root, err := t.File.Root()
-	if err == nil {
-		spec, err = jobfile.Resolve(ctx, spec, root, t.On.Log)
-	}
+	spec, err := t.resolve(ctx, trial.Settings, root)
 	if err != nil {
 		return nil, err
 	}
 	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
 	limits := []string{"workers.min=1", "workers.labels=null", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
 	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
-		return &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: t.File.Path, DataRoot: root, Overrides: limits}, nil
+		return &pb.SubmitRequest{JobYaml: resolve.Text(spec), FileName: t.File.Path, DataRoot: root, Overrides: limits}, nil
 	}
 	return &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}, nil
 }

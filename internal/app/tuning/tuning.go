@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -200,7 +201,7 @@ func (t *Tuning) conclude(report *tune.Report, best *tune.Trial, id string) (*Re
 		return nil, err
 	}
 	r := &Result{Search: id, Metric: t.Objective.Metric, Split: t.Objective.Split, Best: best, Result: t.Objective.Signed(best.Result), Job: t.Out,
-		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: spec.Canonical()}
+		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: resolve.Text(spec)}
 	if t.Out == "" {
 		return r, nil
 	}

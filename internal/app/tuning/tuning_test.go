@@ -10,6 +10,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -100,22 +102,25 @@ func TestStudyOfRelease06KeepsItsColumns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !tune.Predates("study", 9) || tune.Predates("study", 8) || tune.Predates("absent", 9) {
-		t.Error("only a study of edition 8 predates edition 9")
+	if stored, ok := tune.Begun("study"); !ok || stored != (tune.Beginning{Edition: 8}) {
+		t.Errorf("the study began as %+v", stored)
 	}
+	if _, ok := tune.Begun("absent"); ok {
+		t.Error("a missing study has begun")
+	}
+
 	s := Tuning{File: jobfile.File{Path: "job.yaml"}}
 	s.On.Log = io.Discard
-	spec, _, err := s.prepare(t.Context())
-	if err == nil {
-		_, err = s.keepReleased(t.Context(), spec)
+	if _, _, err := s.prepare(t.Context()); err != nil {
+		t.Fatal(err)
 	}
-	if err == nil {
-		spec, err = s.job.Trial(nil)
-	}
+	s.job = *s.job.WithDefaults(defaults.Release06)
+	spec, err := s.resolve(t.Context(), nil, ".")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := s.job.Resolved; spec.Data.Rules() != 4 || !r.Has("data.columns.c") || r.Has("data.rules") || r.Has("calibrate") {
-		t.Errorf("trials have the rules %d, and the study is of\n%s", spec.Data.Rules(), r.Canonical())
+	key, err := resolve.SearchKey(spec)
+	if err != nil || spec.Data.Rules() != 4 || !spec.Has("data.columns.c") || spec.Has("calibrate") || strings.Contains(string(key), "rules") {
+		t.Errorf("trials have the rules %d, and the study is of\n%s\n%v", spec.Data.Rules(), key, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -94,15 +95,13 @@ func asClasses(c *profile.Column, rows int64) string {
 // Held-out fractions shrink so that a split has at most about MaxHeldOut records. Fewer than
 // minValidated records leave too few for early stopping.
 const (
-	TestFraction       = 0.2
-	validationFraction = 0.1
-	MaxHeldOut         = 20_000
-	minValidated       = 100
+	MaxHeldOut   = 20_000
+	minValidated = 100
 )
 
-// WithSplits returns the data with random test and validation splits where it has none, and about how many of
+// withSplits returns the data with random test and validation splits where it has none, and about how many of
 // the records remain for training.
-func WithSplits(data dataset.Spec, records int, classes bool) (dataset.Spec, int) {
+func withSplits(t defaults.Table, data dataset.Spec, records int, classes bool) (dataset.Spec, int) {
 	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
 		if split.IsZero() {
 			split.Fraction, split.Stratify = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000), stratify
@@ -112,34 +111,41 @@ func WithSplits(data dataset.Spec, records int, classes bool) (dataset.Spec, int
 		}
 		records -= int(float64(records) * fraction)
 	}
-	holdOut(&data.Test, TestFraction, classes && data.Validation.Group+data.Validation.Time == "")
+	holdOut(&data.Test, t.TestFraction, classes && data.Validation.Group+data.Validation.Time == "")
 	if records >= minValidated || !data.Validation.IsZero() {
-		holdOut(&data.Validation, validationFraction, false)
+		holdOut(&data.Validation, t.ValidationFraction, classes && t.StratifiesValidation)
 	}
 	return data, max(records, 1)
 }
 
-// SetSplits sets the splits that WithSplits adds, and returns about how many of the records remain for training.
+// SetSplits sets the splits that withSplits adds, and returns about how many of the records remain for training.
 func (a *AutoJob) SetSplits(records int, classes bool) int {
-	data, records := WithSplits(a.Data, records, classes)
-	test := object{"fraction": data.Test.Fraction}
-	if data.Test.Stratify {
-		test["stratify"] = true
-	}
-	if a.Set("data.test", test); !data.Validation.IsZero() {
-		a.Set("data.validation", object{"fraction": data.Validation.Fraction})
+	data, records := withSplits(a.Defaults(), a.Data, records, classes)
+	a.setSplit("data.test", data.Test)
+	if !data.Validation.IsZero() {
+		a.setSplit("data.validation", data.Validation)
 	}
 	return records
 }
 
+func (a *AutoJob) setSplit(path string, split dataset.Files) {
+	fields := object{"fraction": split.Fraction}
+	if split.Stratify {
+		fields["stratify"] = true
+	}
+	a.Set(path, fields)
+	a.Because(path, "held out at random, at most about %d records", MaxHeldOut)
+	a.Because(path+".stratify", "keeps the proportions of the classes")
+}
+
 // Review is dataset.ReviewIdentifiers with the splits that an automatic job adds to the data.
-func Review(ctx context.Context, data dataset.Spec, root string, t *profile.Table) error {
+func Review(ctx context.Context, d defaults.Table, data dataset.Spec, root string, t *profile.Table) error {
 	o, ok := data.Options.(*dataset.CSV)
 	if !ok || o.Target == "" {
 		return nil
 	}
 	target := t.Column(o.Target)
-	data, _ = WithSplits(data, int(t.Rows-target.Missing), len(o.Targets) < 2 && target.Type == profile.Category)
+	data, _ = withSplits(d, data, int(t.Rows-target.Missing), len(o.Targets) < 2 && target.Type == profile.Category)
 	return dataset.ReviewIdentifiers(ctx, data, root, t)
 }
 
@@ -154,11 +160,6 @@ const Hold = 0.6
 func SuitsMuon(s *job.Spec) bool {
 	kind := s.Net.Schedule.Kind
 	return len(s.Pretrained) == 0 && s.Start.Weights == "" && (!s.Has("schedule") || kind == "cosine" || kind == "one_cycle")
-}
-
-// LacksMuonRate reports whether a job names Muon without a learning rate, so that resolving may choose its settings.
-func LacksMuonRate(s *job.Spec) bool {
-	return s.Net.Optimizer.Kind == "muon" && s.Net.Optimizer.Fields["lr"] == nil
 }
 
 // AutoTraining holds the defaults of an automatic job's training.

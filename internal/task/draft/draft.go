@@ -42,6 +42,9 @@ func (d *Draft) Replace(path string, value any) {
 
 // Apply applies the settings to the job, and returns it.
 func (d *Draft) Apply() (*job.Spec, error) {
+	if len(d.Settings) == 0 {
+		return d.Spec, nil
+	}
 	spec, err := d.With(d.Settings...)
 	if err != nil {
 		return nil, err

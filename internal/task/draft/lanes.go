@@ -40,6 +40,9 @@ type Size struct {
 	RateFactor float64
 }
 
+// Rate returns a default learning rate for the batch.
+func (s Size) Rate(usual float64) float64 { return ScaleRate(usual, s.RateFactor) }
+
 // stretch returns by how much to lengthen the training, in records, because the job asks for more lanes.
 func (s Size) stretch() float64 { return math.Sqrt(float64(s.Batch) / float64(s.Usual)) }
 

@@ -21,7 +21,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" {
 		return nn.Error{Path: "model", Msg: "a recommender reads only the ids of users and items; leave out the encoder"}
 	}
-	a.Set("data.test", object{"fraction": draft.TestFraction})
+	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
 	a.SetRefit()
 	if _, err := a.Apply(); err != nil {
 		return err

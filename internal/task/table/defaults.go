@@ -48,7 +48,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	a.findTexts()
 	a.chooseTypes(targets)
 	if start == nil {
-		if err := draft.Review(ctx, a.Data, a.Root, a.Table); err != nil {
+		if err := draft.Review(ctx, a.Defaults(), a.Data, a.Root, a.Table); err != nil {
 			return err
 		}
 	}
@@ -102,8 +102,12 @@ func (a *auto) checkEncoders() error {
 func (a *auto) setCalibration(targets []profile.Column) bool {
 	classifies := len(targets) == 1 && targets[0].Type == profile.Category && a.MinimizesLogLoss()
 	if classifies && (a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || !a.Sets("data.validation")) {
+		if a.Has("calibrate") || !a.Defaults().CalibratesClasses {
+			return a.Calibrate
+		}
 		a.Set("calibrate", true)
-		return a.Calibrate || !a.Has("calibrate")
+		a.Because("calibrate", "a classifier with an encoder, or without early stopping, tends to be overconfident")
+		return true
 	}
 	return false
 }

@@ -82,7 +82,7 @@ func complete(_ context.Context, a *draft.AutoJob) error {
 		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder alone; " +
 			"name one, as in --model hf://google-bert/bert-base-cased, or in a job file as model"}
 	}
-	a.Set("data.test", object{"fraction": draft.TestFraction})
+	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
 	a.Replace("model", []any{object{"pretrained": object{"model": a.Auto.TextEncoder}}})
 	return nil
 }

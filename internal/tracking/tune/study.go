@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
@@ -22,6 +23,8 @@ var ErrStopped = errors.New("stopped by successive halving")
 
 // Study is a search with its trials.
 type Study struct {
+	// Defaults is the version of the defaults that the trials get, for the study file.
+	Defaults defaults.Version
 	// ID names the study in its runs. Do replaces it with the stored one if it resumes a study.
 	ID     string
 	Search *Search
@@ -69,14 +72,14 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 	if err := s.load(ctx); err != nil {
 		return nil, err
 	}
-	if b := &s.report.Baseline; !b.Complete() || b.Edition != edition.Newest {
+	if b := &s.report.Baseline; !b.Complete() || b.Edition < edition.First {
 		*b = Trial{}
 	}
 	if _, err := s.Continue(ctx, s.report); err != nil {
 		return nil, err
 	}
-	// Another edition's result is not exactly what this build gets from the job file.
-	for best := s.report.Best(); best != nil && best.Edition != edition.Newest; best = s.report.Best() {
+	// A result from before the first edition that this build computes is not exactly what it gets from the job file.
+	for best := s.report.Best(); best != nil && best.Edition < edition.First; best = s.report.Best() {
 		if err := s.trainAlone(ctx, best); err != nil {
 			return nil, err
 		}

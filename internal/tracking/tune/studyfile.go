@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
@@ -24,6 +25,8 @@ type studyFile struct {
 	Version int    `json:"version"`
 	ID      string `json:"id,omitempty"`
 	Search  string `json:"search"` // Study.key
+	// Defaults is Study.Defaults; 0 up to release 0.7.
+	Defaults defaults.Version `json:"defaults,omitempty"`
 	// Data holds Study.Digests; nil in files of builds that did not record them.
 	Data     map[string]string `json:"data,omitempty"`
 	Baseline Trial             `json:"baseline,omitzero"`
@@ -169,17 +172,32 @@ func (s *Study) saveLocked() error {
 	if s.File == "" {
 		return nil
 	}
-	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
+	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Defaults: s.Defaults, Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
 	if err != nil {
 		return err
 	}
 	return atomicfile.Write(s.File, atomicfile.Bytes(append(text, '\n')))
 }
 
-// Predates reports whether a study file has a result from before an edition. Study.Do reports a file that cannot be read.
-func Predates(file string, edition uint32) bool {
+// Beginning says how a stored search began.
+type Beginning struct {
+	// Defaults is 0 if the file does not name them.
+	Defaults defaults.Version
+	// Edition is the oldest among its results.
+	Edition uint32
+}
+
+// Begun returns the beginning of a study file, or false if that has no result. Study.Do reports a file that cannot be read.
+func Begun(file string) (b Beginning, ok bool) {
 	var f studyFile
 	text, err := os.ReadFile(file)
-	return err == nil && json.Unmarshal(text, &f) == nil &&
-		slices.ContainsFunc(f.Trials, func(t Trial) bool { return t.Done && t.Error == "" && t.Edition < edition })
+	if err != nil || json.Unmarshal(text, &f) != nil {
+		return b, false
+	}
+	for _, t := range f.Trials {
+		if t.Done && t.Error == "" && (!ok || t.Edition < b.Edition) {
+			b, ok = Beginning{f.Defaults, t.Edition}, true
+		}
+	}
+	return b, ok
 }

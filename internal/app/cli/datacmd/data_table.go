@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -65,7 +66,7 @@ func profileTable(ctx context.Context, f *jobfile.File, spec dataset.Spec) (*pro
 		}
 		return t, nil
 	}
-	return t, draft.Review(ctx, spec, f.DataRoot, t)
+	return t, draft.Review(ctx, defaults.Newest.Table(), spec, f.DataRoot, t)
 }
 
 // printProfile describes a table within profileWidth columns.

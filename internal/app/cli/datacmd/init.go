@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -70,7 +71,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	}
 	comments := jobComments(f.Table)
 	maps.Copy(comments, tasks.Of(spec).Comments)
-	text := spec.Commented(comments)
+	text := defaults.Of(spec).AddTo(spec.Commented(comments))
 	if out == "" {
 		_, err := display.Raw(cmd.OutOrStdout()).Write(text)
 		return err

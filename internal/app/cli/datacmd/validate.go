@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -79,7 +80,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			case asJSON:
 				return display.JSONLine(out, viewChecked(c))
 			case resolved:
-				_, err := display.Raw(out).Write(c.Spec.Canonical())
+				_, err := display.Raw(out).Write(resolve.Text(c.Spec))
 				return err
 			}
 			return errors.Join(PrintTypes(&f, out), printChecked(c, out, layers))
@@ -208,7 +209,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	}
 	var resolved string
 	if len(c.Spec.Pretrained) > 0 || c.Automatic || c.Spec.Scale != nil || c.Spec.Net.Optimizer.Kind == "muon" {
-		resolved = string(c.Spec.Canonical())
+		resolved = string(resolve.Text(c.Spec))
 	}
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),

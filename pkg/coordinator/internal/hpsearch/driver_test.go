@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -38,7 +38,6 @@ type fakeCluster struct {
 	intake  *intake.Intake
 	search  string
 	invalid string      // the setting that Check refuses
-	added   string      // what Check adds to a job
 	full    atomic.Bool // Queue fails
 
 	mu      sync.Mutex // guards what follows
@@ -94,7 +93,7 @@ func (c *fakeCluster) Check(_ context.Context, _ *cluster.Search, r *pb.SubmitRe
 	if slices.Contains(r.Overrides, c.invalid) {
 		return nil, status.Error(codes.InvalidArgument, "bad seed")
 	}
-	return &cluster.Submit{Name: "flats", Spec: []byte(string(r.JobYaml) + c.added), Settings: r.Overrides, Epochs: 1, StepsPerEpoch: 1, Lanes: 2, MinWorkers: 1, MaxWorkers: 2}, nil
+	return &cluster.Submit{Name: "flats", Spec: r.JobYaml, Settings: r.Overrides, Epochs: 1, StepsPerEpoch: 1, Lanes: 2, MinWorkers: 1, MaxWorkers: 2}, nil
 }
 
 func (c *fakeCluster) Queue(_ context.Context, op cluster.Submit) (string, error) {
@@ -179,23 +178,20 @@ func TestTrialWaitsForRoomAndFailsForItsSettings(t *testing.T) {
 	})
 }
 
-func TestSearchOfRelease06KeepsItsDefaults(t *testing.T) {
-	for released, want := range map[bool][]string{false: nil, true: {"precision=float32", "calibrate=false", "data.rules=4"}} {
+func TestTrialsGetTheDefaultsOfTheirSearch(t *testing.T) {
+	const later = defaults.Release07 + 1
+	for want, store := range map[defaults.Version]func(*cluster.StartSearch){
+		defaults.Release06: func(op *cluster.StartSearch) { op.DefaultPrecision = false },
+		defaults.Release07: func(*cluster.StartSearch) {},
+		later:              func(op *cluster.StartSearch) { op.Spec = defaults.Mark{Version: later, Resolved: true}.AddTo(op.Spec) },
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newFakeCluster(t, func(op *cluster.StartSearch) { op.DefaultPrecision = op.DefaultPrecision && !released })
-			c.added = "precision: mixed\ncalibrate: true\n"
+			c := newFakeCluster(t, store)
 			c.lead()
-			c.endTrial(1, want...)
+			c.endTrial(1)
+			if got := defaults.MarkOf(c.read().Jobs()[0].Spec); got != (defaults.Mark{Version: want}) {
+				t.Errorf("the trial has the mark %+v, want version %d", got, want)
+			}
 		})
-	}
-}
-
-func TestSearchOfRelease06KeepsTheRateOfMuon(t *testing.T) {
-	for optimizer, want := range map[string]bool{"muon": true, "{muon: {adamw_lr_factor: 0.5}}": true, "{muon: {lr: 0.01}}": false, "{muon: 0.01}": false, "adam": false} {
-		s := &trials{baseline: &pb.SubmitRequest{}, search: &cluster.Search{}}
-		s.search.Spec = []byte("name: a\noptimizer: " + optimizer + "\nepochs: 1\n")
-		if got := s.request(tune.Trial{}).Overrides; slices.Contains(got, "optimizer.muon.lr=0.004") != want {
-			t.Errorf("%s: %q", optimizer, got)
-		}
 	}
 }

@@ -1,7 +1,6 @@
 package hpsearch
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,13 +39,11 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 		return err
 	}
 	s := &trials{Driver: d, leading: leading, search: h, baseline: baselineOf(request, h.Data)}
-	read, err := d.Intake.Search(ctx, intake.Request{Job: s.baseline, Search: request, Resolved: h.Spec})
+	read, err := d.Intake.Search(ctx, intake.Request{Job: s.baseline, Search: request, Resolved: h.Spec, Before07: !h.DefaultPrecision})
 	if err != nil {
 		return err
 	}
-	if !h.DefaultPrecision && read.Rules > 4 { // it is of release 0.6 or older
-		s.baseline.Overrides = append(s.baseline.Overrides, "data.rules=4")
-	}
+	s.baseline.JobYaml = read.JobYAML
 	if s.report, err = reportOf(h); err != nil {
 		return err
 	}
@@ -223,46 +220,14 @@ func (s *trials) awaitTurn(ctx context.Context, index int) (string, error) {
 // request returns the job of a trial.
 func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
 	r := proto.CloneOf(s.baseline)
-	if !s.search.DefaultPrecision && lacksMuonRate(s.search.Spec) { // release 0.6 chose no settings of Muon either
-		r.Overrides = append(r.Overrides, "optimizer.muon.lr=0.004")
-	}
 	r.Overrides = append(r.Overrides, t.Settings...)
 	return r
-}
-
-// releasedDefaults returns the overrides that undo the defaults which a trial has got, and which release 0.6 did not give
-// to the baseline. Both are canonical job files.
-func releasedDefaults(baseline, trial []byte) (overrides []string) {
-	gained := func(line string) bool {
-		return bytes.Contains(trial, []byte(line)) && !bytes.Contains(baseline, []byte(line))
-	}
-	if gained("\nprecision: ") {
-		overrides = append(overrides, "precision=float32")
-	}
-	if gained("\ncalibrate: ") {
-		overrides = append(overrides, "calibrate=false")
-	}
-	return overrides
-}
-
-// lacksMuonRate reports whether a canonical job file has Muon without a learning rate.
-func lacksMuonRate(spec []byte) bool {
-	_, rest, _ := bytes.Cut(spec, []byte("\noptimizer: "))
-	line, _, _ := bytes.Cut(rest, []byte("\n"))
-	return string(line) == "muon" || bytes.HasPrefix(line, []byte("{muon: {")) && !bytes.Contains(line, []byte("lr: "))
 }
 
 // check returns the command that queues the job of a trial.
 func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	h := s.search
 	op, err := s.Jobs.Check(ctx, h, s.request(t))
-	if err == nil && !h.DefaultPrecision {
-		if kept := releasedDefaults(h.Spec, op.Spec); kept != nil {
-			r := s.request(t)
-			r.Overrides = append(kept, r.Overrides...) // the trial's own settings prevail
-			op, err = s.Jobs.Check(ctx, h, r)
-		}
-	}
 	if err != nil {
 		return nil, err
 	}

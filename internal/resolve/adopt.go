@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"context"
@@ -85,16 +85,19 @@ func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 	return all
 }
 
-// adoptStart replaces the layers that were chosen for the automatic job spec by those of its start model, if
+// adoptStart replaces the layers that were chosen for an automatic job by those of its start model, if
 // the job is for the same task. Other layers would not fit the weights, as they depend on the data.
-func adoptStart(ctx context.Context, a *draft.AutoJob, spec *job.Spec) (*job.Spec, error) {
-	completed := a.Spec
-	old, _ := startmodel.Read(spec, a.Root) // loading the weights reports an error
+func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
+	spec, completed := r.automatic, r.spec
+	if spec == nil || spec.Start.Weights == "" {
+		return completed, nil
+	}
+	old, _ := startmodel.Read(spec, r.root) // loading the weights reports an error
 	h := &heir{draft.Draft{Spec: spec}, old}
 	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 {
 		return completed, nil
 	}
-	if err := checkStartEncoders(ctx, a, old.Job); err != nil {
+	if err := r.checkStartEncoders(ctx, old.Job); err != nil {
 		return nil, spec.Explain(err)
 	}
 	if len(completed.Pretrained) != len(old.Job.Pretrained) && len(completed.Pretrained) > 0 ||
@@ -127,16 +130,16 @@ func adoptStart(ctx context.Context, a *draft.AutoJob, spec *job.Spec) (*job.Spe
 }
 
 // checkStartEncoders refuses an encoder that is not the start model's, whose weights would replace it.
-func checkStartEncoders(ctx context.Context, a *draft.AutoJob, old *job.Spec) error {
-	p := newPinner(a.Spec, a.Root, Downloads{})
-	for _, now := range a.Pretrained {
+func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error {
+	p := newPinner(r.spec, r.root, Downloads{})
+	for _, now := range r.spec.Pretrained {
 		i := slices.IndexFunc(old.Pretrained, func(then job.Pretrained) bool { return then.From == now.From })
 		if i < 0 {
 			continue
 		}
 		same, err := p.isModelOf(ctx, now.Model, old.Pretrained[i])
 		if err == nil && !same {
-			err = fmt.Errorf("%s was trained with another encoder than %s; remove the encoder to continue with the model's own, or remove start.weights", a.Start.Weights, now.Model)
+			err = fmt.Errorf("%s was trained with another encoder than %s; remove the encoder to continue with the model's own, or remove start.weights", r.spec.Start.Weights, now.Model)
 		}
 		if err != nil {
 			return fieldError{"model.auto", err}
@@ -216,10 +219,10 @@ func (h *heir) adoptSplits(from *job.Spec) {
 	if from == nil {
 		return
 	}
-	if inTrainingFile(from.Data.Test) {
+	if InTrainingFile(from.Data.Test) {
 		h.copy(from, "data.test")
 	}
-	if inTrainingFile(from.Data.Validation) {
+	if InTrainingFile(from.Data.Validation) {
 		h.copy(from, "data.validation")
 	}
 }
@@ -237,7 +240,7 @@ func (h *heir) adoptTraining(from *job.Spec) {
 			h.copy(from, "calibrate")
 		}
 		h.copy(from, "drop_last")
-		if from.InOrder && from.Draws <= 1 { // see keepDraws
+		if from.InOrder && from.Draws <= 1 { // see resolver.draws
 			h.copy(from, "shuffle")
 		}
 		if h.Sets("data.validation") || h.Sets("data.test") && !from.Has("data.validation") {

@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ import (
 
 // resolveGrowing returns the job that resolve makes of spec or, for data with new classes, of spec without
 // the settings that rule them out.
-func resolveGrowing(spec *job.Spec, start *startmodel.Model, resolve func(*job.Spec) (*Job, error)) (*Job, error) {
+func resolveGrowing(spec *job.Spec, start *startmodel.Model, resolve func(*job.Spec) (*Result, error)) (*Result, error) {
 	j, err := resolve(spec)
 	if err == nil || start.Job == nil {
 		return j, err
@@ -29,7 +29,7 @@ func resolveGrowing(spec *job.Spec, start *startmodel.Model, resolve func(*job.S
 	if len(settings) == 0 || openErr != nil {
 		return nil, err
 	}
-	if j, openErr = resolve(open); openErr == nil && countClasses(j.Train.Manifest) <= countClasses(start.Data) {
+	if j, openErr = resolve(open); openErr == nil && countClasses(j.Data.Train) <= countClasses(start.Data) {
 		return nil, err
 	}
 	return j, openErr

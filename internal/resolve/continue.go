@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"cmp"
@@ -16,15 +16,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// ReadData returns the manifests of a pinned job, with the classes, words and scales that it keeps from
-// the model that it starts from. Unlike Resolve, it does not require the job to fit its data.
+// ReadData returns the manifests of a pinned job, with the classes, words and scales that it keeps from its start model.
 func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifests, error) {
-	old, err := weights.OriginOf(&spec.Start, root)
-	if err != nil {
-		return dataset.Manifests{}, spec.Explain(err)
+	read, err := readData(ctx, spec, root)
+	return read.manifests, err
+}
+
+// reading is the result of reading the data of a job.
+type reading struct {
+	manifests dataset.Manifests
+	summary   *dataset.Summary
+	origin    *weights.Origin // of the start weights, or nil
+	classes   int             // of the data alone
+}
+
+func readData(ctx context.Context, spec *job.Spec, root string) (read reading, err error) {
+	if read.origin, err = weights.OriginOf(&spec.Start, root); err != nil {
+		return read, spec.Explain(err)
 	}
-	data, _, err := dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error { return adapt(spec, old, m) })
-	return data, spec.Explain(err)
+	read.manifests, read.summary, err = dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error {
+		read.classes = len(m.ClassNames())
+		return adapt(spec, read.origin, m)
+	})
+	return read, spec.Explain(err)
 }
 
 // adapt changes the fit of the training data to suit the model that the job starts from.
@@ -96,9 +110,10 @@ func dropCategories(m *shard.Manifest) {
 
 // explainClasses adds to the error of a network that does not fit where its classes are
 // from, if they are more than the data's own.
-func explainClasses(spec *job.Spec, old *weights.Origin, own int, classes []string, err error) error {
+func (read reading) explainClasses(spec *job.Spec, err error) error {
+	old, classes := read.origin, read.manifests.Train.ClassNames()
 	var problems, more job.Problems
-	if old == nil || own == len(classes) || !errors.As(err, &problems) {
+	if old == nil || read.classes == len(classes) || !errors.As(err, &problems) {
 		return err
 	}
 	known := min(len(old.Data.ClassNames()), len(classes))

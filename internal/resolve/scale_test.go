@@ -1,17 +1,21 @@
-package prepare
+package resolve_test
 
 import (
 	"bytes"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 const (
@@ -23,27 +27,19 @@ const (
 )
 
 func scaleRoot(t *testing.T) string {
-	root, table := sizedRoot(t), []byte("a,b,y\n")
+	root, table := t.TempDir(), []byte("a,b,y\n")
 	for i := range 20_000 {
 		table = fmt.Appendf(table, "%d,%d,%d.5\n", i%101, i%89, i%997)
 	}
 	hubtest.Write(t, root, "numbers.csv", string(table))
 	hubtest.Write(t, root, "texts.csv", hubtest.Texts(4000))
+	noError(t, os.CopyFS(filepath.Join(root, "bert"), os.DirFS(hubtest.Folder(t, "bert"))))
 	return root
 }
 
-func decodeScaled(t *testing.T, text string, set ...string) *job.Spec {
+func resolveScaled(t *testing.T, root string, spec *job.Spec) *prepare.Job {
 	t.Helper()
-	spec, err := job.Decode("job.yaml", []byte("name: scaled\n"+text), set)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return spec
-}
-
-func resolveScaled(t *testing.T, root string, spec *job.Spec) *Job {
-	t.Helper()
-	j, err := Resolve(t.Context(), spec, root)
+	j, err := prepare.Resolve(t.Context(), spec, root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +61,7 @@ func TestScaleWarnsOfFineTuningWithALargerBatch(t *testing.T) {
 		"model.mode=lora global_batch=256 scale.adjust=[global_batch,epochs]": "", // the data allow only twice that
 	} {
 		sets := append([]string{"scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"}, strings.Fields(set)...)
-		notes := strings.Join(resolveScaled(t, root, decodeScaled(t, sizedJobs()["texts"]+"epochs: 2000\n", sets...)).Notes(), "\n")
+		notes := strings.Join(resolveScaled(t, root, decode(t, sizedJobs()["texts"]+"epochs: 2000\n", sets...)).Notes(), "\n")
 		for _, risk := range []string{"may lose quality", "at a risk to the quality"} {
 			if strings.Contains(notes, risk) != (risk == want) {
 				t.Errorf("%s: want %q in: %s", set, want, notes)
@@ -80,7 +76,7 @@ func TestSuggestedScaleNamesItsRisk(t *testing.T) {
 	// With short texts the tiny encoder would gain nothing from more machines.
 	hubtest.Write(t, root, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" the ", 20)))
 	for text, risky := range map[string]bool{tunedLayers: false, sizedJobs()["texts"] + "epochs: 2000\nglobal_batch: 32\n": true} {
-		spec := decodeScaled(t, text)
+		spec := decode(t, text)
 		notes := resolveScaled(t, root, spec).SuggestScale(spec, &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 10e9})
 		if len(notes) != 1 || strings.Contains(notes[0], "may lose quality") != risky {
 			t.Errorf("want a risk: %t; got %q for\n%s", risky, notes, text)
@@ -89,7 +85,7 @@ func TestSuggestedScaleNamesItsRisk(t *testing.T) {
 }
 
 func TestScaleNoteWritesOutManyEpochs(t *testing.T) {
-	note := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll)).ScaleNote()
+	note := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, eight, adjustAll)).ScaleNote()
 	if !regexp.MustCompile(`\(\d{4} epochs\)`).MatchString(note) {
 		t.Error(note)
 	}
@@ -104,10 +100,10 @@ func TestScalePlansEveryKindOfJob(t *testing.T) {
 		"pretrained": sizedJobs()["texts"] + "epochs: 2000\n",
 	}) {
 		const cluster = "scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"
-		j := resolveScaled(t, root, decodeScaled(t, text, cluster, "scale.adjust=[epochs]", "workers.max=64"))
+		j := resolveScaled(t, root, decode(t, text, cluster, "scale.adjust=[epochs]", "workers.max=64"))
 		s := j.Spec
-		if s.Scale.Planned != 8 || s.Lanes%8 != 0 || s.Workers.Max != s.Lanes || s.Has("scale.adjust") || j.choice.speedup*slowestOfEight() < 3 {
-			t.Errorf("%s: expected 8 machines that are at least 3 times as fast if none is late, got %.2f:\n%s", kind, j.choice.speedup, s.Canonical())
+		if s.Scale.Planned != 8 || s.Lanes%8 != 0 || s.Workers.Max != s.Lanes || s.Has("scale.adjust") || speedup(t, j)*slowestOfEight() < 3 {
+			t.Errorf("%s: expected 8 machines that are at least 3 times as fast if none is late, got %.2f:\n%s", kind, speedup(t, j), s.Canonical())
 		}
 		if plan := j.Cost().Plan; plan.Machines != 8 || plan.BitsPerSecond != 10e9 || !strings.Contains(strings.Join(j.Notes(), "\n"), "scale: on 8 machines") {
 			t.Errorf("%s: plan %+v, notes %q", kind, plan, j.Notes())
@@ -126,25 +122,25 @@ func TestScaleKeepsWhatTheJobNames(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	fields := map[string]string{"global_batch": "global_batch", "lanes": "lanes", "lr": "optimizer", "warmup": "schedule", "epochs": "epochs"}
-	given := decodeScaled(t, tunedLayers)
-	free := resolveScaled(t, root, decodeScaled(t, tunedLayers, eight, adjustAll)).Spec
+	given := decode(t, tunedLayers)
+	free := resolveScaled(t, root, decode(t, tunedLayers, eight, adjustAll)).Spec
 	for name, field := range fields {
 		others := strings.Replace(strings.Replace(adjustAll, name+", ", "", 1), ", "+name, "", 1)
-		got, want := resolveScaled(t, root, decodeScaled(t, tunedLayers, eight, others)).Spec.Value(field), fmt.Sprint(given.Value(field))
+		got, want := resolveScaled(t, root, decode(t, tunedLayers, eight, others)).Spec.Value(field), fmt.Sprint(given.Value(field))
 		if fmt.Sprint(got) != want || fmt.Sprint(free.Value(field)) == want {
 			t.Errorf("%s is %v, and %v if it may be adjusted; the job names %s", field, got, free.Value(field), want)
 		}
 	}
 	slow := []string{eight, adjustAll, "scale.network=100Mbit"}
-	if s := resolveScaled(t, root, decodeScaled(t, tunedLayers, slow...)).Spec; s.Net.GradientBits != 8 {
+	if s := resolveScaled(t, root, decode(t, tunedLayers, slow...)).Spec; s.Net.GradientBits != 8 {
 		t.Errorf("no gradients of 8 bits on a slow link:\n%s", s.Canonical())
 	}
 	for _, set := range []string{"gradients=int32", "arithmetic=fast"} {
-		if s := resolveScaled(t, root, decodeScaled(t, tunedLayers, append(slow, set)...)).Spec; s.Net.GradientBits != 0 {
+		if s := resolveScaled(t, root, decode(t, tunedLayers, append(slow, set)...)).Spec; s.Net.GradientBits != 0 {
 			t.Errorf("quantized gradients despite %s:\n%s", set, s.Canonical())
 		}
 	}
-	if j := resolveScaled(t, root, decodeScaled(t, tunedLayers, eight, adjustAll, "model[1].batch_norm.over=batch", "scale.latency=0s")); !j.normalizesBatch() || j.Spec.GlobalBatch < 8*normRecords {
+	if j := resolveScaled(t, root, decode(t, tunedLayers, eight, adjustAll, "model[1].batch_norm.over=batch", "scale.latency=0s")); !strings.HasPrefix(j.Plan.WholeBatch(), "batch_norm") || j.Spec.GlobalBatch < 8*resolve.NormRecords {
 		t.Errorf("batch_norm is no longer over the batch, or that keeps the batch small:\n%s", j.Spec.Canonical())
 	}
 }
@@ -155,7 +151,7 @@ func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 		"the data are too few": {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2"},
 		"with adjust: [global_batch, lanes, lr, warmup, epochs, optimizer] in scale, 8 machines": {eight},
 	} {
-		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, set...))
+		j := resolveScaled(t, root, decode(t, tunedLayers, set...))
 		if notes := strings.Join(j.Notes(), "\n"); j.Spec.Scale.Planned >= 8 || !strings.Contains(notes, want) {
 			t.Errorf("%v: %d machines, and no %q in:\n%s", set, j.Spec.Scale.Planned, want, notes)
 		}
@@ -166,14 +162,14 @@ func TestSuggestScale(t *testing.T) {
 	tier.From(t, tier.CI)
 	root, cluster := scaleRoot(t), &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e9}
 	suggest := func(cluster *job.Scale, set ...string) string {
-		spec := decodeScaled(t, tunedLayers, set...)
+		spec := decode(t, tunedLayers, set...)
 		return strings.Join(resolveScaled(t, root, spec).SuggestScale(spec, cluster), "")
 	}
 	value := regexp.MustCompile(`--set '(.*)'`).FindStringSubmatch(suggest(cluster))
 	if value == nil {
 		t.Fatalf("no value in %q", suggest(cluster))
 	}
-	if j := resolveScaled(t, root, decodeScaled(t, tunedLayers, value[1])); j.Spec.Scale.Planned != 8 || j.choice.speedup < muchSooner {
+	if j := resolveScaled(t, root, decode(t, tunedLayers, value[1])); j.Spec.Scale.Planned != 8 || speedup(t, j) < resolve.MuchSooner {
 		t.Errorf("%s gives: %s", value[1], j.ScaleNote())
 	}
 	if got := suggest(nil) + suggest(cluster, "epochs=2") + suggest(cluster, eight) + suggest(cluster, "workers.max=1"); got != "" {
@@ -186,7 +182,7 @@ func TestScaleStretchesTheSchedule(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	plan := func(set ...string) (s *job.Spec, steps, epochs float64) {
-		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, append([]string{eight, "epochs=200"}, set...)...))
+		j := resolveScaled(t, root, decode(t, tunedLayers, append([]string{eight, "epochs=200"}, set...)...))
 		n, _ := j.Length()
 		return j.Spec, float64(n), float64(n) / float64(j.StepsPerEpoch())
 	}
@@ -200,10 +196,10 @@ func TestScaleStretchesTheSchedule(t *testing.T) {
 	if epochs < 220 || steps > old/2 {
 		t.Fatalf("the plan has %g epochs, and %g of %g steps", epochs, steps, old)
 	}
-	near("the number of drops", epochs/number("schedule", s.Net.Schedule, "every"), 4)
-	near("the first step's part of the average", math.Pow(number("optimizer", s.Net.Optimizer, "ema"), steps), math.Pow(0.9999, old))
+	near("the number of drops", epochs/resolve.Number("schedule", s.Net.Schedule, "every"), 4)
+	near("the first step's part of the average", math.Pow(resolve.Number("optimizer", s.Net.Optimizer, "ema"), steps), math.Pow(0.9999, old))
 	s, _, epochs = plan(adjustAll, "schedule={exponential: 0.995}")
-	near("the last factor", math.Pow(number("schedule", s.Net.Schedule, "gamma"), epochs), math.Pow(0.995, 200))
+	near("the last factor", math.Pow(resolve.Number("schedule", s.Net.Schedule, "gamma"), epochs), math.Pow(0.995, 200))
 	if _, steps, _ = plan("scale.adjust=[global_batch, lanes, lr, epochs]", "schedule.cosine.warmup=3000"); steps < 5*3000 {
 		t.Errorf("%g steps for a named warm-up of 3000", steps)
 	}
@@ -211,36 +207,36 @@ func TestScaleStretchesTheSchedule(t *testing.T) {
 
 // The last batch of an epoch may be nearly empty.
 func TestScaleCountsTheScheduleInEpochs(t *testing.T) {
-	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "data.train={path: numbers.csv, take: 4100}", "epochs=40", "schedule={step: {every: 10}}"))
-	planned, ok := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()}).fit(variant{machines: 8, lanes: 8, growth: 8})
+	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, "data.train={path: numbers.csv, take: 4100}", "epochs=40", "schedule={step: {every: 10}}"))
+	planned, ok := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()}).Variant(8, 8)
 	if !ok {
 		t.Fatal("no variant")
 	}
 	steps, _ := planned.Length()
-	if drops := float64(steps) / float64(planned.StepsPerEpoch()) / number("schedule", planned.Spec.Net.Schedule, "every"); math.Abs(drops-4) > 0.01 {
+	if drops := float64(steps) / float64(planned.StepsPerEpoch()) / resolve.Number("schedule", planned.Spec.Net.Schedule, "every"); math.Abs(drops-4) > 0.01 {
 		t.Errorf("the rate drops %g times, want 4", drops)
 	}
 }
 
 func TestScaleNoteNamesAllChanges(t *testing.T) {
-	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll, "epochs=200", "optimizer={adamw: {beta2: 0.9, ema: 0.999}}"))
+	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, eight, adjustAll, "epochs=200", "optimizer={adamw: {beta2: 0.9, ema: 0.999}}"))
 	if note := j.ScaleNote(); !regexp.MustCompile(`, beta1 0.8, ema 0.98\d+, hold 0.6`).MatchString(note) {
 		t.Error(note)
 	}
 }
 
 func TestScaleKeepsEnoughRecordsForBatchNorm(t *testing.T) {
-	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "model[1].batch_norm.over=lane"))
-	p := newPlanner(j, job.Scale{Adjust: []string{"lanes"}})
+	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, "model[1].batch_norm.over=lane"))
+	p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: []string{"lanes"}})
 	for lanes, want := range map[int]bool{4: true, 8: false} {
-		if _, ok := p.settings(variant{machines: lanes, lanes: lanes, growth: 1}); ok != want {
+		if _, ok := p.Variant(lanes, 1); ok != want {
 			t.Errorf("a batch of 128 in %d lanes is allowed: %t", lanes, ok)
 		}
 	}
 }
 
 func TestScaleWarnsOfWorkersMax(t *testing.T) {
-	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll, "workers.max=2"))
+	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, eight, adjustAll, "workers.max=2"))
 	if notes := strings.Join(j.Notes(), "\n"); j.Spec.Scale.Planned != 8 || !strings.Contains(notes, "is 2, but the plan is for 8 machines") {
 		t.Errorf("%d machines:\n%s", j.Spec.Scale.Planned, notes)
 	}
@@ -251,15 +247,15 @@ func TestScaleTunesAdamForLargeBatches(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	plan := func(set ...string) (tuning [3]float64, epochs float64) {
-		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, append([]string{"epochs=20", "optimizer={adamw: {lr: 0.001}}"}, set...)...))
-		p := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()})
-		planned, ok := p.fit(variant{machines: 8, lanes: 8, growth: 8})
+		j := resolveScaled(t, root, decode(t, tunedLayers, append([]string{"epochs=20", "optimizer={adamw: {lr: 0.001}}"}, set...)...))
+		p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
+		planned, ok := p.Variant(8, 8)
 		if !ok {
 			t.Fatalf("%v: no variant", set)
 		}
 		net := planned.Spec.Net
 		steps, _ := planned.Length()
-		return [3]float64{number("optimizer", net.Optimizer, "beta1"), number("optimizer", net.Optimizer, "beta2"), number("schedule", net.Schedule, "hold")},
+		return [3]float64{resolve.Number("optimizer", net.Optimizer, "beta1"), resolve.Number("optimizer", net.Optimizer, "beta2"), resolve.Number("schedule", net.Schedule, "hold")},
 			float64(steps) / float64(planned.StepsPerEpoch())
 	}
 	tuning, fewest := plan()
@@ -282,13 +278,13 @@ func TestScaleTunesAdamForLargeBatches(t *testing.T) {
 }
 
 func TestScaleKeepsTheRecipeOfAScript(t *testing.T) {
-	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "optimizer={adadelta: 1}", "schedule={table: {factors: [0.1, 1, 0]}}", "draws=2", "drop_last=true"))
-	p := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()})
-	planned, ok := p.fit(variant{machines: 8, lanes: 8, growth: 8})
+	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, "optimizer={adadelta: 1}", "schedule={table: {factors: [0.1, 1, 0]}}", "draws=2", "drop_last=true"))
+	p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
+	planned, ok := p.Variant(8, 8)
 	if !ok {
 		t.Fatal("no variant")
 	}
-	if net := planned.Spec.Net; learningRate(net.Optimizer) != 1 || net.Schedule.Fields["warmup"] != nil || p.stepsPerEpoch(1024) != planned.StepsPerEpoch() {
-		t.Errorf("%d steps per epoch, planned as %d:\n%s", planned.StepsPerEpoch(), p.stepsPerEpoch(1024), planned.Spec.Canonical())
+	if net := planned.Spec.Net; resolve.LearningRate(net.Optimizer) != 1 || net.Schedule.Fields["warmup"] != nil || p.StepsPerEpoch(1024) != planned.StepsPerEpoch() {
+		t.Errorf("%d steps per epoch, planned as %d:\n%s", planned.StepsPerEpoch(), p.StepsPerEpoch(1024), planned.Spec.Canonical())
 	}
 }

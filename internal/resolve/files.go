@@ -1,13 +1,17 @@
-package prepare
+package resolve
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -16,8 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// ModelFiles returns the files of a pinned job's pretrained models that a cluster needs, and the base of its start weights, for
-// Client.SendFiles: a map from the path within the upload to the path on this machine.
+// ModelFiles maps the paths within an upload to the files that a pinned job starts from.
 func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	all := map[string]string{}
 	if start := spec.Start; start.Weights != "" {
@@ -78,4 +81,23 @@ func modelFiles(files, own fs.FS, text bool) ([]string, error) {
 		}
 	}
 	return found, nil
+}
+
+// AnnounceWeights reports that the files which a job starts from are about to be read. It names each
+// model or file once, without its revision or credentials.
+func AnnounceWeights(ctx context.Context, spec *job.Spec) {
+	var names []string
+	for _, fields := range []iter.Seq2[string, string]{spec.Models(), spec.Start.Fields()} {
+		for _, name := range fields {
+			if ref, err := hub.ParseRef(name); err == nil {
+				name = hub.Scheme + ref.Repo
+			}
+			if name = pathscope.Redact(name); !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	if len(names) > 0 {
+		progress.Report(ctx, "reading "+strings.Join(names, " and "), 0, 0)
+	}
 }

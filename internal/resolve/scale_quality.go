@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"fmt"
@@ -93,9 +93,8 @@ func (c *choice) qualityRisk() string {
 }
 
 // qualityWarnings says what a plan risks.
-func (j *Job) qualityWarnings() []dataset.Warning {
-	c := j.choice
-	if c == nil || c.qualityRisk() == "" {
+func (c *choice) qualityWarnings() []dataset.Warning {
+	if c.qualityRisk() == "" {
 		return nil
 	}
 	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("may lose quality: %s; to keep the batch, set global_batch: %d and leave it out of scale.adjust",

@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import "github.com/lockstep-ml/lockstep/internal/task/draft"
 
@@ -32,8 +32,8 @@ func (p *planner) withMuon() (*planner, bool) {
 	if old.Kind == "adamw" { // the others add their decay to the gradient
 		fields["weight_decay"] = number("optimizer", old, "weight_decay")
 	}
-	j, ok := p.apply(p.base.tunedMuon(fields))
-	return &planner{base: j, data: p.data, scale: p.scale, records: muonRecords}, ok && j.Cost().Divided > 0
+	j, err := p.base.variant(p.base.tunedMuon(fields))
+	return &planner{base: j, scale: p.scale, records: muonRecords}, err == nil && j.Cost().Divided > 0
 }
 
 func (p *planner) suitsMuon() bool { return measuredWithMuon(p.base.Spec) }

@@ -1,12 +1,12 @@
-package prepare
+package resolve
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -28,26 +28,32 @@ func measuredWithMuon(s *job.Spec) bool {
 		!slices.ContainsFunc(s.Net.Groups, func(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" })
 }
 
-// withMuonDefaults gives the settings of plans to a job that names Muon, but no learning rate. A named rate
-// was tuned with the other settings as they are.
-func (j *Job) withMuonDefaults(data dataset.Manifests) (*Job, error) {
-	if !draft.LacksMuonRate(j.Spec) || !measuredWithMuon(j.Spec) {
-		return j, nil
+// leavesMuonOpen reports whether a job gets Muon's settings. A named rate was tuned with the other settings as they are.
+func leavesMuonOpen(s *job.Spec) bool {
+	return s.Net.Optimizer.Kind == "muon" && s.Net.Optimizer.Fields["lr"] == nil && measuredWithMuon(s)
+}
+
+// muon gives the settings of plans to a job that names Muon, but no learning rate.
+func (r *resolver) muon(context.Context) (*job.Spec, error) {
+	if !leavesMuonOpen(r.spec) || !r.defaults().TunesMuon {
+		return r.spec, nil
 	}
-	rate := draft.ScaleRate(maxMuonRate, math.Sqrt(min(muonWidth/float64(j.width()), 1)))
-	d := j.tunedMuon(draft.Overlay(j.Spec.Net.Optimizer.Fields, object{"lr": rate}))
-	if steps, _ := j.Length(); !j.Spec.Has("schedule") {
-		d.Replace("schedule.cosine.warmup", steps/20)
-	}
-	spec, err := d.Apply()
+	j, err := r.fitted()
 	if err != nil {
 		return nil, err
 	}
-	return fit(spec, j.Root, data)
+
+	rate := draft.ScaleRate(maxMuonRate, math.Sqrt(min(muonWidth/float64(j.width()), 1)))
+	d := j.tunedMuon(draft.Overlay(j.Spec.Net.Optimizer.Fields, object{"lr": rate}))
+	d.Because("optimizer.muon.lr", "%g up to a width of %d, and less beyond; the network has %d", maxMuonRate, muonWidth, j.width())
+	if steps, _ := j.Length(); !j.Spec.Has("schedule") {
+		d.Replace("schedule.cosine.warmup", steps/20)
+	}
+	return d.Apply()
 }
 
 // tunedMuon returns the job with Muon of some fields. It adds short running means, and a rate that is held and then falls.
-func (j *Job) tunedMuon(fields object) *draft.Draft {
+func (j *Fitted) tunedMuon(fields object) *draft.Draft {
 	d, tuned := &draft.Draft{Spec: j.Spec}, object{"beta1": scaledBeta1, "beta2": scaledBeta2}
 	if steps, _ := j.Length(); steps < shortRun {
 		tuned["momentum"] = shortMomentum
@@ -60,7 +66,7 @@ func (j *Job) tunedMuon(fields object) *draft.Draft {
 }
 
 // width returns the highest rank that a matrix of the network can have, with flattened filters.
-func (j *Job) width() int {
+func (j *Fitted) width() int {
 	widest := 1
 	for _, t := range j.Plan.Tensors() {
 		if len(t.Shape) < 2 {

@@ -1,10 +1,11 @@
-package prepare
+package resolve_test
 
 import (
 	"bytes"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -43,28 +44,28 @@ func TestScaleChoosesMuonOnlyWhereAllowed(t *testing.T) {
 		{"lion", nextCharacter, []string{oneMachine, adjustMuon, "optimizer=lion"}},
 		{"sgd", tunedLayers, []string{oneMachine, adjustMuon}},
 	} {
-		if s := resolveScaled(t, root, decodeScaled(t, c.text, c.set...)).Spec; s.Net.Optimizer.Kind != c.want {
+		if s := resolveScaled(t, root, decode(t, c.text, c.set...)).Spec; s.Net.Optimizer.Kind != c.want {
 			t.Errorf("%v: expected %s:\n%s", c.set, c.want, s.Canonical())
 		}
 	}
 }
 
 func TestScaleKeepsMuonFromFineTuning(t *testing.T) {
-	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, tunedAdamW))
-	p := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()})
-	_, fromScratch := p.withMuon()
+	j := resolveScaled(t, textRoot(t), decode(t, nextCharacter, tunedAdamW))
+	p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
+	_, fromScratch := p.WithMuon()
 	j.Spec.Start.Weights = "old.safetensors"
-	if _, continued := p.withMuon(); !fromScratch || continued {
+	if _, continued := p.WithMuon(); !fromScratch || continued {
 		t.Errorf("Muon from scratch: %t; from start.weights: %t", fromScratch, continued)
 	}
 }
 
 func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
-	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, oneMachine, "scale.adjust=[lr, warmup, epochs, optimizer]", tunedAdamW, "optimizer.adamw.ema=0.999", "schedule={cosine: {warmup: 200, end: 0.1}}"))
+	j := resolveScaled(t, textRoot(t), decode(t, nextCharacter, oneMachine, "scale.adjust=[lr, warmup, epochs, optimizer]", tunedAdamW, "optimizer.adamw.ema=0.999", "schedule={cosine: {warmup: 200, end: 0.1}}"))
 	net := j.Spec.Net
-	got := [...]float64{learningRate(net.Optimizer), number("optimizer", net.Optimizer, "weight_decay"), number("optimizer", net.Optimizer, "clip_norm"),
-		number("optimizer", net.Optimizer, "ema"), number("schedule", net.Schedule, "warmup"), number("schedule", net.Schedule, "end"), float64(j.Spec.Epochs)}
-	if want := [...]float64{0.008, 0.2, 1, roundedPower(0.999, 1/0.6), 120, 0.1, 24}; got != want {
+	got := [...]float64{resolve.LearningRate(net.Optimizer), resolve.Number("optimizer", net.Optimizer, "weight_decay"), resolve.Number("optimizer", net.Optimizer, "clip_norm"),
+		resolve.Number("optimizer", net.Optimizer, "ema"), resolve.Number("schedule", net.Schedule, "warmup"), resolve.Number("schedule", net.Schedule, "end"), float64(j.Spec.Epochs)}
+	if want := [...]float64{0.008, 0.2, 1, resolve.RoundedPower(0.999, 1/0.6), 120, 0.1, 24}; got != want {
 		t.Errorf("lr, weight_decay, clip_norm, ema, warmup, end and epochs are %v, want %v", got, want)
 	}
 	if note := j.ScaleNote(); !strings.Contains(note, "on 1 machine ") || !strings.Contains(note, "optimizer muon") {
@@ -75,7 +76,7 @@ func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
 func TestScaleNamesTheGainOfMuonApart(t *testing.T) {
 	root := textRoot(t)
 	for scale, want := range map[string]bool{oneMachine: false, "scale={machines: 4, cores: 1, network: 10Gbit}": true} {
-		note := resolveScaled(t, root, decodeScaled(t, nextCharacter, scale, adjustMuon, tunedAdamW)).ScaleNote()
+		note := resolveScaled(t, root, decode(t, nextCharacter, scale, adjustMuon, tunedAdamW)).ScaleNote()
 		if !strings.Contains(note, "optimizer muon") || strings.Contains(note, "by Muon alone") != want {
 			t.Error(note)
 		}
@@ -85,10 +86,10 @@ func TestScaleNamesTheGainOfMuonApart(t *testing.T) {
 func TestScaleAddsLocalStepsOnlyToMuon(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := textRoot(t)
-	j := resolveScaled(t, root, decodeScaled(t, nextCharacter, distantSite, adjustMuon, tunedAdamW))
+	j := resolveScaled(t, root, decode(t, nextCharacter, distantSite, adjustMuon, tunedAdamW))
 	steps, _ := j.Length()
-	if s := j.Spec; j.Plan.LocalSteps() != localSteps || steps < minRounds*localSteps || s.Net.GradientBits != 4 || s.Lanes != s.Scale.Planned ||
-		learningRate(s.Net.Optimizer) != 0.008 || !strings.Contains(j.ScaleNote(), "local_steps 16") {
+	if s := j.Spec; j.Plan.LocalSteps() != resolve.LocalSteps || steps < resolve.MinRounds*resolve.LocalSteps || s.Net.GradientBits != 4 || s.Lanes != s.Scale.Planned ||
+		resolve.LearningRate(s.Net.Optimizer) != 0.008 || !strings.Contains(j.ScaleNote(), "local_steps 16") {
 		t.Errorf("%s\n%s", j.ScaleNote(), s.Canonical())
 	}
 	stored, err := job.Decode("stored.yaml", j.Spec.Canonical(), nil)
@@ -99,7 +100,7 @@ func TestScaleAddsLocalStepsOnlyToMuon(t *testing.T) {
 		t.Errorf("the resolved job changes when it is resolved again:\n%s\n%s", j.Spec.Canonical(), again)
 	}
 	for _, set := range [][]string{{adjustAll}, {adjustMuon, "gradients=int8"}, {adjustMuon, "epochs=2"}} {
-		if j := resolveScaled(t, root, decodeScaled(t, nextCharacter, append([]string{distantSite, tunedAdamW}, set...)...)); j.Plan.LocalSteps() > 0 {
+		if j := resolveScaled(t, root, decode(t, nextCharacter, append([]string{distantSite, tunedAdamW}, set...)...)); j.Plan.LocalSteps() > 0 {
 			t.Errorf("%v: local steps in\n%s", set, j.Spec.Canonical())
 		}
 	}
@@ -116,10 +117,10 @@ func TestMuonWithoutARateGetsTheSettingsOfPlans(t *testing.T) {
 		"schedule=constant":            {0.004, 0.9, 0.999, 0},
 		"model=[{embedding: 512}, {dense: 2048}, dense]": {0.01, 0.8, 0.95, 0.6},
 	} {
-		s := resolveScaled(t, root, decodeScaled(t, nextCharacter, "optimizer=muon", set)).Spec
+		s := resolveScaled(t, root, decode(t, nextCharacter, "optimizer=muon", set)).Spec
 		muon := s.Net.Optimizer
 		hold, _ := s.Net.Schedule.Fields["hold"].(float64)
-		if got := [...]float64{learningRate(muon), number("optimizer", muon, "momentum"), number("optimizer", muon, "beta2"), hold}; got != want {
+		if got := [...]float64{resolve.LearningRate(muon), resolve.Number("optimizer", muon, "momentum"), resolve.Number("optimizer", muon, "beta2"), hold}; got != want {
 			t.Errorf("%s: lr, momentum, beta2 and hold are %v, want %v", set, got, want)
 		}
 		if again := resolveScaled(t, root, s).Spec.Canonical(); !bytes.Equal(again, s.Canonical()) {

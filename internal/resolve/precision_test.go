@@ -1,4 +1,4 @@
-package prepare
+package resolve_test
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -56,7 +57,7 @@ func TestDefaultPrecision(t *testing.T) {
 		{"planned without attention", wide, ownGPT, "scale.machines=2 model[1]=relu", false},
 		{"mostly attention", wide, ownGPT, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", false},
 	} {
-		j := resolveScaled(t, c.root, decodeScaled(t, c.text, strings.Fields(c.sets)...))
+		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
 		said := slices.ContainsFunc(j.Notes(), func(note string) bool { return strings.Contains(note, "--set precision=float32") })
 		if j.Spec.Net.Mixed != c.chosen || said != c.chosen {
 			t.Errorf("%s: mixed is %t, want %t; notes %q", c.name, j.Spec.Net.Mixed, c.chosen, j.Notes())
@@ -78,8 +79,8 @@ func TestDefaultPrecision(t *testing.T) {
 
 // The jobs of PyTorch modules have start weights too.
 func TestContinuedJobsKeepTheirPrecision(t *testing.T) {
-	for _, text := range []string{tunedLlama, ownGPT + "scale: {machines: 2, adjust: [lr]}\n"} {
-		if !leavesPrecisionOpen(decodeScaled(t, text)) || leavesPrecisionOpen(decodeScaled(t, text, "start.weights=old.safetensors")) {
+	for _, text := range []string{ownJobs()["lora"], ownJobs()["muon"] + "scale: {machines: 2, adjust: [lr]}\n"} {
+		if !resolve.LeavesPrecisionOpen(decode(t, text)) || resolve.LeavesPrecisionOpen(decode(t, text, "start.weights=old.safetensors")) {
 			t.Errorf("the precision must be open only without start weights:\n%s", text)
 		}
 	}

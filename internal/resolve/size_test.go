@@ -1,41 +1,25 @@
-package prepare
+package resolve_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// sizedJobs are jobs on the data of sizedRoot.
+// sizedJobs are jobs on the data of newRoot.
 func sizedJobs() map[string]string {
 	return map[string]string{
-		"chats":  "data: {train: chats.jsonl}\nmodel: llama\n",
+		"chats":  "data: {train: many.jsonl}\nmodel: llama\n",
 		"texts":  "data: {format: csv, train: texts.csv, target: category, columns: {text: text, category: category}}\nmodel: bert\n",
-		"pairs":  "data: {format: csv, train: pairs.csv, columns: {a: text, b: text}}\nmodel: bert\n",
+		"pairs":  "data: {format: csv, train: pairs-train.csv, columns: {question: text, similar: text}}\nmodel: bert\n",
 		"images": "data: {format: images, train: photos}\nmodel: resnet\n",
 	}
-}
-
-func sizedRoot(t *testing.T) string {
-	root := customers(t)
-	hubtest.Write(t, root, "texts.csv", hubtest.Texts(12))
-	hubtest.Write(t, root, "pairs.csv", "a,b\nw1 w2,w3\nw4,w5 w6\n")
-	hubtest.Write(t, root, "chats.jsonl", `{"text": "one two"}`+"\n"+`{"text": "three"}`+"\n")
-	for _, family := range []string{"bert", "llama", "resnet"} {
-		if err := os.CopyFS(filepath.Join(root, family), os.DirFS(hubtest.Folder(t, family))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	hubtest.Edit(t, root, "llama/tokenizer_config.json", map[string]any{"eos_token": "[SEP]"})
-	return root
 }
 
 // resolver returns a function that gives a job its defaults as if it had any number of records,
@@ -44,7 +28,7 @@ func resolver(t *testing.T, root, kind, set string) func(records, tokens int64) 
 	t.Helper()
 	spec, err := job.Decode("job.yaml", []byte("name: sized\n"+sizedJobs()[kind]), strings.Fields(set))
 	if err == nil {
-		spec, err = Pin(t.Context(), spec, root, Downloads{})
+		spec, err = resolve.Pin(t.Context(), spec, root, resolve.Downloads{})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +45,7 @@ func resolver(t *testing.T, root, kind, set string) func(records, tokens int64) 
 				m.Planes[i].Total = records * tokens
 			}
 		}
-		resolved, err := withDefaults(spec, data, false)
+		resolved, err := resolve.Size(t.Context(), spec, data)
 		if err != nil {
 			t.Fatalf("%s with %d records and %s: %v", kind, records, set, err)
 		}
@@ -78,7 +62,7 @@ func describeSize(s *job.Spec) string {
 }
 
 func TestSizeOfPretrainedJobs(t *testing.T) {
-	root := sizedRoot(t)
+	root := newRoot(t)
 	for _, c := range []struct {
 		kind            string
 		records, tokens int64
@@ -124,13 +108,13 @@ func TestSizeOfPretrainedJobs(t *testing.T) {
 // two. The records that training uses hardly fall, except in small jobs, which add whole epochs to
 // reach a number of steps.
 func TestDefaultsHaveNoCliffs(t *testing.T) {
-	root := sizedRoot(t)
+	root := newRoot(t)
 	for kind := range tier.SampleKeys(t, tier.CI, 3, sizedJobs()) {
-		resolve := resolver(t, root, kind, "")
+		sized := resolver(t, root, kind, "")
 		var last *job.Spec
 		var lastUsed float64
 		for records := int64(500); records < 150_000; records += records / 10 {
-			s := resolve(records, 100)
+			s := sized(records, 100)
 			perEpoch := (int(records) + s.GlobalBatch - 1) / s.GlobalBatch
 			steps, _ := s.Length(perEpoch)
 			used := float64(steps) / float64(perEpoch) * float64(records)
@@ -144,7 +128,7 @@ func TestDefaultsHaveNoCliffs(t *testing.T) {
 
 // The default for lanes never makes a job's limits for workers an error.
 func TestDefaultLanesSuitTheWorkers(t *testing.T) {
-	root := sizedRoot(t)
+	root := newRoot(t)
 	for _, set := range []string{"global_batch=32 workers.max=32", "global_batch=32 workers.min=32", "workers.records=1", "gradients=int8 workers.max=32"} {
 		s := resolver(t, root, "chats", set)(100, 10)
 		if w := s.Workers; w.Min > s.Lanes || w.Max > s.Lanes || w.Records > 0 && w.Records*s.Lanes < s.GlobalBatch {

@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"context"
@@ -23,35 +23,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Downloads reports on downloads from the Hugging Face Hub. Its functions may be nil. The hub,
-// the token and the cache are those of the standard variables, such as HF_HOME.
+// Downloads is prepare.Downloads.
 type Downloads struct {
-	// Progress is called often while a file arrives. total is -1 if it is unknown.
 	Progress func(file string, done, total int64)
-	// Notice receives sentences for the user, such as a fallback to the cache.
-	Notice func(string)
+	Notice   func(string)
 }
 
-// Pin downloads the pretrained models of a job, and returns the job with everything that follows
-// from their files: commit, checksum, configuration, output, mode and preprocessing, and with what it
-// inherits from its start model. It reads the training file, if it can, only to
-// recognize tagged words and their tags.
-// A job with a Scope, as on a coordinator, downloads nothing.
-func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
-	spec, start, err := inherit(spec, root)
+// pin downloads the pretrained models, and sets their commit, checksum, configuration, output, mode and preprocessing.
+func (r *resolver) pin(ctx context.Context) (spec *job.Spec, err error) {
+	spec = r.spec
 	switch {
-	case err != nil || len(spec.Pretrained) == 0 || spec.Start.Standalone && spec.Pinned():
-		return spec, err
+	case len(spec.Pretrained) == 0 || spec.Start.Standalone && spec.Pinned():
+		return spec, nil
 	case spec.Start.Standalone:
 		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is only for a resolved job; remove it, or write model: " + spec.Start.Weights})
 	}
-	p := newPinner(spec, root, downloads)
-	if p.Old = start; !p.trainsLanguageModel(ctx) {
-		if spec, err = tasks.Claim(ctx, spec, root); err != nil {
+
+	p := newPinner(spec, r.root, r.downloads)
+	p.Old = r.start
+	if !p.trainsLanguageModel(ctx) {
+		if spec, err = r.claim(ctx); err != nil {
 			return nil, err
 		}
 		p.Spec = spec
 	}
+
 	for _, entry := range spec.Pretrained {
 		if err := p.pin(ctx, entry); err != nil {
 			if !errors.As(err, new(nn.Error)) {

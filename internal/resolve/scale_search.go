@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"slices"
@@ -6,7 +6,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -28,8 +27,7 @@ const (
 // planner finds the variant of a one-machine job that reaches its quality soonest on a cluster. It reads
 // nothing of the machine that it runs on.
 type planner struct {
-	base  *Job
-	data  dataset.Manifests
+	base  *Fitted
 	scale job.Scale
 	// records is the fraction of the base's records that reaches the quality; below 1 if the plan has changed the optimizer.
 	records float64
@@ -38,7 +36,7 @@ type planner struct {
 // choice is a variant with its estimated time.
 type choice struct {
 	variant
-	job, base        *Job
+	job, base        *Fitted
 	seconds, speedup float64
 	// muonSpeedup is the speed-up on one machine, if the choice switches to Muon.
 	muonSpeedup float64
@@ -52,15 +50,8 @@ func (c choice) beats(simpler choice) bool {
 	return simpler.job == nil || minGain*placement.Score(c.seconds, c.machines) < placement.Score(simpler.seconds, simpler.machines)
 }
 
-func newPlanner(base *Job, s job.Scale) *planner {
-	p := &planner{base: base, scale: s, records: 1, data: dataset.Manifests{Train: base.Train.Manifest}}
-	if base.Test != nil {
-		p.data.Test = base.Test.Manifest
-	}
-	if base.Validation != nil {
-		p.data.Validation = base.Validation.Manifest
-	}
-	return p
+func newPlanner(base *Fitted, s job.Scale) *planner {
+	return &planner{base: base, scale: s, records: 1}
 }
 
 func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adjust, setting) }
@@ -124,7 +115,7 @@ func (p *planner) lanes(machines int) []int {
 		return []int{base.Lanes}
 	}
 	all := []int{max(machines, base.Workers.Min)}
-	if longestOverMean(p.data.Train) > 1 && 4*machines <= draft.MaxLanes {
+	if p.base.Uneven && 4*machines <= draft.MaxLanes {
 		all = append(all, 4*machines)
 	}
 	if most := base.Lanes / machines * machines; most > slices.Max(all) {
@@ -157,7 +148,7 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || draft.BatchDefinesLoss(p.base.Spec) {
 		most = 1
 	}
-	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= drawRecords(p.base.Spec, p.data.Train.Records)/4); v.growth *= 2 {
+	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= drawRecords(p.base.Spec, p.base.Data.Train.Records)/4); v.growth *= 2 {
 		j, ok := p.fit(v)
 		if !ok {
 			continue
@@ -174,21 +165,11 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 }
 
 // fit returns the job of a variant, or false if it is not valid or needs too much memory.
-func (p *planner) fit(v variant) (*Job, bool) {
+func (p *planner) fit(v variant) (*Fitted, bool) {
 	d, ok := p.settings(v)
 	if !ok {
 		return nil, false
 	}
-	j, ok := p.apply(d)
-	return j, ok && j.MinMemory(v.lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
-}
-
-// apply returns the job of a draft, or false if it is not valid.
-func (p *planner) apply(d *draft.Draft) (*Job, bool) {
-	spec, err := d.Apply()
-	if err != nil {
-		return nil, false
-	}
-	j, err := fit(spec, p.base.Root, p.data)
-	return j, err == nil
+	j, err := p.base.variant(d)
+	return j, err == nil && j.MinMemory(v.lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
 }

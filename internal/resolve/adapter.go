@@ -1,4 +1,4 @@
-package prepare
+package resolve
 
 import (
 	"cmp"
@@ -76,10 +76,10 @@ func asksForLoRA(spec *job.Spec, path string) bool {
 	return slices.ContainsFunc(loraFields(), func(field string) bool { return spec.Has(path + "." + field) })
 }
 
-// loraWarnings warns of the options of LoRA in entries of another mode.
-func (j *Job) loraWarnings() (warnings []dataset.Warning) {
-	for _, p := range j.Spec.Pretrained {
-		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !j.Spec.Has(p.Path + "." + field) })
+// LoRAWarnings warns of the options of LoRA in entries of another mode.
+func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
+	for _, p := range spec.Pretrained {
+		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !spec.Has(p.Path + "." + field) })
 		if p.Mode != pretrained.LoRA && len(given) > 0 {
 			warnings = append(warnings, dataset.Warning{Field: p.Path + ".mode",
 				Message: fmt.Sprintf("is %s, which ignores the options of LoRA; set it to lora, or remove %s", p.Mode, strings.Join(given, ", "))})

@@ -1,7 +1,8 @@
-package prepare
+package resolve
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -21,22 +22,24 @@ type heir struct {
 	old *startmodel.Model
 }
 
-// inherit returns the job with the settings of its start model, and that model. Pinning inherits the
-// options of pretrained entries.
-func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) {
-	old, err := startmodel.Read(spec, root)
+// inherit gives the job the settings of its start model. Pinning inherits the options of pretrained entries.
+func (r *resolver) inherit(context.Context) (*job.Spec, error) {
+	spec := r.spec
+	old, err := startmodel.Read(spec, r.root)
+	r.start = old
 	h := &heir{draft.Draft{Spec: spec}, old}
 	if spec.TakesStartModel() {
-		if err = cmp.Or(err, old.Err); err == nil {
-			if spec, err = h.adopt(old.Training); err == nil {
-				spec, err = withOpenSettings(spec)
-			}
-			return spec, old, err
+		if err = cmp.Or(err, old.Err); err != nil {
+			return nil, spec.Explain(nn.Error{Path: "start.weights", Msg: fmt.Sprintf("%s is not a model to continue from: %v", spec.Start.Weights, err)})
 		}
-		return nil, nil, spec.Explain(nn.Error{Path: "start.weights", Msg: fmt.Sprintf("%s is not a model to continue from: %v", spec.Start.Weights, err)})
+		if spec, err = h.adopt(old.Training); err != nil {
+			return nil, err
+		}
+		return listAdjustable(spec)
 	}
+
 	if old.Data == nil { // loading the weights reports a file that cannot be read
-		return spec, old, nil
+		return spec, nil
 	}
 	h.inheritVersions()
 	if h.sameFormat() {
@@ -50,7 +53,7 @@ func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) 
 			spec = with
 		}
 	}
-	return spec, old, nil
+	return spec, nil
 }
 
 // sameFormat reports whether the start model has a job, with data of this job's format.

@@ -1,11 +1,14 @@
-package prepare
+package resolve
 
 import (
+	"context"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -13,8 +16,8 @@ import (
 // instructions too. bench/results/mixed.md has the measurements.
 const (
 	minMixedWidth = 384 // of attention
-	// Every worker quantizes all trained weights in each step. One of mixedWorkers needs minMixedTokens to repay that.
-	mixedWorkers, minMixedTokens = 8, 200
+	// Every worker quantizes all trained weights in each step. One of mixedWorkers needs enough tokens to repay that.
+	mixedWorkers = 8
 	// A step must gain minMixedGain where int8 products are only leastSpeedup times as fast.
 	leastSpeedup, minMixedGain = 1.5, 1.1
 )
@@ -27,39 +30,37 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	case len(spec.Pretrained) == 0:
 		return spec.NeedsPlan() && len(spec.Scale.Adjust) > 0
 	}
-	return !isResolved(spec)
+	return !defaults.Of(spec).Resolved
 }
 
-// isResolved reports whether a job with pretrained models has its defaults already, perhaps those of an earlier release.
-func isResolved(spec *job.Spec) bool {
-	return spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
-}
-
-// plannedWithPrecision is planned, in mixed precision if that is the job's default.
-func (j *Job) plannedWithPrecision(data dataset.Manifests) (*Job, error) {
-	if mixed := j.inMixedPrecision(data); mixed != nil {
-		if plan, err := mixed.planned(data); err == nil && plan.repaysQuantizing() {
-			plan.choseMixed = true
-			return plan, nil
-		}
+// precision chooses mixed precision where that is faster and keeps the quality.
+func (r *resolver) precision(context.Context) (*job.Spec, error) {
+	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
+		return r.spec, nil
 	}
-	return j.planned(data)
+	j, err := r.fitted()
+	if err != nil {
+		return nil, err
+	}
+	mixed := j.inMixedPrecision()
+	if mixed == nil || !mixed.repaysQuantizing() {
+		return r.spec, nil
+	}
+	return mixed.Spec, nil
 }
 
 // inMixedPrecision returns the job in mixed precision, or nil if its quality is unmeasured or one worker would gain too little.
-func (j *Job) inMixedPrecision(data dataset.Manifests) *Job {
+func (j *Fitted) inMixedPrecision() *Fitted {
 	if width, _ := j.attention(); width < minMixedWidth || !keepsQualityInMixed(j.Spec) {
 		return nil
 	}
-	spec, err := j.Spec.With(job.Setting{Path: "precision", Value: "mixed"})
-	if err != nil {
-		return nil
-	}
-	mixed, err := fit(spec, j.Root, data)
+	d := &draft.Draft{Spec: j.Spec}
+	d.Set("precision", "mixed")
+	mixed, err := j.variant(d)
 	if err != nil || j.slowestStep() < minMixedGain*mixed.slowestStep() { // another setting may rule it out
 		return nil
 	}
-	if lora := len(spec.Pretrained) > 0 && spec.Pretrained[0].Mode == pretrained.LoRA; !lora && mixed.Plan.Int8Weights() > 0 {
+	if lora := len(d.Pretrained) > 0 && d.Pretrained[0].Mode == pretrained.LoRA; !lora && mixed.Plan.Int8Weights() > 0 {
 		return nil // the job itself freezes layers
 	}
 	return mixed
@@ -68,48 +69,54 @@ func (j *Job) inMixedPrecision(data dataset.Manifests) *Job {
 // keepsQualityInMixed reports whether such jobs were measured to learn as well as in float32. That depends on the
 // outlier features of a family's published weights.
 func keepsQualityInMixed(spec *job.Spec) bool {
-	families := []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}
+	families := defaults.Of(spec).Version.Table().MixedFamilies
 	return !spec.Contrastive() && len(spec.Pretrained) <= 1 && !slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool {
 		return p.Mode == pretrained.Frozen || !slices.Contains(families, p.Network.Family)
 	})
 }
 
 // repaysQuantizing reports whether each of the job's workers has enough tokens in a step.
-func (j *Job) repaysQuantizing() bool {
+func (j *Fitted) repaysQuantizing() bool {
+	if j.Plan.MixedWeights() == 0 {
+		return true
+	}
 	workers := mixedWorkers
-	if s := j.Spec.Scale; s != nil {
+	if s := j.Spec.Scale; j.Spec.NeedsPlan() { // the plan decides the batch
+		c := newPlanner(j, *s).best()
+		j, workers = c.job, max(workers, c.machines)
+	} else if s != nil {
 		workers = max(workers, s.Planned)
 	}
 	_, tokens := j.attention()
-	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()*min(workers, j.Spec.Lanes))
-	return j.Plan.MixedWeights() == 0 || records*tokens >= minMixedTokens
+	records := float64(j.Sampler.EpochRecords()) / float64(j.StepsPerEpoch()*min(workers, j.Spec.Lanes))
+	return records*tokens >= defaults.Of(j.Spec).Version.Table().MixedTokens
 }
 
 // attention returns the width of the narrowest attention layer, or 0, and the mean number of tokens in a record.
-func (j *Job) attention() (width int, tokens float64) {
+func (j *Fitted) attention() (width int, tokens float64) {
 	for _, layer := range j.Plan.Table() {
 		if slices.Contains([]string{"attention", "dot_product_attention"}, layer.Kind) && len(layer.Output) == 2 && (width == 0 || layer.Output[1] < width) {
 			tokens, width = float64(layer.Output[0]), layer.Output[1]
 		}
 	}
-	for _, mean := range meanLengths(j.Train.Manifest) {
+	for _, mean := range j.MeanLengths {
 		tokens = min(tokens, mean)
 	}
 	return width, tokens
 }
 
 // slowestStep returns the time of a step on a CPU that gains least from int8.
-func (j *Job) slowestStep() float64 {
+func (j *Fitted) slowestStep() float64 {
 	return j.Cost().Step([]cost.Worker{{Int8MixedSpeedup: leastSpeedup, MixedSpeedup: leastSpeedup}}, cost.Link{}).Seconds()
 }
 
 // PrecisionNote says that resolving has chosen mixed precision; "" if it has not.
-func (j *Job) PrecisionNote() string {
-	if !j.choseMixed {
+func PrecisionNote(spec *job.Spec, plan *nn.Plan) string {
+	if defaults.Of(spec).Chosen["precision"].Origin != defaults.Default || !spec.Net.Mixed {
 		return ""
 	}
 	effect := "trains this network faster with int8 products"
-	if j.Plan.Int8Weights() > 0 {
+	if plan.Int8Weights() > 0 {
 		effect = "is faster: the frozen weights are multiplied in int8, also in predictions"
 	}
 	return "precision: mixed, which " + effect + "; --set precision=float32 turns that off"

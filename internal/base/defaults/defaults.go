@@ -1,0 +1,66 @@
+// Package defaults numbers the defaults of jobs, and holds the record of what a job has got from them. Package
+// resolve applies them.
+//
+// A new job gets the newest version. A search and a resolved job keep the version that they began with.
+//
+// # Changing a default
+//
+// Give its field of [Table] another value in the newest version, or in a new version if that one is released. A
+// default that is still a constant first becomes a field, with its old value in the first version.
+// TestJobsResolveAsInRelease07 in internal/resolve notices a change that lacks a version.
+package defaults
+
+import "github.com/lockstep-ml/lockstep/internal/base/rules"
+
+// Version is a set of defaults. The zero value means Newest.
+type Version int
+
+// The versions, by the release that has them.
+const (
+	Release06 Version = 1 + iota // and all earlier ones
+	Release07
+
+	Newest = Release07
+)
+
+// Table holds the defaults that may differ between versions.
+type Table struct {
+	// DataRules is data.rules.
+	DataRules rules.Version
+	// TestFraction and ValidationFraction are held out of the data of an automatic job.
+	TestFraction, ValidationFraction float64
+	// StratifiesValidation keeps the proportions of classes in that validation split, as in the test split.
+	StratifiesValidation bool
+
+	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
+	TunesMuon bool
+	// CalibratesClasses gives a temperature to classifiers that tend to be overconfident.
+	CalibratesClasses bool
+
+	// Mixed allows mixed precision as a default.
+	Mixed bool
+	// MixedFamilies are the pretrained models that were measured to learn as well in it.
+	MixedFamilies []string
+	// MixedTokens is the number of tokens in a worker's step that repay quantizing the trained weights.
+	MixedTokens float64
+
+	// GroupsEndDefaults takes any job that names groups, optimizer, global_batch and lanes for a resolved one.
+	GroupsEndDefaults bool
+}
+
+// Table returns the defaults of a version.
+func (v Version) Table() Table {
+	t := Table{DataRules: 4, TestFraction: 0.2, ValidationFraction: 0.1, GroupsEndDefaults: true}
+
+	if v.since(Release07) {
+		t.DataRules = 5
+		t.TunesMuon = true
+		t.CalibratesClasses = true
+		t.Mixed = true
+		t.MixedFamilies = []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}
+		t.MixedTokens = 200
+	}
+	return t
+}
+
+func (v Version) since(first Version) bool { return v == 0 || v >= first }

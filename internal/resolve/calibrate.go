@@ -1,0 +1,33 @@
+package resolve
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// calibrate calibrates a classifier that is a pretrained model with a new head.
+func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
+	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).Resolved || !r.defaults().CalibratesClasses {
+		return r.spec, nil
+	}
+	d, p := r.draft(), r.spec.Pretrained[0]
+	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && r.ungrouped.CanScale {
+		d.Set("calibrate", true)
+	}
+	return d.Apply()
+}
+
+// calibrationForLoss returns a completed automatic job without its default calibration, if the job inherits a loss
+// such as label smoothing from its start model.
+func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
+	old := draft.Draft{Spec: h.old.Job}
+	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {
+		return completed, nil
+	}
+	return completed.With(h.Copy("calibrate"))
+}

@@ -1,0 +1,44 @@
+package resolve
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// complete has the task of an automatic job choose its columns, splits, layers and training.
+func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
+	if r.spec.Auto == nil {
+		return r.spec, nil
+	}
+	ctx, end := parsecache.With(ctx)
+	defer end()
+
+	spec, err := r.claim(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a := &draft.AutoJob{Draft: draft.Draft{Spec: spec}, Root: r.root}
+	if err := tasks.Of(spec).Complete(ctx, a); err != nil {
+		return nil, spec.Explain(err)
+	}
+	r.automatic, r.table = spec, a.Table
+
+	if a.Table != nil {
+		for _, c := range a.Table.Columns[:min(len(a.Table.Columns), maxExplainedColumns)] {
+			a.Because("data.columns."+c.Name, "%s", c.Reason)
+		}
+	}
+	return a.Apply()
+}
+
+// maxExplainedColumns is the number of columns that get a reason of their own.
+const maxExplainedColumns = 200
+
+// claim lets the tasks recognize a job by its data. One may refuse layers that misread them.
+func (r *resolver) claim(ctx context.Context) (*job.Spec, error) {
+	return tasks.Claim(ctx, r.spec, r.root)
+}

@@ -1,0 +1,112 @@
+package resolve
+
+import (
+	"context"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// groups gives a job with pretrained models its parameter groups.
+func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
+	if len(r.spec.Pretrained) == 0 {
+		return r.spec, nil
+	}
+	if r.ungrouped, err = r.fitted(); err != nil {
+		return nil, err
+	}
+	if finetune.PredictsTokens(r.spec) && r.ungrouped.Plan.Trained() == 0 {
+		return nil, r.spec.Explain(nn.Error{Path: firstTrained(r.spec).Path + ".mode", Msg: "is frozen, so nothing would be trained; use lora or full"})
+	}
+
+	d := r.draft()
+	d.Set("groups", groups(r.spec, r.ungrouped.Plan, r.headFactor()))
+	return d.Apply()
+}
+
+// headFactor returns the factor of the learning rate of new layers.
+func (r *resolver) headFactor() float64 {
+	usual, head := r.batch.Rate(r.usual.LR), r.batch.Rate(r.usual.HeadLR)
+	lr, _ := r.spec.Net.Optimizer.Fields["lr"].(float64)
+	if !hasAdamsRates(r.spec.Net.Optimizer.Kind) || lr == 0 || head == usual {
+		return 1
+	}
+	if (&heir{*r.draft(), r.start}).sameTask() { // a lower rate is meant to preserve the trained head too
+		lr = max(lr, usual)
+	}
+	return max(math.Round(head/lr), 1)
+}
+
+// groups returns the parameter groups: new layers learn faster by a factor, and vectors (biases
+// and the scales of norms) have no weight decay. Small batches freeze pretrained batch normalization.
+func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
+	var newVectors, newMatrices, vectors, frozen []string
+	numbers, norms := regexp.MustCompile(`\b\d+\b`), frozenNorms(spec, plan)
+	var buffers []string
+	_, layers := plan.Graph()
+	for _, l := range layers {
+		buffers = append(buffers, l.BufferNames...)
+	}
+	for _, t := range plan.Tensors() {
+		pattern, vector := regexp.QuoteMeta(t.Name), len(t.Shape) == 1
+		switch mode, isNew := origin(spec, t.Name); {
+		case slices.Contains(buffers, t.Name): // statistics, not parameters
+		case isNew && vector:
+			newVectors = append(newVectors, pattern)
+		case isNew:
+			newMatrices = append(newMatrices, pattern)
+		case mode == pretrained.Full && slices.Contains(norms, t.Name):
+			frozen = append(frozen, numbers.ReplaceAllLiteralString(pattern, `\d+`))
+		case vector && mode == pretrained.Full && strings.HasSuffix(t.Name, ".bias"):
+			vectors = append(vectors, `.*\.bias`)
+		case vector && mode == pretrained.Full:
+			vectors = append(vectors, numbers.ReplaceAllLiteralString(pattern, `\d+`))
+		}
+	}
+	all := []any{}
+	add := func(match []string, lr, decay float64) {
+		if len(match) > 0 && (lr != 1 || decay != 1) {
+			all = append(all, map[string]any{"match": slices.Compact(slices.Sorted(slices.Values(match))), "lr_factor": lr, "decay_factor": decay})
+		}
+	}
+	add(frozen, 0, 0)
+	add(newMatrices, headFactor, 1)
+	add(newVectors, headFactor, 0)
+	add(vectors, 1, 0)
+	return all
+}
+
+// origin returns the mode of the pretrained model that a tensor belongs to, and whether the
+// tensor is of a new layer: a new head, or a layer of the job's own.
+func origin(spec *job.Spec, tensor string) (mode pretrained.Mode, isNew bool) {
+	for _, p := range spec.Pretrained {
+		if s, ok := p.Network.Source(tensor); ok {
+			return p.Mode, (s.New || s.Optional) && !strings.Contains(tensor, ".lora_")
+		}
+	}
+	return "", true
+}
+
+// minNormRecords is the smallest number of records whose statistics can replace the pretrained ones.
+const minNormRecords = 16
+
+// frozenNorms returns the parameters of batch normalization if its statistics would cover too few
+// records, and else none.
+func frozenNorms(spec *job.Spec, plan *nn.Plan) (names []string) {
+	records := spec.GlobalBatch
+	if spec.Net.InTurns || spec.Net.LocalSteps != nil { // every lane has statistics of its own
+		records /= spec.Lanes
+	}
+	for _, t := range plan.Tensors() {
+		if layer, ok := strings.CutSuffix(t.Name, ".running_mean"); ok && records < minNormRecords {
+			names = append(names, layer+".weight", layer+".bias")
+		}
+	}
+	return names
+}

@@ -1,0 +1,96 @@
+package resolve
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Settings returns the fields of a job, each with its origin and reason. A list counts as one field.
+func Settings(spec *job.Spec) []defaults.Setting {
+	all, chosen := fieldsOf(spec), defaults.Of(spec).Chosen
+	for i, field := range all {
+		if c := chosen[field.Path]; c.Value == field.Value {
+			all[i] = c
+		}
+	}
+	return all
+}
+
+// chose reports whether a stage has set a field.
+func chose(spec *job.Spec, path string) bool {
+	_, ok := defaults.Of(spec).Chosen[path]
+	return ok
+}
+
+// record returns the job after a stage, with the origins of the fields that the stage has changed.
+func (s stage) record(before, after *job.Spec) *job.Spec {
+	old := map[string]string{}
+	for _, field := range fieldsOf(before) {
+		old[field.Path] = field.Value
+	}
+
+	record := defaults.Of(after)
+	record.Chosen = map[string]defaults.Setting{}
+	maps.Copy(record.Chosen, defaults.Of(before).Chosen)
+	for _, field := range fieldsOf(after) {
+		if field.Value != old[field.Path] {
+			field.Origin = s.origin
+			field.Reason = cmp.Or(reasonFor(field.Path, record.Reasons), s.reason)
+			record.Chosen[field.Path] = field
+		}
+	}
+	record.Reasons = nil
+	return draft.WithRecord(after, record)
+}
+
+// reasonFor returns the reason of a path or of its nearest parent, or "".
+func reasonFor(path string, reasons map[string]string) string {
+	for path != "" && reasons[path] == "" {
+		path = path[:max(strings.LastIndexAny(path, ".["), 0)]
+	}
+	return reasons[path]
+}
+
+// fields collects the fields of a job as settings of the user.
+type fields []defaults.Setting
+
+// fieldsOf lists the fields of a job. Short forms are written out, and layers are only counted.
+func fieldsOf(spec *job.Spec) (all fields) {
+	kinds := map[string]nn.Node{"optimizer": spec.Net.Optimizer, "schedule": spec.Net.Schedule}
+	for _, key := range spec.Keys("") {
+		switch n := kinds[key]; {
+		case n.Kind != "":
+			all.add(key, n.Kind)
+			all.add(key+"."+n.Kind, object(n.Fields))
+		case key == "model" && spec.Auto == nil:
+			layers, _ := spec.Value(key).(list)
+			all = append(all, defaults.Setting{Path: key, Value: fmt.Sprintf("(a list of %d)", len(layers)), Origin: defaults.User})
+			for _, p := range spec.Pretrained {
+				options, _ := spec.Value(p.Path).(object)
+				all.add(p.Path, draft.Overlay(options, object{"model": p.Model}))
+			}
+		default:
+			all.add(key, spec.Value(key))
+		}
+	}
+	return all
+}
+
+func (f *fields) add(path string, value any) {
+	mapping, ok := value.(object)
+	if !ok {
+		text := strings.TrimPrefix(job.Setting{Value: value}.Override(), "=")
+		*f = append(*f, defaults.Setting{Path: path, Value: text, Origin: defaults.User})
+	}
+	for _, key := range slices.Sorted(maps.Keys(mapping)) {
+		f.add(path+"."+key, mapping[key])
+	}
+}

@@ -1,0 +1,145 @@
+package resolve
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Scaling describes the plan of a job to its user. The zero value has no plan.
+type Scaling struct {
+	job    *Fitted
+	choice *choice
+}
+
+// Warnings says what holds the plan back, and what it risks.
+func (p Scaling) Warnings() []dataset.Warning {
+	if p.choice == nil {
+		return nil
+	}
+	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings())
+}
+
+// Note says what the field scale has chosen; "" if the job has none, or was planned before.
+func (p Scaling) Note() string {
+	c, j := p.choice, p.job
+	if c == nil || c.job == c.base {
+		return ""
+	}
+	s := j.Spec
+	steps, _ := j.Length()
+	epochs := float64(steps) / float64(j.StepsPerEpoch())
+	digits := max(3, len(fmt.Sprintf("%.0f", epochs))) // fewer would print an exponent
+	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
+		fmt.Sprintf("%d steps (%.*g epochs)", steps, digits, epochs), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
+		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
+	if kind := s.Net.Optimizer.Kind; kind != c.base.Spec.Net.Optimizer.Kind {
+		chosen = slices.Insert(chosen, 0, "optimizer "+kind)
+	}
+	if c.local {
+		chosen = append(chosen, fmt.Sprint("local_steps ", localSteps))
+	}
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema")...)
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma")...)
+	if c.base.normalizesBatch() && !j.normalizesBatch() {
+		chosen = append(chosen, "batch_norm over each lane")
+	}
+	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.muonNote(), strings.Join(chosen, ", "))
+}
+
+// muonNote names the part of the speed-up that needs no cluster, if there is one.
+func (c *choice) muonNote() string {
+	if c.muonSpeedup < minGain || c.machines == 1 {
+		return ""
+	}
+	return fmt.Sprintf(" (%.1f by Muon alone)", c.muonSpeedup)
+}
+
+// caveat follows the speed-up of a choice that is only suggested.
+func (c *choice) caveat() string {
+	if c.qualityRisk() != "" {
+		return ", at a risk to the quality"
+	}
+	return c.muonNote()
+}
+
+// changedFields returns those of some fields that a plan has changed, each with its new value.
+func changedFields(old, planned nn.Node, names ...string) (changed []string) {
+	for _, name := range names {
+		if value := planned.Fields[name]; value != old.Fields[name] {
+			changed = append(changed, fmt.Sprint(name, " ", value))
+		}
+	}
+	return changed
+}
+
+// limitWarnings says why a plan uses fewer machines than the job names, and which named settings hold it back.
+func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
+	s, why := j.Spec.Scale, ""
+	switch most := j.Spec.Workers.Max; {
+	case most < c.machines:
+		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove it, or plan for %d", most, machines(c.machines), most)}}
+	case c.adjusted != nil && s.Machines == 1:
+		return nil
+	case c.adjusted != nil:
+		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as the one-machine job%s: "+
+			"repeat the command with `--machines %d --adjust`",
+			strings.Join(job.AdjustableSettings(), ", "), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
+	case c.machines < s.Machines:
+		steps, _ := c.base.Length()
+		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow or the data are too few: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time",
+			bitrate.Rate(s.BitsPerSecond), s.Latency, steps, c.base.Spec.GlobalBatch)
+	default:
+		return nil
+	}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
+}
+
+func machines(n int) string {
+	if n == 1 {
+		return "1 machine"
+	}
+	return fmt.Sprint(n, " machines")
+}
+
+// SuggestScale returns a note with the value of scale that would finish the job much sooner on a cluster, or
+// nil. given is the job as the user wrote it; cluster may be nil.
+func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
+	if cluster == nil || j.Spec.Scale != nil {
+		return nil
+	}
+	s := *cluster
+	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), job.DefaultLatency, openSettings(given)
+	if given.Has("workers.max") {
+		s.Machines = min(s.Machines, given.Workers.Max)
+	}
+	p, now := newPlanner(j, s), math.Inf(1)
+	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
+		now = min(now, p.seconds(c, n))
+	}
+	if now < minSuggestedSeconds {
+		return nil
+	}
+	c, adjust := p.search(), ""
+	if c.adjusted != nil {
+		c, adjust = *c.adjusted, ", adjust: ["+strings.Join(c.named, ", ")+"]"
+	}
+	if now < muchSooner*c.seconds {
+		return nil
+	}
+	effect := "changes the result"
+	if c.qualityRisk() != "" {
+		effect += " and may lose quality"
+	}
+	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with --set 'scale={machines: %d, network: %s, cores: %d%s}', which %s",
+		now/c.seconds, c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust, effect)}
+}

@@ -1,0 +1,55 @@
+package resolve
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// Text returns a job as a file that keeps its version of the defaults, and says whether it is resolved.
+// Hashes are taken of Spec.Canonical, which lacks that mark.
+func Text(spec *job.Spec) []byte { return defaults.Of(spec).AddTo(spec.Canonical()) }
+
+// markOf returns the mark by which a job is resolved.
+func markOf(spec *job.Spec) defaults.Mark {
+	mark := defaults.Of(spec).Mark
+	if mark.Version == 0 {
+		return guessMark(spec)
+	}
+	if !spec.Pinned() { // the user has given a resolved job another model
+		mark.Resolved = false
+	}
+	if !mark.Resolved { // the client may be of a later release
+		mark.Version = min(mark.Version, defaults.Newest)
+	}
+	return mark
+}
+
+// ownDataRules is dataRules before any data are read, for a job that cannot inherit rules.
+func (r *resolver) ownDataRules(ctx context.Context) (*job.Spec, error) {
+	if r.spec.Start.Weights != "" {
+		return r.spec, nil
+	}
+	return r.dataRules(ctx)
+}
+
+// dataRules names the rules of the job's defaults, unless it has those anyway.
+func (r *resolver) dataRules(context.Context) (*job.Spec, error) {
+	d := r.draft()
+	implied, wanted := d.Data.Rules(), int(d.Defaults().DataRules)
+	if implied != 0 && implied != wanted && !defaults.Of(r.spec).Resolved {
+		d.Set("data.rules", wanted)
+	}
+	return d.Apply()
+}
+
+// edition leaves the first edition unnamed, because workers of release 0.7 do not know the field.
+func (r *resolver) edition(context.Context) (*job.Spec, error) {
+	d := r.draft()
+	if d.Has("edition") && d.Edition == edition.First {
+		d.Replace("edition", nil)
+	}
+	return d.Apply()
+}
