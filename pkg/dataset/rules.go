@@ -12,7 +12,7 @@ import (
 // Rules returns the version of the rules by which the data are read, data.rules. It is 0 if the format has no versions.
 func (s Spec) Rules() int {
 	if h := s.hooks(); h.WithRules != nil {
-		return cmp.Or(h.Rules, int(rules.Newest))
+		return cmp.Or(h.Rules, int(rules.Default))
 	}
 	return 0
 }

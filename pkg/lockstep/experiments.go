@@ -96,8 +96,13 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 // ErrNotVerified means that a model is not what its job and data give. Other errors of Verify leave that open.
 var ErrNotVerified = errors.New("verification failed")
 
+// ErrUndecided means that a model differs from what its job and data give, but a known difference between releases
+// can explain that. The release that trained the model can decide.
+var ErrUndecided = errors.New("verification is undecided")
+
 // Verify finds the data of a model below dataRoot by their content, and trains its job again. It returns
-// nil if the two files are identical, or ErrNotVerified with the differences.
+// nil if the two files are identical, or ErrNotVerified or ErrUndecided with the differences. For a model of
+// release 0.6 or older it compares only the tensors.
 func Verify(ctx context.Context, modelFile, dataRoot string, o Options) error {
 	verdict, err := call(ctx, o, func(on runner.Target, observe runner.Observer) (*verify.Verdict, error) {
 		file, record, err := verify.Read(modelFile)
@@ -110,6 +115,9 @@ func Verify(ctx context.Context, modelFile, dataRoot string, o Options) error {
 	})
 	if err != nil || verdict.Verified {
 		return err
+	}
+	if verdict.Undecided {
+		return fmt.Errorf("%w: %w", ErrUndecided, libraryError{verdict.Err(modelFile)})
 	}
 	return fmt.Errorf("%w: %w", ErrNotVerified, libraryError{verdict.Err(modelFile)})
 }

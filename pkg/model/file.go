@@ -191,7 +191,7 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 }
 
 // described are the fields of a job that say what its network computes and how well.
-var described = []string{"seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
+var described = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
 
 // withoutSettings returns the overrides that remove from groups what depends on the optimizer.
 func withoutSettings(groups []nn.Group) (set []string) {
@@ -227,7 +227,7 @@ func describe(spec *job.Spec, edition int) ([]byte, error) {
 	reader := job.Reader{Kinds: spec.Net.Custom}
 	out, err := reader.Decode("model", spec.Canonical(), append(set, withoutFiles(spec.Data.Format)...))
 	if err == nil {
-		out, err = out.With(job.Setting{Path: "data.rules", Value: startmodel.StateRules(spec, edition)})
+		out, err = out.With(job.Setting{Path: "data.rules", Value: startmodel.StateRules(spec, edition)}, statedEdition(spec))
 	}
 	if err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ type head struct {
 // rules returns the version of the rules by which the model reads records and names predictions.
 func (p Parts) rules() rules.Version {
 	if p.Job == nil {
-		return rules.Newest
+		return rules.Default
 	}
 	return rules.Version(p.Job.Data.Rules())
 }

@@ -27,6 +27,7 @@ var ErrNoProvenance = errors.New("the file does not record how it was trained, a
 // Provenance records the inputs needed to reproduce a model. It omits the cluster and the names and
 // formats of files, so that they do not affect the hash of the model file.
 type Provenance struct {
+	// Edition is the version of the numerics that the job asks for.
 	Edition int `json:"edition"`
 	// Job is the resolved job file, with the checksums of the weights that it starts from.
 	Job string `json:"job"`
@@ -93,14 +94,19 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 // anonymous returns the settings that remove from a job what its weights do not depend on.
 func anonymous(spec *job.Spec) []job.Setting {
 	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
-		{Path: "data.rules", Value: startmodel.StateRules(spec, spec.Edition)}}
-	if spec.Edition == edition.First {
-		set = append(set, job.Setting{Path: "edition"})
-	}
+		{Path: "data.rules", Value: startmodel.StateRules(spec, spec.Edition)}, statedEdition(spec)}
 	for field := range Paths(spec) {
 		set = append(set, job.Setting{Path: field, Value: Unnamed})
 	}
 	return set
+}
+
+// statedEdition returns the field edition for the jobs in a model file. Release 0.7 did not write it.
+func statedEdition(spec *job.Spec) job.Setting {
+	if spec.Edition == edition.First {
+		return job.Setting{Path: "edition"}
+	}
+	return spec.Copy("edition")
 }
 
 // laneStatistics restores workers.records if it decides that a batch_norm is over each lane. Its value does not matter.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -13,22 +12,22 @@ import (
 //
 //   - Attempt counts the attempts at the step that were probes, or in which a gradient overflowed
 //     its exponent. Each of them changes exponents, which are part of the state.
-//   - Edition identifies the builds that computed the state, because a checkpoint may come
+//   - Edition identifies the numerics that computed the state, because a checkpoint may come
 //     from an older build (see lineage).
 type position struct {
 	Epoch, Step, Attempt, Edition int
 }
 
-// lineage returns the Edition of a state that this build computes from one at p. If p has
+// lineage returns the Edition of a state that a job of an edition computes from one at p. If p has
 // another edition, the upper bits get a hash of p. They distinguish workers that continued
 // from different checkpoints, and so have different states at the same cursor.
-func (p position) lineage() int {
+func (p position) lineage(edition int) int {
 	const bits = 16
-	if p.Edition%(1<<bits) == edition.Newest {
+	if p.Edition%(1<<bits) == edition {
 		return p.Edition
 	}
 	h := mix(mix(mix(uint64(p.Edition), uint64(p.Epoch)), uint64(p.Step)), uint64(p.Attempt))
-	return int(1+h>>(64-bits+2))<<bits | edition.Newest // less than 1<<31
+	return int(1+h>>(64-bits+2))<<bits | edition // less than 1<<31
 }
 
 func (p position) compare(q position) int {

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -19,6 +20,7 @@ import (
 type replica struct {
 	lanes   []int // the lanes that the learner computes
 	width   int   // the number of lanes that it has room for
+	edition int   // of the job; 0 means edition.First
 	learner learner
 	bytes   int64 // of its tensors in a checkpoint, roughly
 	// progress, if not nil, is called while the state is hashed, written or read.
@@ -163,10 +165,12 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 	return err
 }
 
+func (r *replica) jobEdition() int { return cmp.Or(r.edition, edition.First) }
+
 // start gives the replica the job's initial state.
 func (r *replica) start() {
 	r.learner.Init()
-	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: edition.Newest}, nil, nil, ""
+	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: r.jobEdition()}, nil, nil, ""
 	r.initial, r.repeats, r.conclusion = nil, 0, nil
 }
 
@@ -191,7 +195,7 @@ func (r *replica) judge(result *epochResult) (stop string) {
 
 // commit moves the replica to the next step, after the learner has committed the step.
 func (r *replica) commit() {
-	r.at = position{Epoch: r.at.Epoch, Step: r.at.Step + 1, Edition: r.at.lineage()}
+	r.at = position{Epoch: r.at.Epoch, Step: r.at.Step + 1, Edition: r.at.lineage(r.jobEdition())}
 }
 
 // overflow records that the learner raised exponents instead of committing the step.
@@ -199,7 +203,7 @@ func (r *replica) overflow(probe bool) {
 	if !probe {
 		r.repeats++
 	}
-	r.at.Edition = r.at.lineage()
+	r.at.Edition = r.at.lineage(r.jobEdition())
 	r.at.Attempt++
 }
 
@@ -217,7 +221,7 @@ func (r *replica) endEpoch(result epochResult, s span) {
 		r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, stop)
 		next = s.Epochs
 	}
-	to := position{Epoch: next, Edition: r.at.lineage()}
+	to := position{Epoch: next, Edition: r.at.lineage(r.jobEdition())}
 	if s.over(to) && s.RefitPass > 0 {
 		result.RefitSteps = max(result.GlobalStep, s.RefitPass)
 		to.Epoch, to.Step, to.Attempt = r.at.Epoch, r.at.Step, r.at.Attempt+1
@@ -235,14 +239,14 @@ func (r *replica) endEpoch(result epochResult, s span) {
 // startRefit keeps the conclusion of the first training, and gives the learner its initial state.
 func (r *replica) startRefit(c *conclusion) {
 	r.learner.Init()
-	r.conclusion, r.at.Edition = c, r.at.lineage()
+	r.conclusion, r.at.Edition = c, r.at.lineage(r.jobEdition())
 	r.at.Attempt++
 }
 
 // endRefit moves the replica from the last step of the refit to the end of the job.
 func (r *replica) endRefit(s span) {
 	r.learner.ResetEpoch()
-	r.at = position{Epoch: s.Epochs, Edition: r.at.lineage()}
+	r.at = position{Epoch: s.Epochs, Edition: r.at.lineage(r.jobEdition())}
 }
 
 // record is the serialized form of everything in a replica except cursor and tensors.

@@ -133,17 +133,17 @@ func TestSpan(t *testing.T) {
 }
 
 func TestLineage(t *testing.T) {
-	if got := (position{3, 4, 5, edition.First}).lineage(); got != edition.First {
+	if got := (position{3, 4, 5, edition.First}).lineage(edition.First); got != edition.First {
 		t.Errorf("lineage of a state from this build: %d", got)
 	}
 	seen := map[int]position{edition.First: {}}
 	for _, p := range []position{{}, {0, 1, 0, 0}, {1, 0, 0, 0}, {0, 0, 1, 0}, {0, 0, 0, edition.First + 1}, {0, 0, 0, 5<<16 | edition.First + 1}} {
-		got := p.lineage()
+		got := p.lineage(edition.First)
 		if q, twice := seen[got]; twice || got < 0 || got > math.MaxInt32 {
 			t.Errorf("%+v has the lineage %d, as %+v", p, got, q)
 		}
 		seen[got] = p
-		if again := (position{9, 9, 9, got}).lineage(); again != got {
+		if again := (position{9, 9, 9, got}).lineage(edition.First); again != got {
 			t.Errorf("lineage %d becomes %d without another edition", got, again)
 		}
 	}

@@ -84,7 +84,7 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.commit()
 			}
 			r.learner.(*toy).w[0] += float32(rank)
-		}, position{0, 2, 0, max(position{0, 0, 0, edition.First - 1}.lineage(), position{0, 1, 0, edition.First - 1}.lineage())}},
+		}, position{0, 2, 0, max(position{0, 0, 0, edition.First - 1}.lineage(edition.First), position{0, 1, 0, edition.First - 1}.lineage(edition.First))}},
 		"both have the checkpoint of an earlier build": {func(_ int, r *replica) {
 			r.start()
 			r.at.Edition--

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/app/verify"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -28,6 +29,7 @@ import (
 const (
 	exitFailed      = 1   // the command failed
 	exitUsage       = 2   // the command line, a job file or a config file is wrong; nothing was started
+	exitUndecided   = 3   // verify found a mismatch that a difference between releases can explain
 	exitInterrupted = 130 // Ctrl-C, SIGTERM or SIGHUP
 )
 
@@ -93,6 +95,9 @@ func report(err error, interrupted bool) int {
 	fmt.Fprintln(display.Escaping(os.Stderr), "lockstep:", join.Redact(err.Error()))
 	if usererr.IsUsage(err) {
 		return exitUsage
+	}
+	if errors.Is(err, verify.ErrUndecided) {
+		return exitUndecided
 	}
 	return exitFailed
 }

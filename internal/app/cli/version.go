@@ -17,9 +17,9 @@ func newVersion() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Print the version and the edition. Builds of one edition train a bit-identical
-model from the same job and data. All programs of a cluster must have the
-same edition; coordinators refuse others.`,
+		Long: `Print the version, and the newest edition that this program computes. An edition
+is a version of the numerics, and belongs to a job. This program computes every
+edition from 9 on, so a resolved job of release 0.7 or later keeps its model file.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			platform := runtime.GOOS + "/" + runtime.GOARCH

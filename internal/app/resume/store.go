@@ -4,7 +4,7 @@
 // Each training has a folder, which one process at a time owns:
 //
 //	NAME-123456/
-//	  training.json           the job, digests of its files, and the edition
+//	  training.json           the job, digests of its files, and the release that began it
 //	  job.yaml                the job as a file, once a changed one has not continued it
 //	  checkpoint.safetensors  the state to continue from
 //	  workers/w1/KEY/…        the checkpoints that the workers save meanwhile
@@ -13,7 +13,8 @@
 // When the workers have ended, their newest intact checkpoint replaces checkpoint.safetensors, and the
 // others are deleted. If the owner was killed, the next owner does that. A training is found by what
 // its model depends on, and not by its command line, so the number of workers may change. A changed job takes
-// a training over if it leaves the finished steps as they are (Store.Continue).
+// a training over if it leaves the finished steps as they are (Store.Continue). A training of another release
+// goes on with its resolved job (upgrade.go).
 package resume
 
 import (
@@ -29,6 +30,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
@@ -36,7 +38,8 @@ import (
 )
 
 // Abandoned trainings are deleted after maxAge, and the oldest first when together they exceed
-// maxBytes or a quarter of the disk space available to them. The newest may have any size.
+// maxBytes or a quarter of the disk space available to them. The newest may have any size. One that
+// MentionChanged has named stays for maxAge from then on.
 const (
 	maxAge   = 30 * 24 * time.Hour
 	maxBytes = 100 << 30
@@ -52,17 +55,16 @@ type Job struct {
 	Spec    string            `json:"spec"`  // the canonical job file
 	Files   map[string]string `json:"files"` // see prepare.Digests
 	Edition int               `json:"edition"`
+	// Command is a digest of what the user wrote, without defaults. Releases up to 0.7 did not record it.
+	Command string `json:"command,omitempty"`
 }
 
 func (j Job) same(other Job) bool {
-	return j.Spec == other.Spec && j.Edition == other.Edition && maps.Equal(j.Files, other.Files)
+	return j.Spec == other.Spec && maps.Equal(j.Files, other.Files)
 }
 
 // changes says in which way j differs from an earlier job.
 func (j Job) changes(old Job) string {
-	if j.Edition != old.Edition {
-		return fmt.Sprintf("edition %d began it, and this program is of edition %d", old.Edition, j.Edition)
-	}
 	var changed []string
 	for _, file := range slices.Sorted(maps.Keys(j.Files)) {
 		if digest, ok := old.Files[file]; ok && digest != j.Files[file] {
@@ -110,9 +112,13 @@ func (s Store) list() (all []*Training) {
 
 // Find returns the interrupted training of a job, or nil if there is none with a checkpoint. The
 // caller must close it.
-func (s Store) Find(ctx context.Context, job Job) (_ *Training, running error) {
+func (s Store) Find(ctx context.Context, job Job) (*Training, error) {
+	return s.find(ctx, job, func(t *Training) bool { return t.Job.same(job) })
+}
+
+func (s Store) find(ctx context.Context, job Job, matches func(*Training) bool) (_ *Training, running error) {
 	for _, t := range s.list() {
-		if !t.Job.same(job) {
+		if !matches(t) {
 			continue
 		}
 		switch err := t.claim(); {
@@ -131,7 +137,6 @@ func (s Store) Find(ctx context.Context, job Job) (_ *Training, running error) {
 			if job.Source != t.path(jobFile) {
 				t.Job.Source = job.Source
 			}
-			_ = os.Remove(t.path(mentionedFile)) // it may be absent
 			return t, nil
 		}
 		s.Say("the interrupted training of this job has no checkpoint to continue from")
@@ -147,7 +152,7 @@ func (s Store) Create(name string, job Job) (_ *Training, err error) {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	t := &Training{Record: Record{Job: job}, say: s.Say}
+	t := &Training{Record: Record{Job: job, BegunBy: buildinfo.Number}, say: s.Say}
 	if t.dir, err = os.MkdirTemp(s.Dir, name+"-"); err != nil {
 		return nil, err
 	}
@@ -182,6 +187,10 @@ func (s Store) tidy(now time.Time, limit func(used int64) int64) {
 		abandoned, used = append(abandoned, t), used+t.bytes
 	}
 	for _, t := range abandoned {
+		if mention, err := os.Stat(t.path(mentionedFile)); err == nil && now.Sub(mention.ModTime()) <= maxAge {
+			continue
+		}
+
 		why := fmt.Sprintf("it was not continued for %d days", maxAge/(24*time.Hour))
 		if now.Sub(t.used) <= maxAge {
 			if why = "newer ones need the space"; kept == 0 || kept+t.bytes <= limit(used) {

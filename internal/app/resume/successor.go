@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -20,6 +22,10 @@ type Successor struct {
 	Spec   *job.Spec
 	Root   string // of its data
 	Reader job.Reader
+	// Written is the job before it was completed and pinned.
+	Written *job.Spec
+	// Runs may have the run of a training.
+	Runs runs.Store
 
 	resolved *prepare.Job     // nil until it is needed
 	refused  map[string]error // by the folder of a training
@@ -34,10 +40,14 @@ func (n *Successor) resolve(ctx context.Context, spec *job.Spec) (*prepare.Job, 
 	return j, err
 }
 
-// earlier returns the resolved job of a training. Release 0.4 did not record that.
+func (n *Successor) decode(t *Training, text string) (*job.Spec, error) {
+	return n.Reader.Decode(t.path(jobFile), []byte(text), nil)
+}
+
+// earlier returns the resolved job of a training. Its owner may have been killed before it recorded that.
 func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error) {
 	if len(t.Resolved) == 0 {
-		spec, err := n.Reader.Decode(t.path(jobFile), []byte(t.Job.Spec), nil)
+		spec, err := n.decode(t, t.Job.Spec)
 		if err != nil {
 			return nil, err
 		}
@@ -47,7 +57,7 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 		}
 		t.Resolved = []string{string(j.Spec.Canonical())}
 	}
-	return n.Reader.Decode(t.path(jobFile), []byte(t.Resolved[len(t.Resolved)-1]), nil)
+	return n.decode(t, t.Resolved[len(t.Resolved)-1])
 }
 
 // takeOver makes a claimed training that of n, or returns why its finished steps are not those of n.
@@ -82,7 +92,8 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 			t.Steps *= 2
 		}
 	}
-	t.Job.Spec, t.takenOver = n.Job.Spec, true
+	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
+	t.takenOver = true
 	t.Runs(string(next.Spec.Canonical()))
 	return nil
 }
@@ -123,6 +134,13 @@ func (t *Training) EarlierJobs() (files []string, err error) {
 // of its source whose finished steps it leaves as they are. The caller must close it.
 func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	t, err := s.Find(ctx, n.Job)
+	if t == nil && err == nil {
+		t, err = s.find(ctx, n.Job, n.repeats)
+	}
+	if t != nil && t.ofOtherRelease() {
+		return s.continueInherited(ctx, n, t)
+	}
+
 	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) { // its checkpoint may be of another job, or of other workers
 		_ = n.takeOver(ctx, t, func() error { return nil }) // otherwise the workers decide
 	}
@@ -131,14 +149,19 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	}
 	n.refused = map[string]error{}
 	for _, t := range s.list() {
-		if t.Job.Source != n.Job.Source || t.Job.Edition != n.Job.Edition || !maps.Equal(t.Job.Files, n.Job.Files) || t.claim() != nil {
+		if t.Job.Source != n.Job.Source || !maps.Equal(t.Job.Files, n.Job.Files) || t.claim() != nil {
 			continue
 		}
 		old := t.Job
-		err := n.takeOver(ctx, t, func() error { return t.recover(ctx) })
+		if t.ofOtherRelease() {
+			err = n.inheritChanged(ctx, t)
+		} else {
+			err = n.takeOver(ctx, t, func() error { return t.recover(ctx) })
+		}
 		if err == nil && t.Checkpoint() != "" {
 			s.Say(n.Job.changes(old) + ", which leaves the finished steps as they are")
-			_, _ = os.Remove(t.path(mentionedFile)), os.Remove(t.path(jobFile)) // they may be absent
+			s.noteDifferences(t)
+			_ = os.Remove(t.path(jobFile)) // it may be absent
 			return t, nil
 		}
 		n.refused[t.dir] = err
@@ -161,15 +184,13 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 			why += ": " + err.Error()
 		}
 		switch {
-		case t.Job.Edition != n.Job.Edition:
-			advice = fmt.Sprintf("a lockstep of edition %d continues it, or writes its model so far with --unfinished", t.Job.Edition)
 		case !maps.Equal(t.Job.Files, n.Job.Files) || os.WriteFile(t.path(jobFile), []byte(t.Job.Spec), 0o600) != nil:
 			advice = "with the job and its files as they were, train continues it, and --unfinished writes its model so far, which start.weights takes"
 		default:
 			advice = ways(t.path(jobFile))
 		}
-		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s; to keep that work, press Ctrl-C:\n  %s",
-			filepath.Base(n.Job.Source), why, t.dir, advice))
+		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s for %d days; to keep that work, press Ctrl-C:\n  %s",
+			filepath.Base(n.Job.Source), why, t.dir, maxAge/(24*time.Hour), advice))
 		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
 		return
 	}

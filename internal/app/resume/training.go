@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // The content of a training's folder.
@@ -37,6 +38,8 @@ const recordVersion = 1
 type Record struct {
 	Version int `json:"lockstep_training"`
 	Job     Job `json:"job"`
+	// BegunBy is the release that began the training; empty up to 0.7.
+	BegunBy string `json:"begun_by,omitempty"`
 	// Resolved has the resolved jobs to one of which the checkpoint belongs. The last is that of Job.
 	Resolved []string `json:"resolved,omitempty"`
 	// Run is the id of the run that records the training; empty if there is none.
@@ -50,10 +53,14 @@ type Record struct {
 // Training is the folder of one training.
 type Training struct {
 	Record
-	dir  string
-	say  func(string)
-	lock io.Closer
-	at   checkpoint.Cursor // of checkpointFile; zero if there is none
+	// Inherited is the job to go on with if another release began the training; otherwise nil.
+	Inherited *prepare.Job
+
+	dir    string
+	say    func(string)
+	lock   io.Closer
+	at     checkpoint.Cursor // of checkpointFile; zero if there is none
+	digest string            // of the job and data of checkpointFile
 	// takenOver means that the finished steps of all of Resolved are known to be those of Job.
 	takenOver bool
 
@@ -88,6 +95,12 @@ func (t *Training) Save() error {
 		return err
 	}
 	return atomicfile.Write(t.path(recordFile), atomicfile.Bytes(text))
+}
+
+// Begin saves the record of a training whose job has been submitted. A later change of the job is mentioned anew.
+func (t *Training) Begin() error {
+	_ = os.Remove(t.path(mentionedFile)) // it may be absent
+	return t.Save()
 }
 
 // Close keeps the newest checkpoint for the next owner, or removes a training that has none.
@@ -216,7 +229,7 @@ func (t *Training) collect() error {
 		if err := errors.Join(atomicfile.Rename(path, t.path(checkpointFile)), atomicfile.SyncDir(t.dir)); err != nil {
 			return err
 		}
-		t.at = state.Cursor
+		t.at, t.digest = state.Cursor, state.Job
 		break
 	}
 	_ = localcluster.RemoveAbandoned(t.Cluster) // its coordinator may still be ending

@@ -2,9 +2,11 @@ package training
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
+	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
@@ -40,7 +43,7 @@ type Resumption struct {
 }
 
 // identify returns the store of interrupted trainings, and the job as it is known there.
-func (r *Resumption) identify(ctx context.Context, file *jobfile.File, spec *job.Spec, root string, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
+func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
 	s.Say = func(text string) { fmt.Fprintln(warn, "lockstep:", text) }
 	if r.Dir == "" {
 		s.Dir, err = resume.DefaultDir()
@@ -54,16 +57,41 @@ func (r *Resumption) identify(ctx context.Context, file *jobfile.File, spec *job
 	if n.Job.Source, err = filepath.Abs(file.Path); err != nil {
 		return s, nil, err
 	}
+	n.Written = writtenJob(file, spec)
+	n.Job.Command = commandDigest(file, n.Written)
+	n.Runs, _, _ = runs.Store() // without a folder, no run is found
 	n.Job.Files, err = prepare.Digests(ctx, spec, root)
 	return s, n, err
 }
 
+// writtenJob returns the job of a file before it was completed to spec, or spec if the file cannot be read again.
+func writtenJob(file *jobfile.File, spec *job.Spec) *job.Spec {
+	if info, err := os.Stat(file.Path); err == nil && !info.IsDir() && !info.Mode().IsRegular() { // a pipe would block
+		return spec
+	}
+
+	written, _, err := file.Decode()
+	if err != nil {
+		return spec
+	}
+	return written
+}
+
+// commandDigest identifies what the user wrote. Overrides may hold credentials, so they are not stored.
+func commandDigest(file *jobfile.File, written *job.Spec) string {
+	parts := append([]string{string(written.Canonical())}, file.Overrides...)
+	if file.IsData() {
+		parts = append(parts, file.Auto.Model)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
+}
+
 // open finds the interrupted training of a job, or begins one. If no checkpoints can be kept, began warns.
-func (r *Resumption) open(ctx context.Context, file *jobfile.File, spec *job.Spec, root string, warn io.Writer) error {
+func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) error {
 	if r.Dir == NoCheckpoints {
 		return nil
 	}
-	store, next, err := r.identify(ctx, file, spec, root, warn)
+	store, next, err := r.identify(ctx, file, runs, spec, root, warn)
 	if err == nil {
 		if err := r.find(ctx, store, next); err != nil {
 			return usererr.Hint(fmt.Errorf("continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
@@ -149,7 +177,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), runner.TotalSteps(reader, j)
 	r.kept.Runs(string(defaults.Unmarked(j.GetSpecYaml())))
-	if err := r.kept.Save(); err != nil {
+	if err := r.kept.Begin(); err != nil {
 		fmt.Fprintln(warn, "lockstep: warning:", err)
 	}
 	return nil

@@ -96,8 +96,15 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err := t.checkOut(ctx, spec, root, resolved); err != nil {
 		return nil, err
 	}
-	if err := t.Resume.open(ctx, &t.File, spec, root, t.On.Log); err != nil {
+	if err := t.Resume.open(ctx, &t.File, t.Runs, spec, root, t.On.Log); err != nil {
 		return nil, err
+	}
+	if kept := t.Resume.kept; kept != nil && kept.Inherited != nil {
+		spec = kept.Inherited.Spec
+		request.JobYaml, request.Overrides = spec.Canonical(), nil
+		if baselines != nil {
+			baselines = kept.Inherited.Baselines()
+		}
 	}
 	if !t.On.Local.InProcess {
 		debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay

@@ -40,7 +40,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	if err := cmp.Or(t.guard(ctx, out, spec, root), outfile.CheckModel(ctx, out)); err != nil {
 		return nil, err
 	}
-	store, next, err := t.Resume.identify(ctx, &t.File, spec, root, t.On.Log)
+	store, next, err := t.Resume.identify(ctx, &t.File, t.Runs, spec, root, t.On.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +51,12 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	case err != nil:
 		return nil, err
 	case kept == nil:
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), "the job file, --set, the data and the edition must be those of that training"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), "the job file, --set and the data must be those of that training"))
 	}
 	defer func() { err = errors.Join(err, kept.Release()) }()
+	if kept.Inherited != nil {
+		spec = kept.Inherited.Spec
+	}
 	reading, end := display.Reading(ctx, t.On.Log)
 	j, err := prepare.New(reading, spec, root)
 	end()

@@ -49,16 +49,6 @@ func Read(path string) (*model.File, *model.Provenance, error) {
 	return file, p, nil
 }
 
-// Verdict is the output of verify --json.
-type Verdict struct {
-	Verified      bool              `json:"verified"`
-	Trained       bool              `json:"trained"` // the model was trained again
-	WeightsSHA256 string            `json:"weights_sha256"`
-	Edition       int               `json:"edition"`
-	Files         map[string]string `json:"files"` // by the field of the job
-	Differences   []string          `json:"differences"`
-}
-
 // Run finds the data that p records and, if they are the same, trains the job of file again.
 func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Provenance) (*Verdict, error) {
 	spec, err := provenance.Job(v.On.Reader, p, v.Sources)
@@ -68,8 +58,11 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if spec, err = stateRules(file.KeepRules(spec)); err != nil {
 		return nil, err
 	}
-	if !v.DataOnly && p.Edition != edition.Newest {
-		return nil, usererr.Usage(fmt.Errorf("edition %d trained the model, and this program is of edition %d: use a release of edition %[1]d, or --data-only", p.Edition, edition.Newest))
+	if spec, err = provenance.AsTrained(spec, p.Edition); err != nil {
+		return nil, err
+	}
+	if !v.DataOnly && p.Edition > edition.Newest {
+		return nil, usererr.Usage(fmt.Errorf("the model is of edition %d, and this program computes editions up to %d: install a newer release", p.Edition, edition.Newest))
 	}
 	if !v.DataOnly && p.UnfinishedAt > 0 {
 		return nil, usererr.Usage(fmt.Errorf("the model is unfinished: it was taken after step %d of an interrupted training, so its job gives another; --data-only checks its data", p.UnfinishedAt))
@@ -97,13 +90,16 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 			fmt.Fprintf(v.On.Log, "%s: %s\n", field, name)
 		}
 	}
-	if len(result.Differences) == 0 && !v.DataOnly {
-		differences, err := v.retrain(ctx, j, file)
+
+	if len(result.Differences) > 0 {
+		result.Reasons = edition.RecordReasons(p.Edition, provenance.Traits(j))
+	} else if !v.DataOnly {
+		err := v.retrain(ctx, j, func(again *model.File) { result.compare(file, again, provenance.Traits(j)) })
 		if err != nil {
 			return nil, err
 		}
-		result.Trained, result.Differences = true, append(result.Differences, differences...)
 	}
+	result.Undecided = len(result.Reasons) > 0
 	result.Verified = result.Trained && len(result.Differences) == 0
 	return result, nil
 }
@@ -116,21 +112,21 @@ func stateRules(spec *job.Spec) (*job.Spec, error) {
 	return spec.With(job.Setting{Path: "data.rules", Value: spec.Data.Rules()})
 }
 
-// retrain trains the job, and returns how file differs from its model.
-func (v *Verification) retrain(ctx context.Context, j *prepare.Job, file *model.File) ([]string, error) {
+// retrain trains the job, and calls use with its model.
+func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*model.File)) error {
 	dir, err := os.MkdirTemp("", "lockstep-verify-")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer os.RemoveAll(dir)
 	spec, err := j.Spec.With(job.Setting{Path: "name", Value: "verify"})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: "verify", DataRoot: j.Root}
 	if !v.On.Remote {
 		if err := v.On.CountWorkers(ctx, spec, j.Root, j); err != nil {
-			return nil, err
+			return err
 		}
 	} else if len(v.Labels) > 0 {
 		request.Overrides = []string{"workers.labels=" + strconv.Quote(strings.Join(v.Labels, ","))}
@@ -150,14 +146,16 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, file *model.
 		return outfile.Download(ctx, c.Client, answer.GetJobId(), path)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	again, err := model.ReadFileFor(path, "")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer again.Close() // read only: nothing can be lost
-	return file.Differences(again), nil
+
+	use(again)
+	return nil
 }
 
 // checkLabels makes the user of a cluster whose workers have labels say which ones may get the data. A model does not
@@ -173,29 +171,4 @@ func (v *Verification) checkLabels(ctx context.Context, c *runner.Conn) error {
 		}
 	}
 	return err
-}
-
-// maxDifferences is the number of differences that an error lists.
-const maxDifferences = 12
-
-// Err returns an error that lists the differences, or nil if there are none. path names the model.
-func (v *Verdict) Err(path string) error {
-	if len(v.Differences) == 0 {
-		return nil
-	}
-	text := path + " is not verified: the data are not those that it records"
-	if v.Trained {
-		text = path + " is not verified: it differs from the model that its job and data give"
-	}
-	for i, d := range v.Differences {
-		if i == maxDifferences {
-			text += fmt.Sprintf("\n  and %d more", len(v.Differences)-i)
-			break
-		}
-		text += "\n  " + d
-	}
-	if !v.Trained {
-		text += "\nif other files than those above hold the data, name them: --set data.train=PATH"
-	}
-	return errors.New(text)
 }

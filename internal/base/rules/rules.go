@@ -8,23 +8,28 @@
 //	4        0.6
 //	5        from 0.7 on
 //
-// A job has the newest version unless data.rules names another. The job in a model file names its version,
-// unless the edition in its provenance implies it: all releases of an edition write the same file.
+// A job has version 5 unless data.rules names another. The job in a model file names its version,
+// unless the edition in its provenance implies it.
 //
 // # Changing a reader
 //
 // If the old reader gave a usable result, add a version, and a method that says what it changes. The reader
-// asks that method and keeps both ways. A reader that failed, or gave values that were not in the file, is
+// asks that method and keeps both ways. Resolving writes the version into new jobs, with an edition that knows it.
+// A reader that failed, or gave values that were not in the file, is
 // simply corrected. TestStoredModelsPredictAsTheirRelease in internal/testing/e2e notices a change that lacks a version.
 package rules
 
-// Version is a set of rules. The zero value means Newest.
+import "cmp"
+
+// Version is a set of rules. The zero value means Default.
 type Version int
 
 const (
 	// First is the oldest version.
 	First Version = 1
-	// Newest is the version of new jobs.
+	// Default is the version of a job that names none. It never changes, because resolved jobs rely on it.
+	Default Version = 5
+	// Newest is the highest version that a job may name.
 	Newest Version = 5
 	// Unstated is the version of a model file that names none, and has no edition.
 	Unstated Version = 2
@@ -40,7 +45,7 @@ func Stored(stated Version, edition int) Version {
 	case 0 < edition && edition <= lastOfFirst:
 		return First
 	case edition > lastOfFourth:
-		return Newest
+		return Default
 	case edition > lastOfThird:
 		return 4
 	case edition > lastOfSecond:
@@ -49,7 +54,7 @@ func Stored(stated Version, edition int) Version {
 	return Unstated
 }
 
-func (v Version) since(first Version) bool { return v == 0 || v >= first }
+func (v Version) since(first Version) bool { return cmp.Or(v, Default) >= first }
 
 // DurationsInSeconds reports whether durations are converted to seconds. Otherwise they are the numbers that
 // the file stores, such as nanoseconds in Parquet and days in Excel, and text such as "3 days" is not a number.

@@ -4,6 +4,9 @@ package manifests
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -83,4 +86,19 @@ func fitText(m *shard.Manifest, text []byte) []byte {
 		return nil
 	}
 	return text
+}
+
+// Digest identifies a resolved job together with its encoded manifests. Checkpoints record it, so it must not change.
+func Digest(spec, train, test, validation []byte) string {
+	parts := [][]byte{spec, train, test}
+	if len(validation) > 0 {
+		parts = append(parts, validation)
+	}
+
+	h := sha256.New()
+	for _, p := range parts {
+		fmt.Fprintf(h, "%d:", len(p))
+		h.Write(p)
+	}
+	return hex.EncodeToString(h.Sum(nil))
 }

@@ -17,14 +17,13 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 )
 
 // Key returns the name of an entry of some kind that depends on parts and on this build. It follows
 // pointers and includes unexported fields, but leaves out fields that are tagged json:"-".
 func Key(kind string, parts ...any) string {
 	h := sha256.New()
-	fmt.Fprintln(h, kind, edition.Newest, buildinfo.Version(), runtime.Version(), thisProgram)
+	fmt.Fprintln(h, kind, buildinfo.Version(), runtime.Version(), thisProgram)
 	describe(h, reflect.ValueOf(parts))
 	return hex.EncodeToString(h.Sum(nil))
 }

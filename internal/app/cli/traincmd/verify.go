@@ -29,9 +29,12 @@ of its data and base model, and its edition. verify finds the data below
 --data-root by their content, trains the job again, and compares the two files.
 It trains on this machine, or on the cluster that --coordinators names.
 
-It exits with 0 if the files are identical. Otherwise it names the records,
-tensors or metadata that differ, and exits with 1. With --json, one object is
-printed: verified, trained, weights_sha256, edition, files, differences.`,
+It exits with 0 if the files are identical; for a model of release 0.6 or older,
+if the tensors are. Otherwise it names the records, tensors or metadata that
+differ, and exits with 1. If a known difference between releases can explain
+them, the result is undecided: it names that difference, and exits with 3.
+With --json, one object is printed: verified, undecided, trained, compared,
+weights_sha256, edition, files, differences, reasons.`,
 		Example: "  lockstep verify model.safetensors --data-root data\n  lockstep verify model.safetensors --set data.train='parts/*.csv'\n  lockstep verify model.safetensors --show",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,6 +77,8 @@ func printVerdict(v *verify.Verdict, out io.Writer, path string, asJSON bool) (e
 	switch {
 	case asJSON:
 		err = display.JSONLine(out, v)
+	case v.Verified && v.Compared == verify.Tensors:
+		_, err = fmt.Fprintf(out, "verified: training again gave the same tensors; the metadata of edition %d are not compared\nweights sha256:%s\n", v.Edition, v.WeightsSHA256)
 	case v.Verified:
 		_, err = fmt.Fprintf(out, "verified: training again gave the same file\nweights sha256:%s\n", v.WeightsSHA256)
 	case len(v.Differences) == 0:

@@ -41,7 +41,7 @@ func (o *Interactions) newExtender(m *shard.Manifest) *extender {
 }
 
 func (x *extender) begin(rows *tablefile.Rows, at []int) {
-	x.r, x.users = &reader{Rows: rows, at: at, times: cell.Dates(rules.Newest)}, nil
+	x.r, x.users = &reader{Rows: rows, at: at, times: cell.Dates(rules.Default)}, nil
 }
 
 // add takes the item of the current row, and reports whether the row is the first of its user.

@@ -34,7 +34,7 @@ func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.
 
 // readOptions returns the options for the files of a fit, which is nil before the training file has been read.
 func (o *Interactions) readOptions(fit *shard.Fit, unlabelled bool) *tablefile.Options {
-	version := rules.Newest
+	version := rules.Default
 	if fit != nil && !fit.Interactions.Extensible { // of release 0.4; the format has no data.rules
 		version = rules.Unstated
 	}
@@ -136,7 +136,7 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit 
 		return nil, err
 	}
 	defer rows.Close()
-	r := &reader{Rows: rows, at: at, times: cell.Dates(rules.Newest), low: math.Inf(1), high: math.Inf(-1)}
+	r := &reader{Rows: rows, at: at, times: cell.Dates(rules.Default), low: math.Inf(1), high: math.Inf(-1)}
 	for err == nil {
 		if err = rows.Next(); err == nil {
 			err = r.add()

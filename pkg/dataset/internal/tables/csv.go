@@ -315,7 +315,7 @@ func ForSeries(o *CSV, timed, unlabelled bool) *CSV {
 	return t
 }
 
-func (o *CSV) rules() rules.Version { return cmp.Or(rules.Version(o.Rules), rules.Newest) }
+func (o *CSV) rules() rules.Version { return cmp.Or(rules.Version(o.Rules), rules.Default) }
 
 // WithFit returns o for records that are encoded as a manifest says.
 func WithFit(o CSV, m *shard.Manifest) CSV {

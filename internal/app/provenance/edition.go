@@ -1,0 +1,64 @@
+package provenance
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// AsTrained returns a resolved job of an earlier release with the settings that its edition implied, so that
+// today's defaults do not replace them.
+func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
+	var settings []job.Setting
+	if then := spec.Data.TrainedBy(trainedIn).Rules(); then != spec.Data.Rules() {
+		settings = append(settings, job.Setting{Path: "data.rules", Value: then})
+	}
+
+	if o := spec.Net.Optimizer; o.Kind == "muon" && o.Fields["lr"] == nil && !edition.TunedMuon.In(trainedIn) {
+		settings = append(settings, job.Setting{Path: "optimizer.muon.lr", Value: 0.004})
+	}
+	return spec.With(settings...)
+}
+
+// Traits describes a job for the table of differences between editions.
+func Traits(j *prepare.Job) edition.Job {
+	s := j.Spec
+	kinds := map[string]bool{s.Net.Optimizer.Kind: true}
+	_, layers := j.Plan.Graph()
+	for _, layer := range layers {
+		kinds[layer.Kind] = true
+	}
+	for _, field := range []string{"model", "recipe", "loss", "outputs"} { // they may compose operations
+		addWords(kinds, s.Value(field))
+	}
+
+	endsWithOne := func(split *prepare.Split) bool {
+		return split != nil && (split.Dealer.EpochRecords()-1)%int64(s.GlobalBatch) == 0
+	}
+	return edition.Job{
+		Kinds:              kinds,
+		Format:             s.Data.Format,
+		Lanes:              s.Lanes,
+		Mixed:              s.Net.Mixed,
+		QuantizedGradients: s.Net.GradientBits != 0,
+		LocalSteps:         s.Net.LocalSteps != nil,
+		SingleRecordBatch:  endsWithOne(j.Train) || endsWithOne(j.Refit),
+	}
+}
+
+// addWords adds the keys and texts in the value of a field.
+func addWords(words map[string]bool, value any) {
+	switch value := value.(type) {
+	case string:
+		words[value] = true
+	case []any:
+		for _, item := range value {
+			addWords(words, item)
+		}
+	case map[string]any:
+		for key, item := range value {
+			words[key] = true
+			addWords(words, item)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package resume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/provenance"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// Defaults change between releases, so the same command may now resolve to another job. A training that another
+// release began therefore goes on with the resolved job of that release, Training.Inherited.
+
+func (t *Training) ofOtherRelease() bool { return t.BegunBy != buildinfo.Number }
+
+// inherit sets Inherited for a training with a checkpoint. It checks what the workers will check, because they would
+// start from the beginning, and so replace the checkpoint.
+func (n *Successor) inherit(ctx context.Context, t *Training) error {
+	cause := errors.New("this release resolves its job or encodes its data differently")
+	for text := range n.storedJobs(ctx, t) {
+		j, err := n.resolveStored(ctx, t, text)
+		if err != nil {
+			cause = err
+			continue
+		}
+
+		jobs := append(slices.Clone(t.Resolved), text)
+		m := manifestsOf(j)
+		data := manifests.Encode(m.Train, m.Test, m.Validation)
+		fits := func(spec string) bool { return manifests.Digest([]byte(spec), data[0], data[1], data[2]) == t.digest }
+		if slices.ContainsFunc(jobs, fits) {
+			t.Inherited, t.takenOver = j, true
+			t.Runs(text)
+			return nil
+		}
+	}
+	return fmt.Errorf("another release began it, in edition %d: %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
+}
+
+// storedJobs yields the texts that may be the resolved job of a training. Only release 0.4 did not record it.
+func (n *Successor) storedJobs(ctx context.Context, t *Training) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if len(t.Resolved) > 0 {
+			yield(t.Resolved[len(t.Resolved)-1])
+			return
+		}
+
+		if text, err := n.Runs.Job(t.Run); err == nil && !yield(string(text)) {
+			return
+		}
+		if spec, err := n.resolveAsFirstRelease(ctx, t); err == nil && !yield(string(spec.Canonical())) {
+			return
+		}
+		yield(t.Job.Spec)
+	}
+}
+
+// resolveAsFirstRelease resolves the job of a training without the defaults that release 0.4 lacked.
+func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*job.Spec, error) {
+	spec, err := n.decode(t, t.Job.Spec)
+	if err != nil {
+		return nil, err
+	}
+
+	var set, unset []job.Setting
+	for _, s := range []job.Setting{{Path: "precision", Value: "float32"}, {Path: "calibrate", Value: false}} {
+		if !spec.Has(s.Path) {
+			set = append(set, s)
+			unset = append(unset, job.Setting{Path: s.Path})
+		}
+	}
+	if spec, err = spec.With(set...); err != nil {
+		return nil, err
+	}
+
+	j, err := n.resolveAsTrained(ctx, t, spec)
+	if err != nil {
+		return nil, err
+	}
+	return j.Spec.With(append(unset, spec.Copy("data.rules"))...)
+}
+
+// resolveStored reads the data of a stored job. Its workers were fitted to the last cluster, so they are replaced.
+func (n *Successor) resolveStored(ctx context.Context, t *Training, text string) (*prepare.Job, error) {
+	spec, err := n.decode(t, text)
+	if err == nil {
+		spec, err = spec.With(n.Spec.Copy("workers.min"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n.resolveAsTrained(ctx, t, spec)
+}
+
+func (n *Successor) resolveAsTrained(ctx context.Context, t *Training, spec *job.Spec) (*prepare.Job, error) {
+	spec, err := provenance.AsTrained(spec, t.Job.Edition)
+	if err != nil {
+		return nil, err
+	}
+	return n.resolve(ctx, spec)
+}
+
+// inheritChanged is takeOver for a training of another release.
+func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
+	old, err := n.decode(t, t.Job.Spec)
+	if err != nil {
+		return err
+	}
+	if err := otherFields(old, n.Spec); err != nil {
+		return err
+	}
+
+	if err := t.recover(ctx); err != nil {
+		return err
+	}
+	if err := n.inherit(ctx, t); err != nil {
+		return err
+	}
+	t.Runs(string(t.Inherited.Spec.Canonical()))
+
+	changed := *n
+	if changed.resolved, err = n.resolveAsTrained(ctx, t, n.Spec); err != nil {
+		return err
+	}
+	t.Inherited = changed.resolved
+	return changed.takeOver(ctx, t, func() error { return nil })
+}
+
+// continueInherited returns a training that another release began with the same command, or releases it after an error.
+func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training) (*Training, error) {
+	if err := n.inherit(ctx, t); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", t.dir, err), t.lock.Close())
+	}
+
+	note := "another release began the interrupted training, which keeps the settings that it had then"
+	if t.Job.Spec != n.Job.Spec {
+		note += "; for a new one, " + n.Job.changes(t.Job)
+	}
+	s.Say(note)
+	s.noteDifferences(t)
+
+	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
+	return t, nil
+}
+
+// noteDifferences says whether the remaining steps of an inherited training may be computed differently.
+func (s Store) noteDifferences(t *Training) {
+	if t.Inherited == nil {
+		return
+	}
+	if reasons := edition.Reasons(t.Job.Edition, provenance.Traits(t.Inherited)); len(reasons) > 0 {
+		s.Say("the model may differ from that of an uninterrupted training, and then cannot be verified:\n  " + strings.Join(reasons, "\n  "))
+	}
+}

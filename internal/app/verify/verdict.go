@@ -1,0 +1,84 @@
+package verify
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// ErrUndecided means that a known difference between releases can explain a mismatch. The release that
+// trained the model can decide.
+var ErrUndecided = errors.New("undecided")
+
+// The values of Verdict.Compared.
+const (
+	WholeFile = "file"
+	Tensors   = "tensors" // the metadata of editions before 9 cannot be reproduced
+)
+
+// Verdict is the output of verify --json.
+type Verdict struct {
+	Verified      bool              `json:"verified"`
+	Undecided     bool              `json:"undecided"`
+	Trained       bool              `json:"trained"` // the model was trained again
+	Compared      string            `json:"compared,omitempty"`
+	WeightsSHA256 string            `json:"weights_sha256"`
+	Edition       int               `json:"edition"`
+	Files         map[string]string `json:"files"` // by the field of the job
+	Differences   []string          `json:"differences"`
+	Reasons       []string          `json:"reasons,omitempty"` // why it is undecided
+}
+
+// compare records how a model differs from the one that its job has given again.
+func (v *Verdict) compare(file, again *model.File, job edition.Job) {
+	v.Trained, v.Compared = true, Tensors
+	if v.Edition >= edition.First {
+		v.Compared = WholeFile
+		v.Differences = append(v.Differences, file.Differences(again)...)
+		if len(v.Differences) == 0 {
+			return
+		}
+	}
+
+	tensors := (&model.File{Weights: file.Weights}).Differences(&model.File{Weights: again.Weights})
+	if v.Compared == Tensors {
+		v.Differences = append(v.Differences, tensors...)
+	}
+	if len(tensors) > 0 {
+		v.Reasons = edition.Reasons(v.Edition, job)
+	}
+}
+
+// maxDifferences is the number of differences that an error lists.
+const maxDifferences = 12
+
+// Err returns an error that lists the differences, or nil if there are none. path names the model.
+func (v *Verdict) Err(path string) error {
+	if len(v.Differences) == 0 {
+		return nil
+	}
+
+	text := "the data are not those that it records"
+	if v.Trained {
+		text = "it differs from the model that its job and data give"
+	}
+	for i, d := range v.Differences {
+		if i == maxDifferences {
+			text += fmt.Sprintf("\n  and %d more", len(v.Differences)-i)
+			break
+		}
+		text += "\n  " + d
+	}
+	if !v.Trained {
+		text += "\nif other files than those above hold the data, name them: --set data.train=PATH"
+	}
+
+	if !v.Undecided {
+		return fmt.Errorf("%s is not verified: %s", path, text)
+	}
+	return fmt.Errorf("%s is %w: %s\nit is of edition %d, and a known difference can explain that:\n  %s\nto decide, verify it with the release that trained it",
+		path, ErrUndecided, text, v.Edition, strings.Join(v.Reasons, "\n  "))
+}

@@ -1,0 +1,85 @@
+package edition
+
+// Difference names a change in the results of resolved jobs. Its number is never stored.
+type Difference int
+
+// The differences, oldest first. The table describes them.
+const (
+	GradientScales Difference = iota
+	ConversationsAsInPython
+	BlockQuantization
+	UnknownTexts
+	FixedPointStatistics
+	RoundingPerTensor
+	GroupNormScales
+	SingleRecordStatistics
+	LargeScores
+	TunedMuon
+
+	count
+)
+
+// row describes a Difference.
+type row struct {
+	release string // the first with the new way
+	until   int    // the last edition whose models may have been computed in the old way
+	kept    bool   // jobs of those editions still get the old way
+	records bool   // it changes the encoded records, and not the arithmetic
+	change  string
+	touches func(Job) bool
+}
+
+func table() [count]row {
+	return [count]row{
+		GradientScales: {
+			release: "0.4", until: 5,
+			change:  "gradients are rounded with other scales, and some layers and losses sum in another order",
+			touches: func(Job) bool { return true },
+		},
+		ConversationsAsInPython: {
+			release: "0.4", until: 5, records: true,
+			change:  "conversations include their reasoning, and templates write values as Python does",
+			touches: func(j Job) bool { return j.Format == "language" },
+		},
+		BlockQuantization: {
+			release: "0.5", until: 6,
+			change:  "quantized gradients have a scale per block, and their sum is rounded once",
+			touches: func(j Job) bool { return j.QuantizedGradients },
+		},
+		UnknownTexts: {
+			release: "0.5", until: 6,
+			change:  "the contrastive loss does not take texts of unknown tokens for duplicates",
+			touches: func(j Job) bool { return j.Kinds["contrastive"] },
+		},
+		FixedPointStatistics: {
+			release: "0.6", until: 7,
+			change:  "batch_norm sums the statistics of four lanes or more in fixed point",
+			touches: func(j Job) bool { return j.Kinds["batch_norm"] && j.Lanes >= 4 },
+		},
+		RoundingPerTensor: {
+			release: "0.6", until: 7,
+			change:  "local steps with quantized gradients round each tensor by itself",
+			touches: func(j Job) bool { return j.LocalSteps && j.QuantizedGradients },
+		},
+		GroupNormScales: {
+			release: "0.6", until: 7,
+			change:  "mixed precision quantizes with other scales",
+			touches: func(j Job) bool { return j.Mixed },
+		},
+		SingleRecordStatistics: {
+			release: "0.7", until: 8,
+			change:  "a batch of one record leaves the running statistics of batch_norm alone",
+			touches: func(j Job) bool { return j.Kinds["batch_norm"] && j.SingleRecordBatch },
+		},
+		LargeScores: {
+			release: "0.7", until: 8,
+			change:  "log_softmax and kl_divergence normalize scores beyond ±16,384",
+			touches: func(j Job) bool { return j.Kinds["log_softmax"] || j.Kinds["kl_divergence"] },
+		},
+		TunedMuon: {
+			release: "0.7", until: 8, kept: true,
+			change:  "muon without a learning rate gets tuned settings, instead of the rate 0.004",
+			touches: func(j Job) bool { return j.Kinds["muon"] },
+		},
+	}
+}
