@@ -27,7 +27,7 @@ func successor(t *testing.T, root, settings string) *Successor {
 	t.Helper()
 	spec, err := job.Decode("job.yaml", []byte(tenSteps), slices.DeleteFunc(strings.Split(settings, "; "), func(s string) bool { return s == "" }))
 	must(t, err)
-	return &Successor{Job: Job{Source: "job.yaml", Spec: string(spec.Canonical())}, Spec: spec, Root: root}
+	return &Successor{Job: Job{Source: "job.yaml", Spec: string(spec.Canonical())}, Spec: spec, Written: spec, Root: root}
 }
 
 func TestChangedJobs(t *testing.T) {

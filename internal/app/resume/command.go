@@ -31,6 +31,8 @@ func differsByDefaults(written, old, now *job.Spec) bool {
 	for _, field := range changedFields(old, now) {
 		stated := written.Value(field)
 		switch {
+		case field == "seed": // no release chooses one
+			return false
 		case field == "model" && written.Auto != nil:
 		case written.Auto == nil && reflect.DeepEqual(stated, now.Value(field)): // it has no defaults
 			return false

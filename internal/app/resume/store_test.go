@@ -72,18 +72,6 @@ func TestTheNewestIntactCheckpointCounts(t *testing.T) {
 	}
 }
 
-func TestAnotherEditionDoesNotContinue(t *testing.T) {
-	s, said := newStore(t)
-	killed(t, s, Job{Source: "job.yaml", Edition: 5})
-	now := Job{Source: "job.yaml", Edition: 6}
-	for _, job := range []Job{{Source: "other.yaml"}, now, now} {
-		s.MentionChanged(&Successor{Job: job}, nil)
-	}
-	if got := stepOf(t, s, now); got != 0 || strings.Count(said.String(), "starting") != 1 || !strings.Contains(said.String(), "edition 5 began it") {
-		t.Errorf("step %d; said %q", got, said)
-	}
-}
-
 func TestFindWaitsForWorkersThatStillSave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, said := newStore(t)

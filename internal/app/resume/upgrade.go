@@ -1,9 +1,11 @@
 package resume
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 	"strings"
@@ -12,6 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -35,6 +39,10 @@ func (n *Successor) inherit(ctx context.Context, t *Training) error {
 		jobs := append(slices.Clone(t.Resolved), text)
 		m := manifestsOf(j)
 		data := manifests.Encode(m.Train, m.Test, m.Validation)
+		if err := t.migrateRecommender(text, data); err != nil {
+			return err
+		}
+
 		fits := func(spec string) bool { return manifests.Digest([]byte(spec), data[0], data[1], data[2]) == t.digest }
 		if slices.ContainsFunc(jobs, fits) {
 			t.Inherited, t.takenOver = j, true
@@ -42,7 +50,28 @@ func (n *Successor) inherit(ctx context.Context, t *Training) error {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("another release began it, in edition %d: %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
+}
+
+// migrateRecommender gives a checkpoint of release 0.4 the digest of today's manifests, if they differ only by
+// shard.Interactions.Extensible. Training does not read that field.
+func (t *Training) migrateRecommender(spec string, data [][]byte) error {
+	old := func(i int) []byte { return bytes.ReplaceAll(data[i], []byte(`,"extensible":true`), nil) }
+	digest := manifests.Digest([]byte(spec), data[0], data[1], data[2])
+	if t.digest == digest || t.digest != manifests.Digest([]byte(spec), old(0), old(1), old(2)) {
+		return nil
+	}
+
+	state, err := checkpoint.Load(t.Checkpoint())
+	if err != nil {
+		return err
+	}
+	state.Job, t.digest = digest, digest
+	return atomicfile.Write(t.Checkpoint(), func(w io.Writer) error {
+		_, _, err := checkpoint.Encode(w, state)
+		return err
+	})
 }
 
 // storedJobs yields the texts that may be the resolved job of a training. Only release 0.4 did not record it.

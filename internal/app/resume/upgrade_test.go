@@ -1,0 +1,109 @@
+package resume
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// ofEdition8 returns a training as release 0.6 left it after two steps, and the folder of its data.
+func ofEdition8(t *testing.T, s Store, settings string) (*Training, string) {
+	root := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(root, "rows.csv"), []byte("a,y\n5,0.5\n"+strings.Repeat("1,2.5\n3,4.5\n", 20)), 0o644))
+	n := successor(t, root, settings)
+	j, err := n.resolve(t.Context(), n.Spec)
+	must(t, err)
+
+	k, err := s.Create("toy", n.Job)
+	must(t, err)
+	k.BegunBy, k.Job.Edition = "", 8
+	k.Resolved = []string{n.Job.Spec}
+
+	data := manifests.Encode(j.Train.Manifest, j.Validation.Manifest)
+	state := &checkpoint.State{Cursor: checkpoint.Cursor{Step: 2}, Job: manifests.Digest([]byte(n.Job.Spec), data[0], nil, data[1])}
+	_, err = checkpoint.Save(filepath.Join(k.Workers(), "w1"), "toy-1.abc", state)
+	must(t, errors.Join(err, k.Save(), k.Close()))
+	return k, root
+}
+
+func TestAnOlderEditionContinuesAgainAndAgain(t *testing.T) {
+	const model = "model=[{dense: 3}, batch_norm, {dense: 1}]"
+	s, said := newStore(t)
+	_, root := ofEdition8(t, s, model)
+	for _, change := range []string{"", "", "epochs=9", "epochs=9"} {
+		said.Reset()
+		n := successor(t, root, model+"; "+change)
+		got, err := s.Continue(t.Context(), n)
+		if err != nil || got == nil {
+			t.Fatalf("after %q: %v, %v", change, err, n.refused)
+		}
+
+		spec := got.Inherited.Spec
+		if spec.Data.Rules() != 4 || spec.Epochs != n.Spec.Epochs || !strings.Contains(said.String(), "a batch of one record") {
+			t.Errorf("after %q it said %q, and goes on with\n%s", change, said, spec.Canonical())
+		}
+		got.Runs(string(spec.Canonical()))
+		must(t, errors.Join(got.Begin(), got.Close()))
+	}
+}
+
+func TestACheckpointThatCannotContinueIsLeftAlone(t *testing.T) {
+	for added, want := range map[string]string{"seed: 1\n": "--fresh", "edition: 99\n": "install a newer release"} {
+		s, _ := newStore(t)
+		k, root := ofEdition8(t, s, "")
+		k.Resolved[0] += added
+		must(t, k.Save())
+
+		_, err := s.Continue(t.Context(), successor(t, root, ""))
+		if err == nil || !strings.Contains(err.Error(), want) || !k.has(checkpointFile) {
+			t.Errorf("with %q: %v", added, err)
+		}
+	}
+}
+
+func TestAMentionedCheckpointStaysAsLongAsWasSaid(t *testing.T) {
+	s, said := newStore(t)
+	k, root := ofEdition8(t, s, "")
+	then := time.Now().Add(-2 * maxAge)
+	must(t, errors.Join(os.Chtimes(k.path(recordFile), then, then), os.Chtimes(k.path(checkpointFile), then, then)))
+	killed(t, s, Job{Spec: "newer"})
+
+	for _, n := range []*Successor{{Job: Job{Source: "other.yaml"}}, successor(t, root, "seed=1"), successor(t, root, "seed=1")} {
+		s.MentionChanged(n, func(string) string { return "" })
+	}
+	s.tidy(time.Now().Add(maxAge-time.Hour), func(int64) int64 { return 0 })
+	if !k.has(checkpointFile) || strings.Count(said.String(), "for 30 days") != 1 {
+		t.Errorf("said %q", said)
+	}
+}
+
+func TestOnlyDefaultsMayDifferFromTheOldJob(t *testing.T) {
+	const auto = "name: toy\ndata: {format: csv, train: rows.csv, target: y}\nmodel: auto\n"
+	for _, c := range []struct {
+		written, old, now string
+		want              bool
+	}{
+		{auto, "epochs=3; model=[{dense: 1}]", "", true},
+		{auto + "epochs: 6", "epochs=3", "", false},
+		{auto, "data.target=a", "", false},
+		{auto + "optimizer: {adam: 0.1}", "optimizer={adam: {lr: 0.1}}", "optimizer={adam: {lr: 0.1, beta1: 0.8}}", true},
+		{auto + "optimizer: {adam: 0.1}", "optimizer={adam: {lr: 0.2}}", "optimizer={adam: {lr: 0.1}}", false},
+		{auto + "optimizer: adam", "optimizer={adam: {lr: 0.2}}", "optimizer={adam: {lr: 0.1}}", true},
+		{auto + "optimizer: adam", "optimizer={sgd: {lr: 0.1}}", "optimizer={adam: {lr: 0.1}}", false},
+		{auto, "seed=1", "", false},
+		{tenSteps, "schedule=cosine", "", false},
+	} {
+		written, err := job.Decode("job.yaml", []byte(c.written), nil)
+		must(t, err)
+		if got := differsByDefaults(written, successor(t, "", c.old).Spec, successor(t, "", c.now).Spec); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
