@@ -135,7 +135,7 @@ func TestAugmentBits(t *testing.T) {
 		}
 		name := fmt.Sprintf("%s %d", n.Kind, i)
 		if got := fmt.Sprintf("%x", h.Sum(nil)[:8]); got != want[name] {
-			t.Errorf("%s: %s, want %q; if other bits are meant, raise Edition in internal/base/buildinfo", name, got, want[name])
+			t.Errorf("%s: %s, want %q; if other bits are meant, add a difference to internal/base/edition", name, got, want[name])
 		}
 	}
 }

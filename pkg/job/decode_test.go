@@ -121,7 +121,7 @@ func TestDecode(t *testing.T) {
 	}
 	got.Data = dataset.Spec{}
 	want := &Spec{
-		Name: "digits", Seed: 1<<64 - 1, Priority: -3, Epochs: 5, Steps: 300, GlobalBatch: 128, Lanes: 6,
+		Name: "digits", Edition: 9, Seed: 1<<64 - 1, Priority: -3, Epochs: 5, Steps: 300, GlobalBatch: 128, Lanes: 6,
 		Workers: Workers{Min: 2, Max: 5, Features: 256, Verify: 0.01}, Checkpoint: Checkpoint{Every: 100, Keep: 2},
 		Net: nn.Spec{
 			Model: []nn.Node{

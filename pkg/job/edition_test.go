@@ -23,7 +23,6 @@ func TestReleasedDefaultsStay(t *testing.T) {
 	for _, e := range (Reader{}).Catalogue() {
 		present = append(present, defaultLines(e.Class+" "+e.Name+": ", e.Fields)...)
 	}
-	os.WriteFile("testdata/defaults.txt", []byte(strings.Join(present, "")), 0o644) //ONCE
 
 	released, err := os.ReadFile("testdata/defaults.txt")
 	if err != nil {

@@ -45,7 +45,7 @@ func TestBitsAreThoseOfEveryProcessor(t *testing.T) {
 	switch changed := redefined(string(want), got); {
 	case diff == "":
 	case len(changed) > 0 && !slices.Contains(changed, editionText):
-		t.Errorf("other bits of %s: if that is meant, raise Edition in internal/base/buildinfo, then run this with -update\n(-want +got)\n%s",
+		t.Errorf("other bits of %s: if that is meant, add a difference to internal/base/edition, then run this with -update\n(-want +got)\n%s",
 			strings.Join(changed, ", "), diff)
 	case !*rewrite:
 		t.Errorf("run this with -update\n(-want +got)\n%s", diff)
@@ -87,7 +87,7 @@ func digests(t *testing.T, isa string) string {
 		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
 	}
 	var got strings.Builder
-	fmt.Fprintf(&got, "%-24s %d\n", editionText, edition.First)
+	fmt.Fprintf(&got, "%-24s %d\n", editionText, edition.Newest)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n := all[name]
 		tr, err := NewTrainer(newEngineOf(t, tensor.Config{ISA: isa, Threads: 1}), mustPlan(t, n.spec, n.in), 8, 2)
@@ -122,7 +122,7 @@ func digests(t *testing.T, isa string) string {
 	return got.String()
 }
 
-// edition is the name of the first line. The committed bits may change only together with
+// editionText is the name of the first line. The committed bits may change only together with
 // it.
 const editionText = "edition"
 

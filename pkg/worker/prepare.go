@@ -3,10 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
@@ -63,6 +60,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		return nil, errors.Join(err, data.close())
 	}
 	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan), checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
+	t.edition = j.Spec.Edition
 	t.checkpointEvery = j.Spec.Checkpoint.Every
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
@@ -287,14 +285,5 @@ func (s *split) close() error {
 
 // digestOf returns a hash that identifies a job together with its data.
 func digestOf(a *pb.Assignment) string {
-	parts := [][]byte{a.SpecYaml, a.TrainManifest, a.TestManifest}
-	if len(a.ValidationManifest) > 0 {
-		parts = append(parts, a.ValidationManifest)
-	}
-	h := sha256.New()
-	for _, p := range parts {
-		fmt.Fprintf(h, "%d:", len(p))
-		h.Write(p)
-	}
-	return hex.EncodeToString(h.Sum(nil))
+	return manifests.Digest(a.SpecYaml, a.TrainManifest, a.TestManifest, a.ValidationManifest)
 }

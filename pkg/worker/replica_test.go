@@ -162,3 +162,11 @@ func TestPositionOrder(t *testing.T) {
 		t.Errorf("position reads %q", got)
 	}
 }
+
+func TestAStateHasTheEditionOfItsJob(t *testing.T) {
+	r := &replica{edition: edition.Newest + 1, learner: newToy(2, func(string) {})}
+	r.start()
+	if r.at.Edition != r.edition || r.at.lineage(r.edition) != r.edition {
+		t.Errorf("a job of edition %d starts with a state of edition %d", r.edition, r.at.Edition)
+	}
+}

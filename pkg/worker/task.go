@@ -91,6 +91,7 @@ type task struct {
 	digest string // a hash of job file and data; states with another digest are refused
 	// earlier has the digests of other jobs whose states are accepted; see Config.ContinueJobs.
 	earlier []string
+	edition int
 	span    span
 	// modelBytes is the size of all parameters as float32, the frozen ones included.
 	modelBytes int64

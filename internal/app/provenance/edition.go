@@ -1,10 +1,20 @@
 package provenance
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
+
+// MarkResolved marks the text of a job that was trained in an edition, so that it gets no further defaults.
+func MarkResolved(text string, trainedIn int) string {
+	mark := defaults.Mark{Version: defaults.Release07, Resolved: true}
+	if trainedIn < edition.First {
+		mark.Version = defaults.Release06
+	}
+	return string(mark.AddTo([]byte(text)))
+}
 
 // AsTrained returns a resolved job of an earlier release with the settings that its edition implied, so that
 // today's defaults do not replace them.

@@ -55,7 +55,7 @@ func (s Sources) Explain(err error) error {
 
 // Job returns the recorded job, with the files that the user has named.
 func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
-	spec, err := r.Decode("the model's job", []byte(p.Job), nil)
+	spec, err := r.Decode("the model's job", []byte(MarkResolved(p.Job, p.Edition)), nil)
 	if err != nil {
 		return nil, err
 	}

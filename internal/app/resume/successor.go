@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -55,7 +56,7 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 		if err != nil {
 			return nil, err
 		}
-		t.Resolved = []string{string(j.Spec.Canonical())}
+		t.Resolved = []string{string(resolve.Text(j.Spec))}
 	}
 	return n.decode(t, t.Resolved[len(t.Resolved)-1])
 }
@@ -94,7 +95,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 	}
 	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
 	t.takenOver = true
-	t.Runs(string(next.Spec.Canonical()))
+	t.Runs(string(resolve.Text(next.Spec)))
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -119,7 +120,7 @@ func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*jo
 
 // resolveStored reads the data of a stored job. Its workers were fitted to the last cluster, so they are replaced.
 func (n *Successor) resolveStored(ctx context.Context, t *Training, text string) (*prepare.Job, error) {
-	spec, err := n.decode(t, text)
+	spec, err := n.decode(t, provenance.MarkResolved(text, t.Job.Edition))
 	if err == nil {
 		spec, err = spec.With(n.Spec.Copy("workers.min"))
 	}
@@ -153,7 +154,7 @@ func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
 	if err := n.inherit(ctx, t); err != nil {
 		return err
 	}
-	t.Runs(string(t.Inherited.Spec.Canonical()))
+	t.Runs(string(resolve.Text(t.Inherited.Spec)))
 
 	changed := *n
 	if changed.resolved, err = n.resolveAsTrained(ctx, t, n.Spec); err != nil {

@@ -20,7 +20,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -176,7 +175,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 	}
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), runner.TotalSteps(reader, j)
-	r.kept.Runs(string(defaults.Unmarked(j.GetSpecYaml())))
+	r.kept.Runs(string(j.GetSpecYaml())) // with its mark, which the digest in a checkpoint covers
 	if err := r.kept.Begin(); err != nil {
 		fmt.Fprintln(warn, "lockstep: warning:", err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -101,7 +102,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	}
 	if kept := t.Resume.kept; kept != nil && kept.Inherited != nil {
 		spec = kept.Inherited.Spec
-		request.JobYaml, request.Overrides = spec.Canonical(), nil
+		request.JobYaml, request.Overrides = resolve.Text(spec), nil
 		if baselines != nil {
 			baselines = kept.Inherited.Baselines()
 		}

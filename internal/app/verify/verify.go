@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -123,7 +124,7 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 	if err != nil {
 		return err
 	}
-	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: "verify", DataRoot: j.Root}
+	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: resolve.Text(spec), FileName: "verify", DataRoot: j.Root}
 	if !v.On.Remote {
 		if err := v.On.CountWorkers(ctx, spec, j.Root, j); err != nil {
 			return err

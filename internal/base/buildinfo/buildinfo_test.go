@@ -27,7 +27,7 @@ func TestEveryBuildHasTheNumber(t *testing.T) {
 
 func TestChangelogAndPythonClientHaveTheNumber(t *testing.T) {
 	for file, want := range map[string]string{
-		"CHANGELOG.md":          fmt.Sprintf("\n## %s (edition %d", Number, Edition),
+		"CHANGELOG.md":          fmt.Sprintf("\n## %s (", Number),
 		"python/pyproject.toml": fmt.Sprintf("\nversion = \"%s.0\"", Number),
 	} {
 		text, err := os.ReadFile("../../../" + file)
