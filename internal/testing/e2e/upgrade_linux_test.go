@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -71,6 +74,17 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	u.expect(u.submit(jobFile, short, "workers.min=3"), shortHash)
 
 	u.refuses("c3", previous, oldData)
+
+	// The way back is now the backup. The workers remember what has succeeded since.
+	u.terminate("c1")
+	u.terminate("c2")
+	for _, id := range []string{"c1", "c2", "c3"} {
+		noError(t, os.RemoveAll(filepath.Join(u.dir, id)))
+		u.launch(id, previous)
+	}
+	u.awaitWorkers(3)
+	u.run("cluster", "restore", backup)
+	u.expect(queued, shortHash)
 }
 
 // upgrade is a cluster whose programs are replaced. Its job is supervised, so that it outlasts that on any machine.
@@ -178,6 +192,22 @@ func (u *upgrade) replace(id, program string, stop func(id string), says string)
 		u.t.Errorf("that lacks %q", says)
 	}
 	u.trainEpoch()
+	u.until("equal states on all coordinators", u.statesAgree)
+}
+
+// statesAgree reports whether the log has had the same effect on all coordinators, whatever their releases.
+func (u *upgrade) statesAgree() bool {
+	digests := map[string]bool{}
+	for _, address := range u.addresses {
+		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		noError(u.t, err)
+		defer conn.Close()
+
+		state, err := pb.NewGroupClient(conn).State(u.context(), &pb.StateRequest{Digest: true})
+		noError(u.t, err)
+		digests[state.Sha256] = true
+	}
+	return len(digests) == 1
 }
 
 // expect waits for a job, which must have a hash, and no complaint about results or checkpoints that differ.
