@@ -16,15 +16,24 @@ func TestAbsurdThreadsAreBounded(t *testing.T) {
 	}
 }
 
+// A CPU quota lowers GOMAXPROCS below the number of CPUs, and the spare processors of a worker raise it above.
 func TestNoMoreGoroutinesThanCPUs(t *testing.T) {
-	threads := 8 * runtime.NumCPU()
-	e, err := New(Config{Threads: threads})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer e.Close()
-	if e.Threads() != threads || len(e.pool.workers) != min(runtime.NumCPU(), runtime.GOMAXPROCS(0)) {
-		t.Errorf("%d threads on %d goroutines, with %d CPUs", e.Threads(), len(e.pool.workers), runtime.NumCPU())
+	t.Setenv("GOMAXPROCS", "")
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+
+	cpus := runtime.NumCPU()
+	for _, procs := range []int{1, cpus, cpus + 2} {
+		runtime.GOMAXPROCS(procs)
+		running := min(cpus, procs)
+
+		e, err := New(Config{Threads: 8 * running})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e.Threads() != 8*running || len(e.pool.workers) != running {
+			t.Errorf("%d threads on %d goroutines, with %d CPUs and GOMAXPROCS %d", e.Threads(), len(e.pool.workers), cpus, procs)
+		}
+		e.Close()
 	}
 }
 

@@ -3,6 +3,7 @@ package cores
 import (
 	"math"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -82,7 +83,7 @@ func TestRun(t *testing.T) {
 		if got := one.SimulatedSeconds / all.SimulatedSeconds; math.Abs(got/all.SimulatedSpeedup-1) > 1e-9 {
 			t.Errorf("%s: the times give a speed-up of %g, not %g", set, got, all.SimulatedSpeedup)
 		}
-		if all.Forks == 0 || !named || (all.MeasuredSpeedup > 0) != (machine.Threads() >= MaxCores) {
+		if all.Forks == 0 || !named || (all.MeasuredSpeedup > 0) != (min(machine.Threads(), runtime.NumCPU()) >= MaxCores) {
 			t.Errorf("%s, %d cores: %+v", set, MaxCores, all)
 		}
 	}
