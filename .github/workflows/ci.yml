@@ -43,6 +43,8 @@ jobs:
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: ${{ matrix.step == 'upgrade' && '0' || '1' }} # it builds the previous release
       - uses: actions/setup-go@v6
         with: { go-version: "1.26" }
       - uses: actions/setup-python@v6
