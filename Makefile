@@ -125,8 +125,9 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 	sh proto/generate.sh
 	go generate ./...
 
-record: build # record what later releases must keep: Go and Python API, messages, commands, fields, stored data (Debian: jq, curl)
+record: build # record what later releases must keep: Go and Python API, messages, commands, fields, stored data, hashes (Debian: jq, curl, zip, unzip)
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
+	internal/testing/e2e/testdata/frozen/record.sh bin/lockstep
 	.ci/api --record $$(git rev-parse --short=7 HEAD)
 	python3 python/tests/api.py >python/tests/released/$$(git rev-parse --short=7 HEAD).txt
 	LOCKSTEP_TIER=ci go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)

@@ -30,6 +30,8 @@ func TestReleasedJSONStays(t *testing.T) {
 	p.withRuns(t, runs)
 	p.onCluster(t)
 	p.withFaultyNodes(t)
+	p.withTasks(t)
+	p.asAdministrator(t)
 	compat.Check(t, p.names)
 }
 
@@ -81,6 +83,7 @@ func (p *printed) onThisMachine(t *testing.T) {
 	p.run(t, "validate", bad)
 	p.run(t, "validate", jobFile, "--set", "epochs=x")
 	p.run(t, "bench gemm", "--runs", "1")
+	p.run(t, "bench cores", jobFile, "--runs", "1", "--cores", "1,8")
 	p.run(t, "bench train", "--runs", "1", "--model", "mlp")
 	p.run(t, "bench allreduce", "--runs", "1", "--bytes", "64KiB", "--rate", "1Gbit", "--latency", "1ms")
 	p.run(t, "bench predict", "--runs", "1", "--model", "mlp", "--workers", "2", "--rate", "1Gbit", "--latency", "1ms")
@@ -88,6 +91,7 @@ func (p *printed) onThisMachine(t *testing.T) {
 	p.run(t, "bench recovery", "--kills", "1", "--killed", "worker", "--workers", "2", "--coordinators", "1")
 	p.run(t, "bench cluster", "--workers", "2", "--jobs", "1", "--kills", "1", "--measure", "1s")
 	p.run(t, "example")
+	p.run(t, "demo", "--set", "steps=2", "--workers", "1", "--out", filepath.Join(t.TempDir(), "digits.safetensors"))
 }
 
 func (p *printed) withModels(t *testing.T) {
@@ -131,6 +135,47 @@ func (p *printed) withModels(t *testing.T) {
 	p.run(t, "predict", model, "--job", photos, "--records", picture)
 	p.run(t, "train", text, "--out", model)
 	p.run(t, "generate", model, "--job", text, "--length", "3")
+}
+
+// withTasks adds what the tasks conclude from held-out records, and the commands that train a job again.
+func (p *printed) withTasks(t *testing.T) {
+	dir := unpackFrozen(t)
+	model := filepath.Join(dir, "model.safetensors")
+	for _, name := range []string{"auto-classes", "auto-quantiles", "auto-forecast", "auto-recommend", "auto-anomalies", "bert", "llama-answers", "sgd"} {
+		file := filepath.Join(dir, name+".yaml")
+		p.run(t, "train", file, "--workers", "1", "--out", model)
+	}
+
+	table := filepath.Join(dir, "flats.csv")
+	p.run(t, "verify", model, "--set", "data.train="+table, "--workers", "1")
+	p.run(t, "cv", filepath.Join(dir, "sgd.yaml"), "--folds", "2", "--workers", "1")
+	p.run(t, "data", table, "--target", "rent")
+	p.run(t, "validate", filepath.Join(dir, "sgd.yaml"), "--machines", "2", "--network-latency", "5ms")
+}
+
+// asAdministrator adds the commands of a cluster with certificates, and its searches.
+func (p *printed) asAdministrator(t *testing.T) {
+	h := newHomes(t, 1)
+	h.serve("admin", "Ctrl-C", "up", "--listen", h.addresses[0], "--threads", "1")
+	run := func(command string, args ...string) {
+		out := h.run("admin", "", slices.Concat(strings.Fields(command), args, []string{"--json"})...)
+		p.add(command, jsonValues(t, out))
+	}
+
+	run("token create", "--user", "ben")
+	h.run("anna", "", "join", h.addresses[0], "--token", h.run("admin", "", "token", "create", "--user", "anna"))
+	run("token list")
+	run("whoami")
+	run("cluster members")
+	h.run("admin", "", "cluster", "revoke", "anna")
+	run("cluster revoke")
+
+	dir := unpackFrozen(t)
+	search := filepath.Join(dir, "search.yaml")
+	noError(t, os.WriteFile(search, []byte("search: {trials: 2, halving: false, fields: {seed: [1, 2]}}\n"), 0o600))
+	run("tune", filepath.Join(dir, "sgd.yaml"), "--search", search, "-c", h.addresses[0])
+	run("searches")
+	run("searches", "sgd-search-1")
 }
 
 func blackPicture(t *testing.T) string {

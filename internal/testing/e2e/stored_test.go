@@ -10,7 +10,9 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,6 +55,13 @@ func TestReleasedDataOpens(t *testing.T) {
 			t.Run("models without job files", s.modelsAlone)
 			for name, source := range map[string]string{"search in the log": "c1", "search in the backup": "backup"} {
 				t.Run(name, func(t *testing.T) { s.clusterSearch(t, source) })
+			}
+			if slices.Contains([]string{"0ec33f1", "3f1003a", "609a4b5", "a4b5eab"}, commit) {
+				return
+			}
+			t.Run("interrupted train", s.interruptedTrain)
+			for name, source := range map[string]string{"large job in the log": "c1", "large job in the backup": "backup"} {
+				t.Run(name, func(t *testing.T) { s.largeJob(t, source) })
 			}
 		})
 	}
@@ -130,6 +139,27 @@ func (s stored) clusterSearch(t *testing.T, source string) {
 	lockstep(t, "download", "ids-search-1", "--out", filepath.Join(t.TempDir(), "model.safetensors"), at)
 }
 
+// interruptedTrain continues from the release's checkpoint, to the hash of its uninterrupted training.
+func (s stored) interruptedTrain(t *testing.T) {
+	var progress strings.Builder
+	cmd := exec.CommandContext(t.Context(), program("lockstep"), "train", s.path("data/long.yaml"), "--workers", "1", "--json",
+		"--checkpoint-dir", s.path("trainings"), "--out", s.path("long.safetensors"))
+	cmd.Stderr = &progress
+
+	out, err := cmd.Output()
+	if err != nil || !strings.Contains(progress.String(), "continuing") {
+		t.Fatalf("the training did not continue: %v\n%s", err, &progress)
+	}
+	s.compare(t, "want/long.json", string(out))
+}
+
+// largeJob finishes a job whose file the release has put in its blob store.
+func (s stored) largeJob(t *testing.T, source string) {
+	c := stored{s.path("large")}.cluster(t, source)
+	c.finish("table-1")
+	s.compare(t, "want/large.json", lockstep(t, "jobs", "table-1", "--json", "-c", c.addresses[0]))
+}
+
 func (s stored) runs(t *testing.T) {
 	list := lockstep(t, "runs", "--runs", s.path("runs"))
 	for _, run := range glob(t, s.path("runs/*-*")) {
@@ -177,8 +207,9 @@ func (s stored) cluster(t *testing.T, source string) *cluster {
 // the worker on which the release left it.
 func (s stored) jobs(c *cluster) {
 	t, at := c.t, "--coordinators="+c.addresses[0]
-	history := c.finish("interrupted-2").GetHistory()
-	s.compare(t, "want/interrupted-2.json", fmt.Sprintf(`{"train_loss": %g}`, history[len(history)-1].GetTrainLoss()))
+	finished := c.finish("interrupted-2")
+	history := finished.GetHistory()
+	s.compare(t, "want/interrupted-2.json", fmt.Sprintf(`{"train_loss": %g, "weights_sha256": %q}`, history[len(history)-1].GetTrainLoss(), finished.GetWeightsSha256()))
 	for _, line := range audittest.Read(t, c.auditFile("w1")) {
 		if e := line.Committed; e != nil && strings.HasPrefix(e.Job, "interrupted-2") && e.Epoch == 0 {
 			t.Fatal("the interrupted job started over instead of continuing from its checkpoint")

@@ -12,6 +12,8 @@
 #	runs/      local runs
 #	alone/     from 0ec33f1 on: models that are used without a job file, with their predictions
 #	search/    from 0ec33f1 on: c1/, w1/ and backup of a cluster that was killed during a search
+#	trainings/ from 798c5c7 on: the checkpoint folder of an interrupted `train`
+#	large/     from 798c5c7 on: c1/ and backup with a queued job whose file is too large for the Raft log
 #	want/      what the release printed about all these
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
@@ -36,6 +38,8 @@ first() { [ "$commit" = c049d14 ]; }
 third() { ! first && [ "$commit" != d163333 ]; }
 # The first five have no Muon.
 sixth() { third && [[ ! $commit =~ 0ec33f1|3f1003a|609a4b5 ]]; }
+# The first six promise no hash to later releases.
+seventh() { sixth && [ "$commit" != a4b5eab ]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -120,7 +124,9 @@ fi
 long=(data/ids.yaml --set name=interrupted --set epochs=600 --set checkpoint.every=100 --set 'optimizer={adam: {lr: 0.0001}}')
 # These checkpoints have the state of Muon for the hidden matrix, and that of Adam for the other tensors.
 ! sixth || long+=(--set 'optimizer={muon: {lr: 0.0001}}' --set 'model=[{embedding: 4}, flatten, {dense: 8}, {dense: 8}, {dense: 1}]')
-LOCKSTEP_RUNS=none "$lockstep" train "${long[@]}" --workers 1 --threads 1 --out /dev/null --json 2>/dev/null | jq '{train_loss}' >want/interrupted-2.json
+result='{train_loss}'
+! seventh || result='{train_loss, weights_sha256}'
+LOCKSTEP_RUNS=none "$lockstep" train "${long[@]}" --workers 1 --threads 1 --out /dev/null --json 2>/dev/null | jq "$result" >want/interrupted-2.json
 # The worker runs for moments only, so that it cannot finish the job between two looks.
 kill -STOP $worker
 "$lockstep" submit "${long[@]}" "${uploaded[@]}" "${at[@]}"
@@ -159,6 +165,27 @@ if third; then
 	"$lockstep" jobs --json "${at[@]}" | jq -s 'flatten | .[] | select(.state == "succeeded") | {id, weights_sha256, ended_at}' >want/trials.json
 	"$lockstep" cluster backup search/backup "${at[@]}"
 	kill -9 $worker $coordinator
+	wait
+fi
+
+if seventh; then
+	once=(--workers 1 --threads 1 --runs none --out /dev/null)
+	sed 's/^epochs: 3/epochs: 600/' data/ids.yaml >data/long.yaml
+	"$lockstep" train data/long.yaml "${once[@]}" --json 2>/dev/null | jq "$result" >want/long.json
+	"$lockstep" train data/long.yaml "${once[@]}" --checkpoint-dir trainings >long.log 2>&1 &
+	until grep -qs '^epoch' long.log; do sleep 0.01; done
+	kill $!
+	wait
+	rm long.log
+	ls trainings/*/checkpoint.safetensors # it fails if the training has finished
+
+	mkdir -p large/w1
+	sed "s/tanh,/{tanh: {name: t}}, {values: [$(seq -s , 0.0001 0.0001 0.6)]}, {reduce: {kind: mean, name: m}}, {multiply: {from: [t, m]}},/" data/table.yaml >data/large.yaml
+	"$lockstep" train data/large.yaml "${once[@]}" --json | jq '{weights_sha256}' >want/large.json
+	coordinator large/c1
+	"$lockstep" submit data/large.yaml "${at[@]}"
+	"$lockstep" cluster backup large/backup "${at[@]}"
+	kill -9 $coordinator
 	wait
 fi
 rm -f "$here/$commit.zip"

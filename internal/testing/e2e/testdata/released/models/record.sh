@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; *) release=6 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; *) release=7 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -294,6 +294,27 @@ if ((release > 5)); then
 	jq '.chat_template |= "{{ date_string }}" + .' gpt2/tokenizer_config.json >dated/tokenizer_config.json
 	train dated "data: {train: chats.jsonl, $held, template_arguments: {date_string: bba}}" 'model: {pretrained: dated}' "${short[@]}"
 	record dated-eval.json eval dated.safetensors --records chats.jsonl --json
+fi
+
+if ((release > 6)); then
+	jq -nc 'range(40) | {customer: {age: (20 + . * 7 % 50), home: {city: ["Bern", "Chur"][. % 2]}}, weight: "\(. % 13),5", late: (. % 3 == 0)}' >nested.jsonl
+	train nested 'data: {format: table, train: nested.jsonl, target: late}' 'model: auto' 'calibrate: true' "${short[@]}"
+	use nested nested.jsonl
+	served nested /predict '[{"customer": {"age": 30, "home": {"city": "Bern"}}, "weight": 2.5}]'
+
+	cp -r pixels padded
+	npy padded/length.npy '24, 1' '1 + i%3'
+	train padded 'data: {format: arrays, train: padded, test: padded, target: y, lengths: {length: 3}}' \
+		'model: [{pack: {from: [length, x]}}, {gru: {units: 2, name: g}}, {unpack: {from: [length, g]}}, {slice: {start: 1}}]' \
+		'loss: {composed: {name: norm, like: raw, layers: [{subtract: {from: [output, target]}}, {pow: 2}, flatten], batch: [{layers: [reduce, sqrt]}]}}' \
+		'optimizer: adadelta' 'schedule: {table: [1, 0.5]}' 'shuffle: none' 'drop_last: true' "${short[@]}"
+	use padded padded
+
+	mkdir roberta
+	cp "$root"/pkg/pretrained/testdata/roberta/{config.json,model.safetensors} bert/tokenizer.json roberta # unknown words get the id of its padding
+	train roberta "data: {format: csv, train: words.csv, $held, target: kind, columns: {text: text, kind: category}}" \
+		'model: {pretrained: roberta, mode: lora, rank: 2}' 'precision: mixed' "${short[@]}"
+	use roberta words.csv
 fi
 
 rm -f "$here/$commit.zip"
