@@ -192,6 +192,7 @@ func (p *printed) withFaultyNodes(t *testing.T) {
 		Coordinators:     []jobjson.Coordinator{{Trouble: "x", Backlog: &jobjson.Backlog{Problem: "x"}}},
 		Workers:          []jobjson.Worker{{Faulty: true, Unreachable: "x", Drained: true, Draining: true, Revoked: true, Incompatible: "x"}},
 		JobsWithoutModel: []string{"x"},
+		Upgrade:          &jobjson.Upgrade{},
 	})
 	if err != nil {
 		t.Fatal(err)
