@@ -36,6 +36,10 @@ func is(s *job.Spec) bool { return s.Data.Format == "arrays" }
 
 // check refuses the settings that would misread arrays.
 func check(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
+	if !is(spec) {
+		return spec, nil
+	}
+
 	for _, n := range spec.Augment {
 		if n.Kind == "colour" {
 			return nil, spec.Explain(nn.Error{Path: n.Path, Msg: "colour needs the values of black and white, which arrays do not state; remove it, or use format images"})

@@ -75,7 +75,7 @@ func TestFrozenDemoKeepsItsHash(t *testing.T) {
 
 // Package tasks has the same test for the tasks.
 func TestFrozenJobsUseEveryKind(t *testing.T) {
-	used := usedKinds{"augmentation colour": true} // release 0.7 refuses it in every job
+	used := usedKinds{}
 	var texts string
 	for _, file := range glob(t, "testdata/frozen/jobs/*.yaml") {
 		text := readFile(t, file)

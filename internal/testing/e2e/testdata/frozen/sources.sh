@@ -157,3 +157,6 @@ short phi4 "$documents" 'model: {pretrained: phi4-mini}'
 # Continuing an adapter of PEFT, and a model of release 0.6 with new words and classes.
 short adapter "$chats" 'model: {pretrained: adapters/rslora, base: llama}'
 freeze continued 'data: {train: texts.csv, columns: {reply: ignore, score: ignore}}' 'model: words.safetensors'
+
+# From release 0.8 on.
+short colour 'data: {format: images, train: photos, size: 16}' "${pixels[@]}" 'augment: [{colour: {brightness: 0.2, contrast: 0.2, saturation: 0.2}}]'
