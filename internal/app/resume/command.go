@@ -5,20 +5,37 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // repeats reports whether n is the command with which another release began a training, although its job differs.
 func (n *Successor) repeats(t *Training) bool {
-	if !t.ofOtherRelease() || t.Job.Source != n.Job.Source || !maps.Equal(t.Job.Files, n.Job.Files) {
+	if !t.ofOtherRelease() || !maps.Equal(t.Job.Files, n.Job.Files) {
 		return false
-	}
-	if t.Job.Command != "" {
-		return t.Job.Command == n.Job.Command
 	}
 
 	old, err := n.decode(t, t.Job.Spec)
-	return err == nil && differsByDefaults(n.Written, old, n.Spec)
+	switch {
+	case err != nil:
+		return false
+	case t.Job.Source != n.Job.Source: // lockstep.torch writes each job into a new folder
+		return t.Job.Edition < edition.First && sameModule(old, n.Spec)
+	case t.Job.Command != "":
+		return t.Job.Command == n.Job.Command
+	}
+	return differsByDefaults(n.Written, old, n.Spec)
+}
+
+// sameModule reports whether lockstep.torch of release 0.6 wrote old for the call that gives now. It chose no
+// seed, and had another order of fields.
+func sameModule(old, now *job.Spec) bool {
+	if old.Data.Format != "arrays" || old.Start.Weights != "start.safetensors" {
+		return false
+	}
+	return !slices.ContainsFunc(changedFields(old, now), func(field string) bool {
+		return (field != "seed" || old.Has(field)) && !reflect.DeepEqual(old.Value(field), now.Value(field))
+	})
 }
 
 // differsByDefaults reports whether a written job, which is completed to now, may once have been completed to old. Releases
@@ -31,7 +48,7 @@ func differsByDefaults(written, old, now *job.Spec) bool {
 	for _, field := range changedFields(old, now) {
 		stated := written.Value(field)
 		switch {
-		case field == "seed": // no release chooses one
+		case field == "seed": // completing never chooses one
 			return false
 		case field == "model" && written.Auto != nil:
 		case written.Auto == nil && reflect.DeepEqual(stated, now.Value(field)): // it has no defaults

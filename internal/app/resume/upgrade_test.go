@@ -107,3 +107,16 @@ func TestOnlyDefaultsMayDifferFromTheOldJob(t *testing.T) {
 		}
 	}
 }
+
+func TestAModuleOfRelease06MayGainASeed(t *testing.T) {
+	const start = "start.weights=start.safetensors; "
+	old := &Training{Record: Record{Job: successor(t, "", start+"data={format: arrays, train: train, target: y, inputs: [x]}").Job}}
+	old.Job.Source, old.Job.Edition = "gone/job.yaml", 8
+
+	for change, want := range map[string]bool{"seed=7": true, "seed=7; optimizer=sgd": false} {
+		n := successor(t, "", start+"data={format: arrays, train: train, inputs: [x], target: y}; "+change)
+		if got := n.repeats(old); got != want {
+			t.Errorf("with %s: got %t", change, got)
+		}
+	}
+}
