@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
@@ -50,22 +49,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 		return nil, ps.err()
 	}
 	root.remove("search") // what lockstep tune reads
-	r.openModel(root)
-	modelFile := openModelFile(root, ps)
-	openData(root)
-	for _, set := range overrides {
-		if strings.HasPrefix(set, "model[") { // as Spec.Models names its fields
-			listModel(root)
-		}
-		if strings.HasPrefix(set, "model=") {
-			dropModelFile(root, modelFile)
-		}
-		override(root, set, ps)
-		r.openModel(root)
-		modelFile = cmp.Or(openModelFile(root, ps), modelFile)
-		openData(root)
-	}
-	listModel(root)
+	r.override(root, overrides, ps)
 	defaultFormat(root)
 	autoFormat(root)
 	checkStoredSize(root, len(text), ps)
@@ -86,6 +70,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 		}
 	}
 	d, fields := &decoder{root: root, problems: ps}, withImageSize(root, plainMapping(root))
+	maps.DeleteFunc(fields, func(key string, _ any) bool { return isPath(key) }) // deferred overrides
 	if takesStartModel(root) {
 		onlyFiles(fields)
 	}

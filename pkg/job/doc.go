@@ -4,7 +4,7 @@
 // # Terms
 //
 //	job file   a YAML file that describes a job; docs/reference/job-spec.md lists its fields
-//	override   "path=value", as given to --set; replaces a field of the file
+//	override   "path=value", as given to --set; replaces a field of the file, as a top-level "path: value" does
 //	problem    an error in a job file, with its line and column
 //	catalogue  the layers, losses, formats, … that packages nn and dataset offer
 //

@@ -25,6 +25,7 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 
 	from.root = from.root.clone()
 	ps := newProblems(from.file, from.text)
+	deferred := takePaths(from.root)
 	for _, set := range settings {
 		at, value := from.root.locate(set.Path), treeOf(set.Value)
 		if from.root.find(set.Path) == from.root {
@@ -32,11 +33,12 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 		}
 		value.moveTo(at)
 		if segs, ok := splitPath(set.Path); ok {
-			assign(from.root, segs, at, value, ps)
+			from.reader.assign(from.root, segs, at, value, ps)
 		} else {
 			ps.add(at, "%q is not a path", set.Path)
 		}
 	}
+	from.reader.applyDeferred(from.root, deferred, ps)
 	return from.decode(ps)
 }
 

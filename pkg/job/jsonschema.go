@@ -12,14 +12,15 @@ import (
 type jsonSchema = map[string]any
 
 // JSONSchema returns a JSON Schema (draft 7) of job files, for encoding/json. It is generated from
-// Schema and Catalogue. It accepts every file that Decode accepts, and checks names, types and
-// ranges, but not whether fields contradict each other.
+// Schema and Catalogue. It accepts every file that Decode accepts, unless a required field is given only by a path.
+// It checks names, types and ranges, but not whether fields contradict each other.
 func (r Reader) JSONSchema() map[string]any {
 	g := &schemaGenerator{catalogue: r.Catalogue(), definitions: jsonSchema{}}
 	fields := append(Schema(), searchField())
 	root := g.mapping(fields, g.value)
 	root["$schema"], root["title"] = "http://json-schema.org/draft-07/schema#", "lockstep job file"
 	root["definitions"] = g.definitions
+	root["patternProperties"] = jsonSchema{`^[a-z_]+[.\[]`: jsonSchema{"description": "replaces the field at this path, as --set does"}}
 	properties := root["properties"].(jsonSchema)
 	properties["name"].(jsonSchema)["pattern"] = "^[a-z0-9][a-z0-9._-]{0,62}$"
 	model := g.model()

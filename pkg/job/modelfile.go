@@ -28,7 +28,7 @@ func scalarOf(n *node) any {
 
 // openModelFile rewrites "model: FILE.safetensors", so that the file is named in start.weights, where
 // uploads, downloads and checksums look for it. It returns the file, or "". openModel must have run.
-func openModelFile(root *node, ps *problems) string {
+func (r Reader) openModelFile(root *node, ps *problems) string {
 	name := root.field("model").field(kindPretrained)
 	if model := root.field("model"); model != nil && len(model.items) == 1 {
 		name = model.items[0].field(kindPretrained)
@@ -43,7 +43,7 @@ func openModelFile(root *node, ps *problems) string {
 	if given := root.field("start").field("weights"); given != nil && given.value != file && name.at.set == "" {
 		ps.add(given.at, "start.weights: the job already starts from %s, which model names; remove one of them", file)
 	}
-	assign(root, []seg{{"start", -1}, {"weights", -1}}, name.at, &node{value: file, at: name.at}, ps)
+	r.assign(root, []seg{{"start", -1}, {"weights", -1}}, name.at, &node{value: file, at: name.at}, ps)
 	name.value = startModel
 	return file
 }

@@ -59,6 +59,9 @@ func (n *node) field(key string) *node {
 	return nil
 }
 
+// isNull reports whether n is an empty value.
+func (n *node) isNull() bool { return n.kind == scalarKind && n.value == nil }
+
 // remove removes a key of a mapping.
 func (n *node) remove(key string) {
 	n.entries = slices.DeleteFunc(n.entries, func(e entry) bool { return e.key == key })
@@ -160,6 +163,14 @@ func (n *node) step(path string) (next *node, rest string) {
 		}
 	}
 	return next, rest
+}
+
+// descend returns the node that a path leads to, or nil.
+func (n *node) descend(path []seg) *node {
+	for i := 0; n != nil && i < len(path); i++ {
+		n = n.child(path[i])
+	}
+	return n
 }
 
 // child returns the node that one part of a path leads to, or nil.

@@ -105,7 +105,7 @@ func TestOverride(t *testing.T) {
 			ps := newProblems("f", nil)
 			root := parse([]byte("name: x\nmodel: [dense: 3, dropout: 0.2]\nloss: mse\noptimizer: {sgd: {lr: 0.1}}\nepochs: 2\n"), "", ps)
 			for _, set := range c.set {
-				override(root, set, ps)
+				Reader{}.override(root, []string{set}, ps)
 			}
 			if err := ps.err(); err != nil {
 				t.Fatal(err)

@@ -1,0 +1,136 @@
+package job
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// open reports whether n, the value of field f, can have the part s: a list has indexes, a mapping has keys.
+// It first expands a short form:
+//
+//	optimizer: adam     optimizer: {adam: {}}
+//	adam: 0.01          adam: {lr: 0.01}
+//	metrics: accuracy   metrics: [accuracy]
+//
+// A single number does not become a list, because it stands for all axes or channels.
+func (n *node) open(s seg, f nn.Field) bool {
+	if s.index >= 0 {
+		if n.kind != listKind && !n.isNull() && slices.Contains([]string{nn.TypeTexts, nn.TypeMetrics, nn.TypeAugmentations}, f.Type) {
+			*n = node{kind: listKind, at: n.at, items: []*node{n.clone()}}
+		}
+		return n.kind == listKind
+	}
+
+	switch short := shortField(f); {
+	case n.isNull():
+		n.kind = mappingKind
+	case short.Name != "":
+		n.wrap(short.Name)
+	case n.value == s.key:
+		*n = node{kind: mappingKind, at: n.at}
+		n.wrap(s.key)
+	}
+	return n.kind == mappingKind
+}
+
+// shortField returns the field of a mapping whose name may be omitted, or the zero Field.
+func shortField(f nn.Field) nn.Field {
+	if i := slices.IndexFunc(f.Fields, func(f nn.Field) bool { return f.Short }); i >= 0 && f.Type == nn.TypeMapping {
+		return f.Fields[i]
+	}
+	return nn.Field{}
+}
+
+// fieldAt returns the description of the value at a path, or the zero Field if the schema has none.
+func (r Reader) fieldAt(root *node, path []seg) nn.Field {
+	f := nn.Field{Type: nn.TypeMapping, Fields: Schema()}
+	for _, s := range path {
+		switch {
+		case s.index >= 0 && f.Type == nn.TypeMapping:
+			f = shortField(f)
+		case s.index >= 0 && f.Type == nn.TypeMappings:
+			f.Type = nn.TypeMapping
+		case s.index >= 0: // an element is described as its list is
+		case f.Type == nn.TypeMapping:
+			f = fieldNamed(f.Fields, s.key)
+		case f.Type == nn.TypeTextsMap:
+			f = nn.Field{Type: nn.TypeTexts}
+		case f.Type == nn.TypeFormat:
+			f = r.dataField(root.field("data"), s.key)
+		default:
+			f = r.entryField(f.Type, s.key)
+		}
+	}
+	return f
+}
+
+func fieldNamed(fields []nn.Field, name string) nn.Field {
+	if i := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == name }); i >= 0 {
+		return fields[i]
+	}
+	return nn.Field{}
+}
+
+// dataField describes a field of a data section. Its format may be chosen later, and is then not idx.
+func (r Reader) dataField(data *node, name string) (found nn.Field) {
+	for _, e := range r.Catalogue() {
+		switch f := fieldNamed(e.Fields, name); {
+		case e.Class != nn.TypeFormat || e.Name == "idx" || f.Name == "":
+		case e.Name == scalarOf(data.field("format")):
+			return f
+		case found.Name == "":
+			found = f
+		}
+	}
+	return found
+}
+
+// entryField describes the fields of the catalogue's entry that a field of some type names.
+func (r Reader) entryField(fieldType, name string) nn.Field {
+	classes := []string{fieldType, strings.TrimSuffix(fieldType, "s")}
+	var common []nn.Field
+	if fieldType == nn.TypeLayers {
+		classes = append(classes, "activation", "block")
+		common = nn.LayerFields()
+	}
+
+	for _, e := range r.Catalogue() {
+		if e.Name == name && slices.Contains(classes, e.Class) {
+			return nn.Field{Type: nn.TypeMapping, Fields: slices.Concat(e.Fields, common)}
+		}
+	}
+	return nn.Field{}
+}
+
+// longPath lets model.mode, model.pretrained.mode and model[0].pretrained.mode mean the same in a job with one
+// pretrained model, whichever form it has. If need be, it rewrites the model as a list.
+func longPath(root *node, path []seg) []seg {
+	model := root.field("model")
+	if model == nil || len(path) < 2 || path[0].key != "model" {
+		return path
+	}
+
+	option := path[1:]
+	switch {
+	case option[0].index >= 0:
+		listModel(root)
+		return path
+	case option[0].key == kindPretrained && len(option) > 1:
+		listModel(root)
+		option = option[1:]
+	case option[0].key != kindPretrained && model.field(kindPretrained).field("model") != nil:
+		listModel(root)
+	}
+
+	isPretrained := func(item *node) bool { return item.field(kindPretrained) != nil }
+	i := slices.IndexFunc(model.items, isPretrained)
+	if i < 0 || slices.ContainsFunc(model.items[i+1:], isPretrained) {
+		return path
+	}
+	if option[0].key == kindPretrained {
+		option = []seg{{"model", -1}}
+	}
+	return append([]seg{path[0], {index: i}, {kindPretrained, -1}}, option...)
+}
