@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -27,7 +28,8 @@ func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	case hub.IsRef(s.name) || !p.isFolder(name): // an adapter from the hub does not choose among local files
 		onHub := strings.TrimSuffix("hf://"+name+"@"+revision, "@")
 		if _, err := hub.ParseRef(onHub); err != nil {
-			return fmt.Errorf("the base model %q of the adapter is not a folder here, nor owner/name on the Hugging Face Hub; set model.base", name)
+			return fmt.Errorf("the base model %q of the adapter is not a folder here, nor owner/name on the Hugging Face Hub; use %s",
+				name, remedy.Set("model.base", remedy.Verbatim("NAME")))
 		}
 		name = onHub
 	}

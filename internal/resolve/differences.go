@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -37,7 +38,7 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 		if input, _ := old.Keeps(&spec.Start); input && old.Data != nil {
 			if then := old.Data.Fit.TokenizerOf(t.Input); then != nil && then.SHA256 != t.SHA256 {
 				all = append(all, dataset.Warning{Field: fmt.Sprintf("data.tokenizers[%d]", i), Message: fmt.Sprintf(
-					"%s was trained with other tokenizer files than those of %s; model: %[1]s uses its own", spec.Start.Weights, t.Model)})
+					"%s was trained with other tokenizer files than those of %s; %s uses its own", spec.Start.Weights, t.Model, remedy.Set("model", spec.Start.Weights))})
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -36,7 +37,7 @@ func (r *resolver) pin(ctx context.Context) (spec *job.Spec, err error) {
 	case len(spec.Pretrained) == 0 || spec.Start.Standalone && spec.Pinned():
 		return spec, nil
 	case spec.Start.Standalone:
-		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is only for a resolved job; remove it, or write model: " + spec.Start.Weights})
+		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is only for a resolved job; remove it, or use " + remedy.Set("model", spec.Start.Weights)})
 	}
 
 	p := newPinner(spec, r.root, r.downloads)

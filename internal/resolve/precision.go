@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -119,5 +120,5 @@ func PrecisionNote(spec *job.Spec, plan *nn.Plan) string {
 	if plan.Int8Weights() > 0 {
 		effect = "is faster: the frozen weights are multiplied in int8, also in predictions"
 	}
-	return "precision: mixed, which " + effect + "; --set precision=float32 turns that off"
+	return "precision: mixed, which " + effect + "; " + remedy.Set("precision", "float32") + " turns that off"
 }

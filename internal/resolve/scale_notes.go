@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -91,9 +92,9 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 	case c.adjusted != nil && s.Machines == 1:
 		return nil
 	case c.adjusted != nil:
-		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as the one-machine job%s: "+
+		why = fmt.Sprintf("the settings that the job names limit it; with %s, %s would be an estimated %.1f times as fast as the one-machine job%s: "+
 			"repeat the command with `--machines %d --adjust`",
-			strings.Join(job.AdjustableSettings(), ", "), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
+			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
 	case c.machines < s.Machines:
 		steps, _ := c.base.Length()
 		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow or the data are too few: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time",
@@ -140,6 +141,7 @@ func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if c.qualityRisk() != "" {
 		effect += " and may lose quality"
 	}
-	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with --set 'scale={machines: %d, network: %s, cores: %d%s}', which %s",
-		now/c.seconds, c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust, effect)}
+	scale := fmt.Sprintf("{machines: %d, network: %s, cores: %d%s}", c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust)
+	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with %s, which %s",
+		now/c.seconds, remedy.Set("scale", remedy.Verbatim(scale)), effect)}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -97,6 +98,6 @@ func (c *choice) qualityWarnings() []dataset.Warning {
 	if c.qualityRisk() == "" {
 		return nil
 	}
-	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("may lose quality: %s; to keep the batch, set global_batch: %d and leave it out of scale.adjust",
-		c.qualityRisk(), c.base.Spec.GlobalBatch)}}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("may lose quality: %s; to keep the batch, use %s and leave it out of scale.adjust",
+		c.qualityRisk(), remedy.Set("global_batch", c.base.Spec.GlobalBatch))}}
 }

@@ -149,7 +149,7 @@ func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 	root := scaleRoot(t)
 	for want, set := range map[string][]string{
 		"the data are too few": {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2"},
-		"with adjust: [global_batch, lanes, lr, warmup, epochs, optimizer] in scale, 8 machines": {eight},
+		"with `--set 'scale.adjust=[global_batch, lanes, lr, warmup, epochs, optimizer]'`, 8 machines": {eight},
 	} {
 		j := resolveScaled(t, root, decode(t, tunedLayers, set...))
 		if notes := strings.Join(j.Notes(), "\n"); j.Spec.Scale.Planned >= 8 || !strings.Contains(notes, want) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -111,7 +112,7 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 		return nil, fmt.Errorf("search.fields: %w", err)
 	}
 	if j.Resolved.Net.Mixed && !trial.Has("precision") && trial.Start.Weights == "" {
-		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; --set precision=float32 turns that off")
+		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; "+remedy.Set("precision", "float32")+" turns that off")
 	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
 		slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "optimizer") }) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -47,8 +48,8 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	if free <= op.Lanes {
 		return nil
 	}
-	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to allow all, set lanes: %d "+
-		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
+	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to allow all, use %s "+
+		"and a global_batch of at least that, which changes the result", op.Lanes, free, remedy.Set("lanes", free))}
 }
 
 // freeWorkers returns the workers that are alive, have no job, are not quarantined, and may get data that require some labels.

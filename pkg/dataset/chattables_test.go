@@ -26,7 +26,7 @@ func TestChatsInTables(t *testing.T) {
 		"messages": {"a.csv", "id,messages\n1,\"" + strings.ReplaceAll(twoTurns[len(`{"messages": `):len(twoTurns)-1], `"`, `""`) + "\"\n", table,
 			[]string{"^?a$\n![bb$]\n?c$\n![dd$]"}, ""},
 		"remark":       {"a.csv", "q,r\na,b\nc,b,e\n", named, []string{"^?a$\n![b$]", "^?c$\n![b$]"}, `"e" is ignored`},
-		"as released":  {"a.csv", "prompt\na\n", Language{}, []string{"^[prompt\na\n$]"}, "set data.table: true"},
+		"as released":  {"a.csv", "prompt\na\n", Language{}, []string{"^[prompt\na\n$]"}, "use `--set data.table=true`"},
 		"another name": {"a.txt", "q\na\n", named, []string{"^[q\na\n$]"}, "such as .csv"},
 	} {
 		got, _, seen := tableData(t, c.file, c.content, c.options).records(t)

@@ -50,7 +50,7 @@ func TestDroppedToolsAreRefusedAndChatMLWritesThem(t *testing.T) {
 		{"deepseek_r1_distill", chatFile(t, "tools.jsonl"), "the tools,"},
 	} {
 		d, o := g.data(t, c.template, "a.jsonl", c.content)
-		if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "data.template: chatml") {
+		if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "data.template=chatml") {
 			t.Errorf("%s: %v, want %s", c.template, err, c.want)
 		}
 		o.Template = "chatml"

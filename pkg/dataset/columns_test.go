@@ -152,7 +152,7 @@ func TestDateFeatures(t *testing.T) {
 		t.Errorf("a date of the other order has the warnings %s", warnings)
 	}
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("x,y\n01/02/2024,1\n03/04/2024,1\n")})
-	if _, err := BuildAll(t.Context(), decodeSpec(t, tableSection(dates)), root); err == nil || !strings.Contains(err.Error(), "set dates: dmy") {
+	if _, err := BuildAll(t.Context(), decodeSpec(t, tableSection(dates)), root); err == nil || !strings.Contains(err.Error(), "use `--set data.dates=dmy`") {
 		t.Errorf("ambiguous dates: %v", err)
 	}
 	if _, m, _ := build(t, tableSection(with(dates, object{"dates": "mdy"})), root); m.Fit.Columns[0].Order != "mdy" {
@@ -219,7 +219,7 @@ func TestImageColumn(t *testing.T) {
 	if _, r := encodedValue(t, spec, m, object{"photo": files[0], "n": 1}); r.Err == nil || !strings.Contains(r.Err.Msg, "is a path") {
 		t.Errorf("a value that names a file: error %v", r.Err)
 	}
-	if _, err := BuildAll(t.Context(), decodeSpec(t, with(section, object{"inputs": nil})), root); err == nil || !strings.Contains(err.Error(), "set inputs: {features: [n], photo: [photo]}") {
+	if _, err := BuildAll(t.Context(), decodeSpec(t, with(section, object{"inputs": nil})), root); err == nil || !strings.Contains(err.Error(), "--set 'data.inputs={features: [n], photo: [photo]}") {
 		t.Errorf("without inputs: %v", err)
 	}
 	if err := os.Remove(files[1]); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -38,7 +39,7 @@ func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 		files Files
 	}{{"test", s.Test}, {"validation", s.Validation}} {
 		if given.Has(set.field) {
-			checkHeldOut(set.files, func(field, format string, args ...any) { bad(set.field+field, format, args...) })
+			checkHeldOut(set.field, set.files, func(field, format string, args ...any) { bad(set.field+field, format, args...) })
 		}
 	}
 }
@@ -58,7 +59,7 @@ func checkSplitColumn(s Spec, key, test, validation string, bad core.Reporter) {
 }
 
 // checkHeldOut checks the files of a test or validation set.
-func checkHeldOut(f Files, bad core.Reporter) {
+func checkHeldOut(split string, f Files, bad core.Reporter) {
 	switch named := core.MainFile(f) != "" || f.Labels != ""; {
 	case named && f.Fraction != 0:
 		bad(".fraction", "the set has files of its own; give fraction or files, not both")
@@ -71,7 +72,7 @@ func checkHeldOut(f Files, bad core.Reporter) {
 	case named && core.HeldOut(f), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
 		bad("", "give only one of path, fraction, last and from")
 	case !named && !core.HeldOut(f):
-		bad("", "names no file; give one, or fraction: 0.2 to set aside a part of the training files")
+		bad("", "names no file; give one, or use %s to set aside a part of the training files", remedy.Set("data."+split+".fraction", 0.2))
 	case named && f.Stratify:
 		bad(".stratify", "goes with fraction; the set has files of its own")
 	case named && f.Group != "":
@@ -138,7 +139,7 @@ func (s *Spec) Local() error {
 		return nil
 	}
 	return &Error{Path: "data.name", Msg: fmt.Sprintf("%s is a dataset of a cluster, and this reads files of this machine; "+
-		"train with `lockstep submit`, or read a copy here with --set data.name=null --data-root DIR", s.Name)}
+		"train with `lockstep submit`, or read a copy here with %s and --data-root DIR", s.Name, remedy.Set("data.name", nil))}
 }
 
 // FilesBelow returns the paths of all files that the dataset is read from, in order: those

@@ -104,7 +104,7 @@ func TestTypedValues(t *testing.T) {
 			"12345678901234567890.10||||-2|1969-12-31 22:59:59.25+00:00|2024-01-01|00:00:01|||||||[]|",
 		},
 		"types.xlsx": {"x|time|old|text|y", "0.3|13:45:00|1900-01-31|007|=A2*2", "1e-09||2024-02-29|two\nlines|#N/A",
-			`types.xlsx:0: sheet "Sheet" is read; set sheet to read another of Sheet, texts`,
+			"types.xlsx:0: sheet \"Sheet\" is read; use `--set data.sheet=NAME` to read another of Sheet, texts",
 			"types.xlsx:0: 1 formula may not have been calculated; open the workbook in a spreadsheet program and save it"},
 		"times.parquet": {"waits|trip.stops|trip.wait", "[90.5]|2|90.5"},
 		"times.xlsx":    {"hour|wait", "2024-01-01 01:00:00|90.5"},
@@ -133,7 +133,7 @@ func TestSheets(t *testing.T) {
 		o    CSV
 		want string
 	}{
-		{tables.Sniffing(CSV{}), `sheet "Sales" is read; set sheet to read another of About, Sales`},
+		{tables.Sniffing(CSV{}), "sheet \"Sales\" is read; use `--set data.sheet=NAME` to read another of About, Sales"},
 		{tables.Sniffing(CSV{}), "|count|price|city|member|day|y\n|-3000|1.125|Köln|True|2024-01-30 06:30:00|0\n"},
 		{CSV{Sheet: "about"}, "Sales of 2024"},
 		{CSV{Sheet: "Sale"}, `has no sheet "Sale"; its sheets are About, Sales`},
@@ -231,14 +231,14 @@ func TestTypedFilesKeepPercentages(t *testing.T) {
 func TestRemarksAndTotals(t *testing.T) {
 	o := CSV{Target: "y", Columns: map[string]string{"k": "category"}}
 	for text, want := range map[string]string{
-		"k,y\na,1\nb,2\nTotal,3\n,\n":          `k|y a|1 b|2 t.csv:4: the last row begins with "Total", and is left out as the sum of the others; set totals: keep if it is a record`,
+		"k,y\na,1\nb,2\nTotal,3\n,\n":          "k|y a|1 b|2 t.csv:4: the last row begins with \"Total\", and is left out as the sum of the others; use `--set data.totals=keep` if it is a record",
 		"k,y\na,1\nb,2\nTotal,3\n,\nc,4\n":     "k|y a|1 b|2 Total|3 c|4",
 		"k,y\na,1\nb,2\nTotal,7\n":             `k|y a|1 b|2 Total|7 t.csv:4: the last row begins with "Total" but is not the sum of the others, so it is a record; remove it if it is not`,
-		"k,y,z\na,1,1\nb,2,1\nTotal,7,\n":      `k|y|z a|1|1 b|2|1 t.csv:4: the last row begins with "Total", and is left out as the sum of the others; set totals: keep if it is a record`,
-		"k;y\na;1,5\nb;1.000,5\nSumme;1.002\n": `k|y a|1,5 b|1.000,5 t.csv:4: the last row begins with "Summe", and is left out as the sum of the others; set totals: keep if it is a record`,
+		"k,y,z\na,1,1\nb,2,1\nTotal,7,\n":      "k|y|z a|1|1 b|2|1 t.csv:4: the last row begins with \"Total\", and is left out as the sum of the others; use `--set data.totals=keep` if it is a record",
+		"k;y\na;1,5\nb;1.000,5\nSumme;1.002\n": "k|y a|1,5 b|1.000,5 t.csv:4: the last row begins with \"Summe\", and is left out as the sum of the others; use `--set data.totals=keep` if it is a record",
 		"k,y\nsum,1\nb,2\nsum,3\n":             "k|y sum|1 b|2 sum|3",
 		"k,y\na,1\nb,2,check this\n":           `k|y a|1 b|2 t.csv:3: "check this" is ignored, as is all beyond the last column`,
-		"k,y,Notes\na,1\nb,2,late\n":           `k|y|Notes a|1| b|2|late t.csv:0: column "Notes" is ignored as remarks; set columns.Notes to text to learn from it, or to ignore`,
+		"k,y,Notes\na,1\nb,2,late\n":           "k|y|Notes a|1| b|2|late t.csv:0: column \"Notes\" is ignored as remarks; use `--set data.columns.Notes=text` to learn from it, or the type ignore",
 		"k,y\na,1\nb,2,5\n":                    "line 3: has 3 fields",
 		"y,k\n1,a\n2,Paris, France\n":          "line 3: has 3 fields",
 		"y,k,x\n1,a,2\n2,b\n":                  "line 3: has 2 fields",

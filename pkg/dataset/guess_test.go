@@ -39,28 +39,28 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 		old, kind, doubt string // old is the type by the rules of 0.5
 	}{
 		{"branch", of("Br%02d", 1, 1, 90), "number", "category", ""},
-		{"branch", of("Nu %d", 1, 1, 120), "number", "category", "set columns.branch: number if they are amounts"},
-		{"finding", of("K %d.2", 10, 3, 30), "number", "category", "set columns.finding: number"},
-		{"room", of("RM %d", 100, 1, 30), "category", "category", "set columns.room: number"},
-		{"x", of("Rs %d", 100, 37, 300), "number", "number", "set columns.x: category if they are codes"},
+		{"branch", of("Nu %d", 1, 1, 120), "number", "category", "use `--set data.columns.branch=number` if they are amounts"},
+		{"finding", of("K %d.2", 10, 3, 30), "number", "category", "use `--set data.columns.finding=number`"},
+		{"room", of("RM %d", 100, 1, 30), "category", "category", "use `--set data.columns.room=number`"},
+		{"x", of("Rs %d", 100, 37, 300), "number", "number", "use `--set data.columns.x=category` if they are codes"},
 		{"x", of("Br%d.50", 1, 1, 30), "number", "number", ""},
 		{"x", of("%02d min", 1, 1, 30), "number", "number", ""},
 		{"price", of("kr %d", 10, 1, 30), "number", "number", ""},
 
 		{"pay_at_hire_date", of("%d", 28000, 141, 300), "date", "number", ""},
-		{"pay_at_hire_date", of("%d", 30000, 53, 300), "date", "number", "set columns.pay_at_hire_date: date if they are the dates 1982-02-18 to 2025-07-09"},
-		{"pay_at_hire_date", of("%d", 40000, 100, 50), "date", "number", "set columns.pay_at_hire_date: date"},
-		{"salary_at_hire_date", of("%d", 40000, 13, 300), "date", "number", "set columns.salary_at_hire_date: date"},
-		{"turnover_at", of("%d", 200_000_000, 1_000_003, 300), "date", "number", "set columns.turnover_at: date"},
+		{"pay_at_hire_date", of("%d", 30000, 53, 300), "date", "number", "use `--set data.columns.pay_at_hire_date=date` if they are the dates 1982-02-18 to 2025-07-09"},
+		{"pay_at_hire_date", of("%d", 40000, 100, 50), "date", "number", "use `--set data.columns.pay_at_hire_date=date`"},
+		{"salary_at_hire_date", of("%d", 40000, 13, 300), "date", "number", "use `--set data.columns.salary_at_hire_date=date`"},
+		{"turnover_at", of("%d", 200_000_000, 1_000_003, 300), "date", "number", "use `--set data.columns.turnover_at=date`"},
 		{"hire_date", of("%d", 40000, 13, 300), "date", "date", ""},
 		{"created_at", of("%d", 1704067200, 86400, 300), "date", "date", ""},
 		{"created_at", of("%d000", 1704067200, 3600, 300), "date", "date", ""},
 
 		{"x", dayOf("2-Jan", 1), "date", "ignore", "lack a year"},
-		{"x", dayOf("02-Jan", 8), "date", "category", "set columns.x: date if 24 is the year"},
+		{"x", dayOf("02-Jan", 8), "date", "category", "use `--set data.columns.x=date` if 24 is the year"},
 		{"x", dayOf("Jan-02", 1), "date", "ignore", "lack a year"},
 		{"x", dayOf("Jan-02 15:04", 8), "date", "category", "lack a year"},
-		{"x", dayOf("Jan-02", 8), "date", "date", "set columns.x: category if it is the day"},
+		{"x", dayOf("Jan-02", 8), "date", "date", "use `--set data.columns.x=category` if it is the day"},
 		{"x", monthOf("06-Jan", 2019, 1, 60), "date", "date", ""},
 		{"x", monthOf("Jan-06", 2015, 3, 40), "date", "date", ""},
 		{"x", monthOf("Jan-06", 2001, 1, 290), "date", "date", ""},
@@ -68,17 +68,17 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 
 		{"x", list("[%d.5, -%de-3]"), "list", "vector", ""},
 		{"x", list("[%d, %d, 0]"), "list", "vector", ""},
-		{"x", list("[%d, %d]"), "list", "vector", "set columns.x: list if they are sets of tags"},
-		{"x", list("[%d%d]"), "list", "list", "set columns.x: vector"},
+		{"x", list("[%d, %d]"), "list", "vector", "use `--set data.columns.x=list` if they are sets of tags"},
+		{"x", list("[%d%d]"), "list", "list", "use `--set data.columns.x=vector`"},
 		{"x", list("['%d', '%d']"), "list", "list", ""},
 		{"x", func(i int) string { return `"[1.5` + strings.Repeat(", 2", i%3) + `]"` }, "list", "list", `is not read as vectors, as record 2 has "[1.5, 2]" after lists of 1 number`},
 		{"x", orEmpty(list("[%d.5, %d]")), "list", "vector", ""},
-		{"x", orEmpty(list("[%d, %d]")), "list", "list", "set columns.x: vector"},
+		{"x", orEmpty(list("[%d, %d]")), "list", "list", "use `--set data.columns.x=vector`"},
 
-		{"price", of("R%d", 100, 3, 120), "category", "category", "without letters if they are amounts, or else set columns.price: category"},
+		{"price", of("R%d", 100, 3, 120), "category", "category", "without letters if they are amounts, or else use `--set data.columns.price=category`"},
 		{"x", of("R%d", 100, 3, 120), "category", "category", "are read as codes"},
 		{"route", of("S%d", 100, 3, 120), "category", "category", ""},
-		{"x", of("21-01-%d", 10, 1, 18), "category", "category", "set columns.x: category if they are not dates"},
+		{"x", of("21-01-%d", 10, 1, 18), "category", "category", "use `--set data.columns.x=category` if they are not dates"},
 	} {
 		root := writeFiles(t, map[string][]byte{"t.csv": []byte(rowsOf(c.name+",y", 300, func(i int) string { return fmt.Sprint(c.field(i), ",", noise(1, i)) }))})
 		read := func(changes object) (kind, warnings string) {
@@ -168,7 +168,7 @@ func TestGuessesAboutTheTimesOfASeries(t *testing.T) {
 		changes     object
 		want, doubt string
 	}{
-		{"year,period", 65, parts(1, 13), nil, "2025-01-01 2025-01-29", "13 equal parts of the year; set per_year"},
+		{"year,period", 65, parts(1, 13), nil, "2025-01-01 2025-01-29", "13 equal parts of the year; use `--set data.per_year=N`"},
 		{"year,period", 64, parts(1, 13), object{"per_year": 13}, "2024-12-02 2025-01-01", ""},
 		{"year,period", 65, parts(1, 13), object{"per_year": 52}, "2024-04-01 2024-04-08", ""},
 		{"year,period", 65, parts(1, 13), object{"rules": 3}, "2024-04-01 2024-04-08", ""},
@@ -176,10 +176,10 @@ func TestGuessesAboutTheTimesOfASeries(t *testing.T) {
 		{"year,period", 65, parts(1, 13), object{"period": "year"}, "2025-01-01 2026-01-01", "13 equal parts"},
 		{"year,week", 65, parts(1, 13), nil, "2024-04-01 2024-04-08", ""},
 		{"year,half", 20, parts(1, 2), nil, "2030-01-01 2030-07-01", "2 equal parts"},
-		{"a,b", 25, parts(5, 5), nil, "2024-10-01 2024-11-01", "is read as months; set per_year"},
+		{"a,b", 25, parts(5, 5), nil, "2024-10-01 2024-11-01", "is read as months; use `--set data.per_year=N`"},
 		{"a,b", 26, parts(1, 12), nil, "2022-03-01 2022-04-01", ""},
-		{"day", 60, dayOf("2-Jan", 1), nil, "lack a year, and are not read as dates; write them like 2025-01-24; set per_year: 12", ""},
-		{"day", 20, monthOf("06-Jan", 2004, 12, 20), nil, "set per_year: 12", ""},
+		{"day", 60, dayOf("2-Jan", 1), nil, "lack a year, and are not read as dates; write them like 2025-01-24; use `--set data.per_year=12`", ""},
+		{"day", 20, monthOf("06-Jan", 2004, 12, 20), nil, "use `--set data.per_year=12`", ""},
 		{"day", 20, monthOf("06-Jan", 2004, 12, 20), object{"per_year": 12}, "2024-01-01 2025-01-01", ""},
 		{"day", 60, monthOf("06-Jan", 2019, 1, 60), nil, "2024-01-01 2024-02-01", ""},
 		{"day", 60, monthOf("06-Jan", 2019, 1, 60), object{"period": "quarter"}, "2024-01-01 2024-04-01", ""},
@@ -213,16 +213,16 @@ func TestSumsWithAnIDOrADateOfTheirOwnAreRecords(t *testing.T) {
 		rows    int64
 		setting string
 	}{
-		"dates":           {dated, nil, 100, "totals: drop"},
-		"ids":             {func(i int, _ bool) string { return fmt.Sprint(1000 + i) }, nil, 100, "totals: drop"},
-		"ids of letters":  {func(i int, _ bool) string { return fmt.Sprint("TX", noise(2, i)) }, nil, 100, "totals: drop"},
-		"dropped":         {dated, object{"totals": "drop"}, 80, "totals: keep"},
-		"rules of 0.5":    {dated, object{"rules": 3}, 80, "totals: keep"},
-		"row numbers":     {func(i int, _ bool) string { return fmt.Sprint(1 + i) }, nil, 80, "totals: keep"},
-		"date of a group": {func(i int, _ bool) string { return dated(i/5, false) }, nil, 80, "totals: keep"},
+		"dates":           {dated, nil, 100, "data.totals=drop"},
+		"ids":             {func(i int, _ bool) string { return fmt.Sprint(1000 + i) }, nil, 100, "data.totals=drop"},
+		"ids of letters":  {func(i int, _ bool) string { return fmt.Sprint("TX", noise(2, i)) }, nil, 100, "data.totals=drop"},
+		"dropped":         {dated, object{"totals": "drop"}, 80, "data.totals=keep"},
+		"rules of 0.5":    {dated, object{"rules": 3}, 80, "data.totals=keep"},
+		"row numbers":     {func(i int, _ bool) string { return fmt.Sprint(1 + i) }, nil, 80, "data.totals=keep"},
+		"date of a group": {func(i int, _ bool) string { return dated(i/5, false) }, nil, 80, "data.totals=keep"},
 		"month": {func(i int, isSum bool) string {
 			return dayOf(map[bool]string{false: time.DateOnly, true: "2006-01"}[isSum], 1)(i)
-		}, nil, 80, "totals: keep"},
+		}, nil, 80, "data.totals=keep"},
 		"kept": {func(int, bool) string { return "a" }, object{"totals": "keep"}, 100, ""},
 	} {
 		root := writeTree(t, map[string]string{"t.csv": statement(c.key)})

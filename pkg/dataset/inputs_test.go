@@ -119,7 +119,7 @@ func TestBadNamedColumns(t *testing.T) {
 		{inputs("age", "stars"), both, "cannot be an input"},
 		{inputs("age", []any{}), both, "at least one column"},
 		{inputs("age", "nope"), both, `data.inputs.b: t.csv has no column "nope"`},
-		{map[string]any{"inputs": nil, "missing": "zero", "columns": map[string]any{"text": "ignore", "shop": "ignore", "user": "id", "liked": "category", "remark": "ignore"}}, both, "set inputs: {features: [age"},
+		{map[string]any{"inputs": nil, "missing": "zero", "columns": map[string]any{"text": "ignore", "shop": "ignore", "user": "id", "liked": "category", "remark": "ignore"}}, both, "--set 'data.inputs={features: [age"},
 		{map[string]any{"target": []any{}}, both, "data.target: is empty"},
 		{map[string]any{"target": []any{"stars", "stars"}}, both, "twice"},
 		{nil, nil, `"liked" is a category, but several targets under one loss must be numbers`},

@@ -37,7 +37,7 @@ func TestDroppedRowsAndClasses(t *testing.T) {
 		})),
 	})
 	section := map[string]any{"format": "csv", "train": "na.csv", "test": map[string]any{"fraction": 0.2}, "target": "y", "columns": map[string]any{"y": "category"}}
-	if _, _, err := Build(t.Context(), decodeSpec(t, section), root); err == nil || !strings.Contains(err.Error(), `if "NA" is a value, set missing_words: [""]`) {
+	if _, _, err := Build(t.Context(), decodeSpec(t, section), root); err == nil || !strings.Contains(err.Error(), "if \"NA\" is a value, use `--set 'data.missing_words=[\"\"]'`") {
 		t.Errorf("error %v does not name missing_words", err)
 	}
 	wantWarnings(t, with(section, map[string]any{"missing_words": []any{""}}), root)
@@ -55,7 +55,7 @@ func TestSplitFoldersAsClasses(t *testing.T) {
 		return folder(t, files)
 	}
 	section := map[string]any{"format": "images", "train": "p", "size": 1}
-	wantWarnings(t, section, images("train/dark", "train/light", "test/dark", "test/light"), "set test: {path: p, under: test} and train: {path: p, under: train}")
+	wantWarnings(t, section, images("train/dark", "train/light", "test/dark", "test/light"), "use `--set 'data.test={path: p, under: test}'` and `--set 'data.train={path: p, under: train}'`")
 	wantWarnings(t, section, images("train", "bus"))
 	wantWarnings(t, with(section, map[string]any{"test": "p"}), images("car", "bus"), "20 of 20 test records (100 %) have the inputs of a training record")
 }
@@ -68,7 +68,7 @@ func TestGroupSplit(t *testing.T) {
 	}))})
 	fraction := map[string]any{"fraction": 0.2}
 	section := map[string]any{"format": "csv", "train": "t.csv", "test": fraction, "validation": fraction, "target": "y", "columns": map[string]any{"patient": "ignore"}}
-	wantWarnings(t, section, root, "validation.group: COLUMN", "test.group: COLUMN")
+	wantWarnings(t, section, root, "validation.group=COLUMN", "test.group=COLUMN")
 	wantWarnings(t, with(section, map[string]any{"test": "t.csv", "validation": nil}), root, "320 of 320 test records")
 
 	grouped := map[string]any{"fraction": 0.2, "group": "patient"}

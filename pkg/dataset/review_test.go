@@ -37,7 +37,7 @@ func TestListsOfNumbersOrDecimals(t *testing.T) {
 		"Indian groups": {oneOf("812", "1,250", "1,23,456", "12,34,567", "2,45,678"), "number false"},
 	} {
 		table := profileOf(t, rowsOf("x,y", 200, func(i int) string { return fmt.Sprintf("%d,%q", noise(2, i), c.field(i)) }), "y")
-		if got := fmt.Sprint(table.Columns[1].Type, " ", strings.Contains(fmt.Sprint(table.Warnings), "columns.y: list")); got != c.want {
+		if got := fmt.Sprint(table.Columns[1].Type, " ", strings.Contains(fmt.Sprint(table.Warnings), "columns.y=list")); got != c.want {
 			t.Errorf("%s: %s, want %s; %v", name, got, c.want, table.Warnings)
 		}
 	}
@@ -132,9 +132,9 @@ func TestWarningsOfStructuresAndHeaders(t *testing.T) {
 	for name, c := range map[string]struct{ table, want string }{
 		"compact vectors":  {quoted("[%d.25,-63.5]"), ""},
 		"lists of objects": {quoted(`[{""type"": ""exam"", ""score"": %d}]`), "has lists of objects"},
-		"a short survey":   {rowsOf("age,rating,name\nHow old?,How content?,Who?\nQID1,QID2,QID3", 5, answers), "data.train.skip: 2"},
+		"a short survey":   {rowsOf("age,rating,name\nHow old?,How content?,Who?\nQID1,QID2,QID3", 5, answers), "data.train.skip=2"},
 		"a short table":    {rowsOf("age,rating,name", 5, answers), ""},
-		"no header":        {rowsOf(comments(20), 20, comments), "data.header: false"},
+		"no header":        {rowsOf(comments(20), 20, comments), "data.header=false"},
 		"a numeric name":   {rowsOf("age,1,name", 5, answers), ""},
 	} {
 		root := writeFiles(t, map[string][]byte{"t.csv": []byte(c.table)})
@@ -164,7 +164,7 @@ func TestANumberedTargetSuggestsThatThereIsNoHeader(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("red,apple\ngreen,pear\n")})
 	for target, want := range map[string]bool{"c2": true, "c3": false} {
 		_, err := Profile(t.Context(), decodeSpec(t, object{"format": "csv", "train": "t.csv", "target": target}), root)
-		if err == nil || strings.Contains(err.Error(), "data.header: false") != want {
+		if err == nil || strings.Contains(err.Error(), "data.header=false") != want {
 			t.Errorf("%s: %v", target, err)
 		}
 	}

@@ -89,9 +89,9 @@ func TestWindows(t *testing.T) {
 // What cannot be put in order is an error that says what to do.
 func TestBadTimes(t *testing.T) {
 	for text, want := range map[string]string{
-		"2024-01-01,1\n2024-01-02,1\n2024-01-05,1\n2024-01-06,1\n": `t.csv: line 4: 2 points in time are missing before 2024-01-05, and there are 1 gap in all; set missing: drop, last, mean or zero`,
+		"2024-01-01,1\n2024-01-02,1\n2024-01-05,1\n2024-01-06,1\n": "t.csv: line 4: 2 points in time are missing before 2024-01-05, and there are 1 gap in all; use `--set data.missing=drop` (or last, mean or zero)",
 		"2024-01-01,1\n2024-01-02,1\n2024-01-01,1\n":               "t.csv: line 4: has the same time as line 2; remove one, or name the columns that tell series apart in by",
-		"01/02/2024,1\n02/02/2024,1\n03/02/2024,1\n":               "t.csv: dates such as 01/02/2024 may begin with the day or the month; set dates: dmy or dates: mdy",
+		"01/02/2024,1\n02/02/2024,1\n03/02/2024,1\n":               "t.csv: dates such as 01/02/2024 may begin with the day or the month; use `--set data.dates=dmy` or `--set data.dates=mdy`",
 		"10:00,1\n11:00,1\n":                                       `t.csv: line 2: column "day": "10:00" is a time of day without a date; name the column of the date too`,
 		"soon,1\n":                                                 `t.csv: line 2: column "day": "soon" is not a time; correct it`,
 		"1,1\n2024-01-01,1\n":                                      `t.csv: line 3: column "day": "2024-01-01" is written in another way than other times`,
@@ -223,9 +223,9 @@ func TestWarningsOfTime(t *testing.T) {
 			"data.time: t.csv: line 9: comes after a gap in time; fill in what you can, missing: drop decides about the rest",
 			"data.missing: t.csv: 2 of 6 windows are left out as they lack a value; fill in the missing values"}},
 		"not named": {with(plain, map[string]any{"columns": map[string]any{"day": "ignore", "shop": "ignore"}}),
-			[]string{`data.time: t.csv: column "day" shows gaps or steps back in time, but rows are taken as evenly spaced; set time: day, and by if there are several series`}},
+			[]string{"data.time: t.csv: column \"day\" shows gaps or steps back in time, but rows are taken as evenly spaced; use `--set data.time=day`, and data.by if there are several series"}},
 		"counted": {with(plain, map[string]any{"train": "count.csv", "columns": map[string]any{"day": "ignore", "no": "ignore"}}),
-			[]string{`data.time: count.csv: column "day" shows gaps or steps back in time, but rows are taken as evenly spaced; set time: day, and by if there are several series`}},
+			[]string{"data.time: count.csv: column \"day\" shows gaps or steps back in time, but rows are taken as evenly spaced; use `--set data.time=day`, and data.by if there are several series"}},
 		"even": {with(plain, map[string]any{"train": "even.csv", "columns": map[string]any{"day": "ignore", "id": "ignore"}, "window": 1}), nil},
 	} {
 		_, seen, err := Inspect(t.Context(), decodeSpec(t, c.section), root)

@@ -91,7 +91,7 @@ func TestForecastRecords(t *testing.T) {
 		"skipped hour": {nil, "t,n\n2024-03-31 00:00,1\n2024-03-31 01:00,2\n2024-03-31 03:00,3\n2024-03-31 04:00,4\n", []string{"1 2>3, 2 3>4"}},
 		"doubled on a Monday": {nil, "t,n\n2023-10-30 01:00,1\n2023-10-30 02:00,2\n2023-10-30 02:00,3\n",
 			[]string{"t.csv: line 4: has the same time as line 3; remove one, or name the columns that tell series apart in by. " +
-				"To sum the rows of each hour, as for sales, train with period: hour (--period hour)"}},
+				"To sum the rows of each hour, as for sales, train with `--set data.period=hour`"}},
 		"compact hours": {nil, "t,n\n2023110622,1\n2023110623,2\n2023110700,3\n2023110701,4\n", []string{"1 2>3, 2 3>4"}},
 		"ISO weeks":     {nil, "t,n\n2020-W52,1\n2020-W53,2\n2021-W01,3\n", []string{"1 2>3"}},
 	} {

@@ -141,7 +141,7 @@ func TestWarningsOfPeriods(t *testing.T) {
 		text, want string
 	}{
 		{fields{"regular": false}, sparse, "59 % of the days have no row: rows count as evenly spaced, and forecasts are per row, not per day. If no row means 0"},
-		{fields{"missing": "zero"}, sparse, "59 % of the days have no row: they count as unknown, not as 0. If no row means 0, as for sales, set period: day and gaps: zero (--period day --gaps zero)"},
+		{fields{"missing": "zero"}, sparse, "59 % of the days have no row: they count as unknown, not as 0. If no row means 0, as for sales, use `--set data.period=day` and `--set data.gaps=zero`"},
 		{fields{"regular": false}, events, "the days have several rows each"},
 		{fields{"period": "day"}, sparse, "87 of 147 days have no row and count as 0"},
 		{fields{"period": "day", "gaps": "zero"}, sparse + "2025-01-01,1\n", "has no row at all from 2024-05-27 to 2024-12-31"},
@@ -165,7 +165,7 @@ func TestHistoryOfAnotherFrequency(t *testing.T) {
 	}
 	for _, c := range []struct{ period, train, history, want string }{
 		{"", spaced(12, 1), spaced(12, 24), "the rows are 1 day apart, but those that the model was trained on 1 hour; give one row every 1 hour"},
-		{"", spaced(12, 24), spaced(48, 1), "are 1 hour apart, but those that the model was trained on 1 day; give one row every 1 day, or train with period: day"},
+		{"", spaced(12, 24), spaced(48, 1), "are 1 hour apart, but those that the model was trained on 1 day; give one row every 1 day, or train with `--set data.period=day`"},
 		{"", workdays, spaced(14, 24), "the rows include weekends, but the model was trained on workdays"},
 		{"", spaced(12, 24), gappy, "4 of the 8 rows in the window are missing and were filled in"},
 		{"", spaced(12, 24), strings.Replace(counting(1, 12), "2024-01-09,9\n", "", 1), ""},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -44,27 +45,29 @@ func warnDropped(s *Summary, o *CSV) {
 
 func warnDroppedRows(s *Summary, o *CSV, file string, columns map[string]int64, dropped, rows int64) {
 	worst := tables.ByCount(columns)
-	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
+	advice := fmt.Sprintf("use %s, or %s", remedy.Set("data.missing", "mean"), remedy.Column(worst[0].Name, "ignore"))
 	if tables.IsTarget(o, worst[0].Name) || worst[0].Name == o.Weight {
-		remedy = "fill in the values to use these rows"
+		advice = "fill in the values to use these rows"
 	}
 	cause := fmt.Sprintf("column %q has no value", worst[0].Name)
 	if len(worst) > 1 {
 		cause = "a column has no value: " + tables.ListCounts(worst)
 	}
-	addWarning(s, "missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, remedy)
+	addWarning(s, "missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, advice)
 }
 
 func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int64) {
 	var lost []Count
 	for _, c := range tables.ByCount(classes) {
 		if slices.Contains(o.MissingWords, c.Name) {
-			addWarning(s, "missing_words", file, `the target is %q in %s, which counts as missing; if it is a class, set missing_words: [""]`, c.Name, wording.Plural(int(c.Count), "row"))
+			addWarning(s, "missing_words", file, `the target is %q in %s, which counts as missing; if it is a class, use %s`,
+				c.Name, wording.Plural(int(c.Count), "row"), remedy.Set("data.missing_words", []string{""}))
 		} else {
 			lost = append(lost, c)
 		}
 	}
 	if len(lost) > 0 {
-		addWarning(s, "missing", file, "whole classes are left out, so the model never predicts them: %s; set missing: mean, or fill in their values", tables.ListCounts(lost))
+		addWarning(s, "missing", file, "whole classes are left out, so the model never predicts them: %s; use %s, or fill in their values",
+			tables.ListCounts(lost), remedy.Set("data.missing", "mean"))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -70,11 +71,11 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 		}
 		all.Texts, all.Cut, all.Longest = all.Texts+t.Texts, all.Cut+t.Cut, max(all.Longest, t.Longest)
 		if float64(t.Unknown) > manyUnknown*float64(t.Tokens) {
-			remedy := "train on texts like these"
+			advice := "train on texts like these"
 			if train := s.Train.Text; train != nil && train.Unknown > 0 { // otherwise it has all training tokens already
-				remedy = "raise vocabulary, or " + remedy
+				advice = "raise vocabulary, or " + advice
 			}
-			addWarning(s, "vocabulary", p.File, "%d of %d tokens are not in the vocabulary; unless they are unique numbers or codes, %s", t.Unknown, t.Tokens, remedy)
+			addWarning(s, "vocabulary", p.File, "%d of %d tokens are not in the vocabulary; unless they are unique numbers or codes, %s", t.Unknown, t.Tokens, advice)
 		}
 	}
 	if s.Format == language.Format().Name { // it has its own warnings
@@ -84,8 +85,8 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 		addWarning(s, "length", s.Train.File, "%d of %d texts are truncated to %d tokens, the longest has %d; length sets the limit, up to the model's maximum",
 			all.Cut, all.Texts, pretrained[0].Length, all.Longest)
 	} else if float64(all.Cut) > manyCut*float64(all.Texts) {
-		addWarning(s, "length", s.Train.File, "%d of %d texts have more than %d tokens and are cut, the longest has %d; set length: %d to read all",
-			all.Cut, all.Texts, length, all.Longest, all.Longest)
+		addWarning(s, "length", s.Train.File, "%d of %d texts have more than %d tokens and are cut, the longest has %d; use %s to read all",
+			all.Cut, all.Texts, length, all.Longest, remedy.Set("data.length", all.Longest))
 	}
 }
 
@@ -179,7 +180,7 @@ func compareClasses(s *Summary, name string, p *Part, spec Spec) {
 	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
 	case len(missing) == 0:
 	case core.HeldOut(files) && canStratify(spec.Format) && !files.Stratify && h.Group+h.Time == "":
-		addWarning(s, name+".stratify", p.File, "%s not in the %s set; set stratify: true", subject, name)
+		addWarning(s, name+".stratify", p.File, "%s not in the %s set; use %s", subject, name, remedy.Set("data."+name+".stratify", true))
 	default:
 		addWarning(s, name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun)
 	}
@@ -216,12 +217,12 @@ func compareRecords(s *Summary, name string, p *Part, spec Spec) {
 	if name == "validation" {
 		files = spec.Validation
 	}
-	remedy := "remove them from one of the sets"
+	advice := "remove them from one of the sets"
 	if files.Fraction > 0 || files.Folds > 0 {
-		remedy = "remove the duplicates"
+		advice = "remove the duplicates"
 	}
 	if spec.hooks().Groups && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
-		remedy += fmt.Sprintf(", or keep related rows in one split with %s.group: COLUMN", name)
+		advice += ", or keep related rows in one split with " + remedy.Set("data."+name+".group", remedy.Verbatim("COLUMN"))
 	}
-	addWarning(s, name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, remedy)
+	addWarning(s, name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -21,13 +22,13 @@ func warnSplitFolders(s *Summary, spec Spec) bool {
 		if field := splitname.Of(c.Name); field != "" && !slices.Contains(fields, field) {
 			fields = append(fields, field)
 			folders = append(folders, fmt.Sprintf("%q (%s)", c.Name, wording.Plural(int(c.Count), "training image")))
-			settings = append(settings, fmt.Sprintf("%s: {path: %s, under: %s}", field, spec.Train.Path, path.Join(spec.Train.Under, c.Name)))
+			settings = append(settings, remedy.Set("data."+field, map[string]string{"path": spec.Train.Path, "under": path.Join(spec.Train.Under, c.Name)}))
 		}
 	}
 	if len(fields) < min(2, max(len(s.Train.Classes), 1)) {
 		return false
 	}
-	addWarning(s, "train", s.Train.File, "the classes %s look like splits, so the model would learn to tell splits apart; set %s",
+	addWarning(s, "train", s.Train.File, "the classes %s look like splits, so the model would learn to tell splits apart; use %s",
 		strings.Join(folders, " and "), strings.Join(settings, " and "))
 	return true
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -298,7 +299,7 @@ func (d *decoder) checkTarget(s *Spec) {
 	case table.Target != "":
 		d.fail("data.target", "is not used by the contrastive loss, which compares the inputs with each other; remove it")
 	case len(table.Inputs) == 1 || len(table.Inputs) == 0 && !hasPretrained(d.root):
-		d.fail("data", "needs two named inputs for the contrastive loss: inputs: {anchor: COLUMN, positive: COLUMN}")
+		d.fail("data", "needs two named inputs for the contrastive loss: %s", remedy.Set("data.inputs", remedy.Verbatim("{anchor: COLUMN, positive: COLUMN}")))
 	}
 }
 

@@ -3,6 +3,7 @@ package job
 import (
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -83,8 +84,9 @@ func onlyFiles(fields map[string]any) {
 func (d *decoder) checkModelFile(n nn.Node, model string) {
 	switch whole := takesStartModel(d.root); {
 	case !whole && (model == startModel || strings.HasSuffix(model, ".safetensors")):
-		d.fail(n.Path, "a model file cannot be one of several layers; write model: FILE, or list the layers and name the file in start.weights")
+		d.fail(n.Path, "a model file cannot be one of several layers; use %s, or list the layers and name the file in start.weights",
+			remedy.Set("model", remedy.Verbatim("FILE")))
 	case whole && d.root.field("start").field("weights") == nil:
-		d.fail(n.Path, "the job has no start.weights; name the model file there, or write model: FILE")
+		d.fail(n.Path, "the job has no start.weights; name the model file there, or use %s", remedy.Set("model", remedy.Verbatim("FILE")))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -243,7 +244,7 @@ func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
 	switch d.checkModelFile(n, p.Model); {
 	case len(wrong) > 0:
 	case a.Text("pooling") == noPooling && p.Output == pretrained.Embedding:
-		d.fail(n.Path+".pooling", "is none, but an embedding is pooled; choose a pooling, or output: hidden")
+		d.fail(n.Path+".pooling", "is none, but an embedding is pooled; choose a pooling, or use %s", remedy.Set(n.Path+".output", "hidden"))
 	case !topLevel.MatchString(n.Path):
 		d.fail(repetition.ReplaceAllString(n.Path, ""), "a pretrained model cannot be inside a block; list it in model itself")
 	case len(n.From) > 1:

@@ -1,18 +1,20 @@
 package lockstep
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+)
 
 // withoutFlags rewrites a message of the commands, whose code this package runs, for a Go program: a
 // flag becomes the field that takes its place, or names its command if there is none.
 func withoutFlags(message string) string {
 	return strings.NewReplacer(
 		"--target, --test, --model and the other flags for tables are", "Job.Pretrained or Job.Target is",
-		"use --set, as in --set ", "use Job.Set, as in ",
 		"each model with --set", "each model with Job.Set",
 		"--anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model", "Job.Anomalies finds unusual rows",
 		"--model:", "Job.Pretrained:",
 		"--model ", "Job.Pretrained ",
-		"--set model.mode=full", "model.mode=full in Job.Set",
 		"--target ", "Job.Target ",
 		"--workers ", "Options.Workers ",
 		"--folds ", "folds ",
@@ -24,7 +26,7 @@ func withoutFlags(message string) string {
 		"with --base", "with `lockstep verify --base`",
 		"with --set ", "with lockstep verify --set ",
 		"them: --set ", "them: lockstep verify --set ",
-	).Replace(message)
+	).Replace(remedy.Go.Spell(message))
 }
 
 // libraryError is an error whose message names no flags.

@@ -206,7 +206,7 @@ func TestMistakes(t *testing.T) {
 		t.Errorf("one fold: %v", err)
 	}
 	_, _ = lockstep.Train(t.Context(), lockstep.Job{Text: "?", Target: "side"}, filepath.Join(dir, "m"), lockstep.Options{Log: &log})
-	if want := "Job.Target is ignored for a job file; use Job.Set, as in data.target=NAME"; !strings.Contains(log.String(), want) {
+	if want := "Job.Target is ignored for a job file; set its fields instead, as in `Set: []string{\"data.target=NAME\"}`"; !strings.Contains(log.String(), want) {
 		t.Errorf("log %q, want %q", log.String(), want)
 	}
 }

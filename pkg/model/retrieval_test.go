@@ -147,7 +147,7 @@ func TestPromptsOfAJobAndOfKnownModels(t *testing.T) {
 	if _, err := m.DataWithPrompt("title"); err == nil || !strings.Contains(err.Error(), "one of default, document, query") {
 		t.Error(err)
 	}
-	const advice = `add prompts: {"document": "passage: ", "query": "query: "}`
+	const advice = "add `--set 'data.prompts={document: \"passage: \", query: \"query: \"}'`"
 	if notes := strings.Join(checked(retrievalJob(t, root, e5))(t).Notes(), "\n"); !strings.Contains(notes, advice) {
 		t.Error(notes)
 	}

@@ -136,7 +136,7 @@ func TestDivergenceNeedsDistributions(t *testing.T) {
 		}
 	}
 	in.Targets[0].Low, in.Targets[0].High = -1.2, 1.7
-	if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), "normalise_target: none") {
+	if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), "normalise_target=none") {
 		t.Errorf("standardized targets: %v", err)
 	}
 }

@@ -147,7 +147,7 @@ func TestWhatCannotBeFollowed(t *testing.T) {
 		`early_stop.metric: is "acuracy", which the job does not compute; expected one of loss, accuracy; did you mean "accuracy"?`: func(s *Spec) {
 			s.EarlyStop.Fields["metric"] = "acuracy"
 		},
-		"early_stop: needs an evaluation after every epoch; give the job validation data, such as validation: {fraction: 0.1}": func(s *Spec) { s.Tested = false },
+		"early_stop: needs an evaluation after every epoch; give the job validation data, as in `--set data.validation.fraction=0.1`": func(s *Spec) { s.Tested = false },
 		"early_stop.patience: expected an integer": func(s *Spec) { s.EarlyStop.Fields["patience"] = 0 },
 	} {
 		s := watched(map[string]any{}, Node{})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
@@ -57,12 +58,12 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 	if fraction < maxUnderflow {
 		return "", nil
 	}
-	width, remedy := 32, "set arithmetic: fast"
+	width, advice := 32, "use "+remedy.Set("arithmetic", "fast")
 	if p.g.QuantizedSteps() {
-		width, remedy = p.g.Spec.GradientBits, "use gradients of more bits"
+		width, advice = p.g.Spec.GradientBits, "use gradients of more bits"
 	}
 	return fmt.Sprintf("%.0f %% of the gradient of %s underflows in int%d, because other elements are far larger, so these weights hardly learn; "+
-		"normalize the inputs, or %s", 100*fraction, p.g.Params[worst].FullName, width, remedy), nil
+		"normalize the inputs, or %s", 100*fraction, p.g.Params[worst].FullName, width, advice), nil
 }
 
 // clearSmallRows zeroes the rows of g whose elements are all below a limit.

@@ -57,16 +57,16 @@ func TestIdentifiersAreTestedAgainstTheTarget(t *testing.T) {
 		field         func(i, kind int) string
 		want, warning string
 	}{
-		{"description", false, description, "text", "columns.description: ignore"},
+		{"description", false, description, "text", "columns.description=ignore"},
 		{"sorted", true, description, "text", "is read as text"},
 		{"repeating", false, func(i, kind int) string { return description(i%110, kind) }, "text", "is read as text"},
 		{"unrelated", false, func(i, _ int) string { return description(i, i%4) }, "ignore", ""},
 		{"", false, description, "ignore", "name it in the header"},
-		{"order_id", false, description, "ignore", "columns.order_id: text"},
-		{"subject", true, func(i, kind int) string { return fmt.Sprint(shopOf(kind), " ", i) }, "ignore", "columns.subject: text"},
-		{"article", false, func(i, kind int) string { return fmt.Sprint(shopOf(kind), "-", scattered(i)) }, "ignore", "columns.article: text"},
+		{"order_id", false, description, "ignore", "columns.order_id=text"},
+		{"subject", true, func(i, kind int) string { return fmt.Sprint(shopOf(kind), " ", i) }, "ignore", "columns.subject=text"},
+		{"article", false, func(i, kind int) string { return fmt.Sprint(shopOf(kind), "-", scattered(i)) }, "ignore", "columns.article=text"},
 		{"glued", false, func(i, kind int) string { return fmt.Sprint(shopOf(kind), scattered(i)) }, "ignore", "a column of their own"},
-		{"zip", false, func(i, kind int) string { return fmt.Sprintf("%d%d", kind, scattered(i)) }, "ignore", "columns.zip: number"},
+		{"zip", false, func(i, kind int) string { return fmt.Sprintf("%d%d", kind, scattered(i)) }, "ignore", "columns.zip=number"},
 		{"ticket", false, func(i, kind int) string { return []string{"", fmt.Sprint("q_", scattered(i))}[kind/2] }, "ignore", "missing values predict"},
 		{"row", true, func(i, _ int) string { return fmt.Sprint(i) }, "ignore", ""},
 		{"position", true, func(i, _ int) string { return fmt.Sprintf("%06d", i) }, "ignore", ""},
@@ -118,7 +118,7 @@ func TestExtraHeaderRowsReachTheWarningsOfAJob(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, "set data.train.skip: 2") != (skip < 2) || strings.Contains(got, "count as missing") {
+		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, "use `--set data.train.skip=2`") != (skip < 2) || strings.Contains(got, "count as missing") {
 			t.Errorf("after skipping %d rows: %s", skip, got)
 		}
 	}

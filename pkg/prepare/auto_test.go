@@ -180,7 +180,7 @@ func TestRemediesForNamesAndTargets(t *testing.T) {
 	root := t.TempDir()
 	hubtest.Write(t, root, "t.csv", table)
 	for given, remedy := range map[string][2]string{
-		"data.target=churn":              {"set data.columns.churn: category", "data.columns.churn=category"},
+		"data.target=churn":              {"use `--set data.columns.churn=category`", "data.columns.churn=category"},
 		`data.target=["per 100", "000"]`: {`--set 'data.target="per 100,000"'`, `data.target="per 100,000"`},
 	} {
 		if _, err := autoJob(t, root, given); err == nil || !strings.Contains(err.Error(), remedy[0]) {
@@ -206,7 +206,7 @@ func TestTargetWithAUnit(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", set, err)
 		}
-		warned := strings.Contains(strings.Join(j.Notes(), "\n"), "set columns.churn: number")
+		warned := strings.Contains(strings.Join(j.Notes(), "\n"), "use `--set data.columns.churn=number`")
 		if got := len(j.Train.Manifest.Fit.Classes); got != classes || warned != (classes > 0) || j.Spec.Has("data.test.stratify") != (classes > 0) {
 			t.Errorf("%s: %d classes, want %d; notes %q", set, got, classes, j.Notes())
 		}

@@ -1,6 +1,7 @@
 package prepare
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
@@ -27,5 +28,5 @@ func (j *Job) calibrationWarnings() []dataset.Warning {
 		return nil
 	}
 	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs data.validation, and one output with several quantiles, " +
-		"or with cross_entropy on a trained dense layer; add those, or set calibrate: false"}}
+		"or with cross_entropy on a trained dense layer; add those, or use " + remedy.Set("calibrate", false)}}
 }

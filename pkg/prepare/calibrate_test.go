@@ -47,7 +47,7 @@ func TestCalibrationCountsItsCopyOfTheWeights(t *testing.T) {
 	}
 	with, advice := j.Memory(1), j.MemoryAdvice()
 	j.Spec.Calibrate = false
-	if more := with - j.Memory(1); more < float64(4*(j.Plan.Parameters()-j.Plan.Trained())) || !strings.Contains(advice, "calibrate: false") {
+	if more := with - j.Memory(1); more < float64(4*(j.Plan.Parameters()-j.Plan.Trained())) || !strings.Contains(advice, "calibrate=false") {
 		t.Errorf("calibration adds %v bytes, and the advice is %q", more, advice)
 	}
 }

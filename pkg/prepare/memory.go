@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -98,16 +99,16 @@ func (j *Job) MinMemory(lanes int) float64 { return j.MemoryFor(j.RowsWithin(lan
 // MemoryAdvice says how the job can need less memory on a worker.
 func (j *Job) MemoryAdvice() string {
 	if j.scaling().RunsStart() && j.Plan.Parameters() > 2*j.Plan.Trained() {
-		return "set calibrate: false, which saves a copy of the frozen weights, or use a smaller model"
+		return "use " + remedy.Set("calibrate", false) + ", which saves a copy of the frozen weights, or a smaller model"
 	}
 	if quantized, err := j.Plan.WithInt8(true); err == nil && quantized.Memory(j.laneRows(), 1) < 0.75*j.Plan.Memory(j.laneRows(), 1) {
-		return "set precision: int8, or use a smaller model"
+		return "use " + remedy.Set("precision", "int8") + ", or a smaller model"
 	}
 	switch part := j.Plan.WholeBatch(); {
 	case part != "":
 		return part + " needs all lanes of a worker at once, so use a smaller model or global_batch, or more workers"
 	case !j.Spec.Exact:
-		return "set workers.records, or use a smaller model or global_batch"
+		return "use " + remedy.Set("workers.records", remedy.Verbatim("N")) + ", or a smaller model or global_batch"
 	}
 	return "use more lanes, or a smaller model or global_batch"
 }

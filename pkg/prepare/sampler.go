@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -51,7 +52,7 @@ func (j *Job) checkBatchLoss() error {
 
 // checkBatchSizes requires one of the sizes of every batch that trains, and of the first of an evaluation.
 func (j *Job) checkBatchSizes(sizes []int) error {
-	check := func(s *Split, step int, field, what, remedy string) error {
+	check := func(s *Split, step int, field, what, advice string) error {
 		if s == nil {
 			return nil
 		}
@@ -60,9 +61,9 @@ func (j *Job) checkBatchSizes(sizes []int) error {
 			return nil
 		}
 		return nn.Error{Path: field, Msg: fmt.Sprintf("%s has %d records, but the loss is defined only for batches of %v; %s, or add that size to %s",
-			what, records, sizes, remedy, draft.BatchLossField)}
+			what, records, sizes, advice, draft.BatchLossField)}
 	}
-	const drop, enlarge = "set drop_last: true", "give it at least global_batch records"
+	drop, enlarge := "use " + remedy.Set("drop_last", true), "give it at least global_batch records"
 	steps, _ := j.Length()
 	return cmp.Or(
 		check(j.Train, 0, "global_batch", "a training batch", "use such a global_batch with at least as many records"),

@@ -14,7 +14,7 @@ func TestTargetsMustBeDistributions(t *testing.T) {
 	for _, c := range []struct{ last, normalise, want string }{
 		{"0.1,0.9", "none", ""},
 		{"0.1,0.5", "none", "record 5: kl_divergence needs targets that are at least 0 and sum to 1, but these sum to 0.6"},
-		{"0.1,0.9", "standard", "normalise_target: none"},
+		{"0.1,0.9", "standard", "normalise_target=none"},
 	} {
 		root := t.TempDir()
 		if err := os.WriteFile(filepath.Join(root, "t.csv"), []byte("x,a,b\n1,1,0\n2,0.5,0.5\n3,0.2,0.8\n4,0,1\n5,"+c.last+"\n"), 0o644); err != nil {

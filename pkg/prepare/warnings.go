@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -74,7 +75,7 @@ func (j *Job) batchNormWarnings() []dataset.Warning {
 		}
 		if len(values[l.Out].Shape) == 1 && j.Train.Dealer.StepRecords(j.StepsPerEpoch()-1) == 1 {
 			return []dataset.Warning{{Field: "drop_last", Message: fmt.Sprintf("the last batch of an epoch has one record, which layer %s, a batch_norm, "+
-				"turns into a constant, so that step disturbs the weights; set drop_last: true", l.Name)}}
+				"turns into a constant, so that step disturbs the weights; use %s", l.Name, remedy.Set("drop_last", true))}}
 		}
 	}
 	return nil

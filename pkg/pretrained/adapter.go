@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
@@ -53,7 +54,7 @@ func BaseOf(files fs.FS) (name, revision string, err error) {
 	}
 	found, err := (&Folder{files: files}).readJSON(AdapterConfig, &c)
 	if found && c.Name == "" {
-		err = fmt.Errorf("%s names no base model; set model.base", AdapterConfig)
+		err = fmt.Errorf("%s names no base model; use %s", AdapterConfig, remedy.Set("model.base", remedy.Verbatim("NAME")))
 	}
 	return c.Name, c.Revision, err
 }

@@ -1,6 +1,10 @@
 package pretrained
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+)
 
 // dinoV2Family is ViT with layer scale. It reads images of any size, to which it resizes its position embeddings.
 func dinoV2Family() family {
@@ -20,7 +24,7 @@ func dinoV2(b *builder) {
 	b.harmless("layerscale_value use_mask_token")                                            // for pretraining
 	b.harmless("apply_layernorm reshape_hidden_states out_features out_indices stage_names") // of Dinov2Backbone
 	if rate := b.rate("drop_path_rate", 0); rate > 0 {
-		b.fail("drop_path_rate: %v is not implemented; set dropout: false", rate)
+		b.fail("drop_path_rate: %v is not implemented; use %s", rate, remedy.Set("model.dropout", false))
 	}
 	b.Width = b.size("hidden_size")
 	epsilon, dropout, attentionDropout := b.number("layer_norm_eps", 1e-6), b.rate("hidden_dropout_prob", 0), b.rate("attention_probs_dropout_prob", 0)

@@ -1,6 +1,10 @@
 package shard
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+)
 
 // This file has the options of a training set's sampler. Call them before the dealer is used.
 
@@ -18,7 +22,8 @@ func (d *Dealer) SetEpochs(draws int, inOrder, dropLast bool) error {
 	}
 	records := all / int64(draws)
 	if dropLast && records < int64(d.batch) {
-		return fmt.Errorf("dropping the last batch leaves no step, because an epoch has %d records and a batch %d; lower global_batch, or set drop_last: false", records, d.batch)
+		return fmt.Errorf("dropping the last batch leaves no step, because an epoch has %d records and a batch %d; lower global_batch, or use %s",
+			records, d.batch, remedy.Set("drop_last", false))
 	}
 	d.draws, d.records, d.dropLast = draws, records, dropLast
 	d.shuffle, d.ordered = !inOrder, inOrder

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
@@ -126,7 +127,7 @@ func (s *stepper) update(steps int) (nn.Outcome, error) {
 	if _, err = s.attempts(steps, true); err == nil {
 		s.replica.held = false // the first result may have left traces
 		err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of %s computes wrongly at times; "+
-			"resume the job from its checkpoint, or submit it with workers.verify=1 to find the machine", s.replica.at, names(s.members))
+			"resume the job from its checkpoint, or submit it with %s to find the machine", s.replica.at, names(s.members), remedy.Set("workers.verify", 1))
 	}
 	return outcome, err
 }

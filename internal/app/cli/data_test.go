@@ -32,7 +32,7 @@ func TestData(t *testing.T) {
 		"area    number    0        7.5 to 7.5, mean 7.5",
 		"test data: prices.csv",
 		"to beat: always predicting ",
-		"warning: data.columns.area: prices.csv: has the same value in all training rows, which tells nothing; set columns.area: ignore",
+		"warning: data.columns.area: prices.csv: has the same value in all training rows, which tells nothing; use `data.columns.area: ignore`",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("lockstep data prints\n%s\nwithout %q", out, want)

@@ -86,7 +86,7 @@ func TestJobFilesKeepTheNumbersOfClasses(t *testing.T) {
 		{"texts", ", hf_features: true", "pos neg"},
 		{"images", ", columns: {image.bytes: image, image.path: ignore}", "0 1 2"},
 		{"images", ", hf_features: true", "red green blue"},
-		{"images", "", "set data.hf_features: true"}, // it has no other column to learn from
+		{"images", "", "use `--set data.hf_features=true`"}, // it has no other column to learn from
 	} {
 		t.Run(c[0]+c[1], func(t *testing.T) {
 			huggingFaceDataset(t, c[0])

@@ -76,19 +76,19 @@ func TestImportRefuses(t *testing.T) {
 func TestImportNotes(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "net")
 	for args, want := range map[string]string{
-		"dropout-dynamo":                         "no dropout, normalise: none, lockstep.torch.fit",
-		"dropout-dynamo-train":                   "normalise: none",
+		"dropout-dynamo":                         "no dropout, data.normalise=none, lockstep.torch.fit",
+		"dropout-dynamo-train":                   "data.normalise=none",
 		"dropout-dynamo-train --columns a,b,c,d": "",
 		"batch_norm-dynamo":                      "no dropout, folded batch normalization, by 255, lockstep.torch.fit",
 		"batch_norm-unoptimized-train":           "by 255",
 		"tied-script":                            "no dropout, no longer tied, lockstep.torch.fit",
-		"projection-dynamo":                      "no dropout, trains w, which, normalise: none, lockstep.torch.fit",
-		"transposed-dynamo":                      "no dropout, lack w of, state_dict lacks, normalise: none, lockstep.torch.fit",
+		"projection-dynamo":                      "no dropout, trains w, which, data.normalise=none, lockstep.torch.fit",
+		"transposed-dynamo":                      "no dropout, lack w of, state_dict lacks, data.normalise=none, lockstep.torch.fit",
 	} {
 		words := strings.Fields(args)
 		out, err := typed(t, append([]string{"import", filepath.Join(foreignNetworks, "modules", words[0]+".onnx"), "--out", to}, words[1:]...)...)
 		var found []string
-		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w of", "state_dict lacks", "trains w, which", "normalise: none", "by 255", "lockstep.torch.fit"} {
+		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w of", "state_dict lacks", "trains w, which", "data.normalise=none", "by 255", "lockstep.torch.fit"} {
 			if strings.Contains(out, note) {
 				found = append(found, note)
 			}

@@ -73,13 +73,14 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	root.SetArgs(args)
 	root.SetOut(display.Escaping(root.OutOrStdout()))
 	root.SetErr(display.Escaping(root.ErrOrStderr()))
-	err := root.ExecuteContext(display.WithArguments(ctx, args))
-	if err != nil {
-		if unknown := unknownCommand(root, args); unknown != nil {
-			return unknown
-		}
+	cmd, err := root.ExecuteContextC(display.WithArguments(ctx, args))
+	if err == nil {
+		return nil
 	}
-	return err
+	if unknown := unknownCommand(root, args); unknown != nil {
+		return unknown
+	}
+	return spelledError{err, display.WayOf(cmd.ErrOrStderr())}
 }
 
 // report prints the error for the user and returns the exit code.

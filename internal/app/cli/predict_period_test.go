@@ -54,7 +54,7 @@ func TestPeriodFlags(t *testing.T) {
 	for line, want := range map[string]string{
 		"validate days.csv --target sales":                                    "% of the days have no row",
 		"validate days.csv --target sales --period day":                       "have no row and count as 0",
-		"validate twice.csv --target sales":                                   "train with period: day (--period day)",
+		"validate twice.csv --target sales":                                   "train with `--set data.period=day`",
 		"init twice.csv --target sales --period day --gaps missing":           "gaps: missing",
 		"init twice.csv --target sales --period week --combine max":           "sales: max",
 		"init twice.csv --target promotion --period day --combine sales=sum":  "sales: sum",

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/traincmd"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
@@ -100,6 +101,8 @@ func (p Program) root() *cobra.Command {
 		if err := bound(cmd, args); err != nil {
 			return usererr.Usage(err)
 		}
+		cmd.SetOut(display.Spelling(cmd.OutOrStdout(), wayOf(cmd)))
+		cmd.SetErr(display.Spelling(cmd.ErrOrStderr(), wayOf(cmd)))
 		cmd.SetContext(outfile.WithFlags(cmd.Context(), cmd.Flags()))
 		return nil
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // Escape writes the control characters of text as in Go, such as \x1b and \n, except those in keep. They are
@@ -46,10 +48,19 @@ func oneLineEach(texts []string) []string {
 
 // Escaping returns a writer that escapes control characters other than line breaks and tabs. It does so for
 // pipes and files too, since they end up in terminals. A write must consist of whole characters.
-func Escaping(out io.Writer) io.Writer { return escaping{Raw(out), "\n\t"} }
+func Escaping(out io.Writer) io.Writer { return Spelling(out, remedy.Flag) }
+
+// Spelling is [Escaping] that also spells the settings in messages for a way of giving jobs.
+func Spelling(out io.Writer, way remedy.Way) io.Writer { return escaping{Raw(out), "\n\t", way} }
+
+// WayOf returns the way for which a writer spells settings.
+func WayOf(out io.Writer) remedy.Way {
+	w, _ := out.(escaping)
+	return w.way
+}
 
 // EscapingLines is [Escaping] for a log in which each write is an entry: only a line break at its end stays.
-func EscapingLines(out io.Writer) io.Writer { return escaping{Raw(out), "\t"} }
+func EscapingLines(out io.Writer) io.Writer { return escaping{Raw(out), "\t", remedy.Flag} }
 
 // Raw returns out without its escaping: for output that programs read, generated text, and our own escape sequences.
 func Raw(out io.Writer) io.Writer {
@@ -65,11 +76,12 @@ func Raw(out io.Writer) io.Writer {
 type escaping struct {
 	out  io.Writer
 	keep string
+	way  remedy.Way
 }
 
 func (w escaping) Write(p []byte) (int, error) {
 	text := strings.TrimSuffix(string(p), "\n")
-	if _, err := io.WriteString(w.out, Escape(text, w.keep)+string(p[len(text):])); err != nil {
+	if _, err := io.WriteString(w.out, Escape(w.way.Spell(text), w.keep)+string(p[len(text):])); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -65,11 +66,11 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 	canQuantize := spec.Exact && narrow < bits && quantized.Seconds()*tolerable <= s.Seconds()
 	switch {
 	case canQuantize && quantized.Seconds() <= 2*s.Compute:
-		return "gradients", fmt.Sprintf("%s; gradients: int%d sends less", size, narrow)
+		return "gradients", fmt.Sprintf("%s; %s sends less", size, remedy.Set("gradients", fmt.Sprint("int", narrow)))
 	case sending(0).Wait > max(s.Wait/2, s.Update):
 		return "global_batch", "steps are short compared with the latency of the links; raise global_batch"
 	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Full }):
-		return "mode", size + ", and every worker updates all parameters; mode: lora trains far fewer"
+		return "mode", size + ", and every worker updates all parameters; " + remedy.Set("model.mode", "lora") + " trains far fewer"
 	case s.Update >= s.Wait:
 		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"
 	case draft.BatchDefinesLoss(spec): // which cannot take local steps

@@ -57,11 +57,11 @@ func TestPrecisionOfLoRA(t *testing.T) {
 		j    *prepare.Job
 		want string
 	}{
-		"AVX2":                        {cpu(1.3, 2.2, 1), plain, "precision: mixed makes the job about"},
-		"VNNI":                        {cpu(3.5, 3.6, 3), plain, "precision: int8 makes the job about"},
-		"AVX2, from int8":             {cpu(1.3, 2.2, 1), quantized, "precision: mixed makes the job about"},
+		"AVX2":                        {cpu(1.3, 2.2, 1), plain, "`--set precision=mixed` makes the job about"},
+		"VNNI":                        {cpu(3.5, 3.6, 3), plain, "`--set precision=int8` makes the job about"},
+		"AVX2, from int8":             {cpu(1.3, 2.2, 1), quantized, "`--set precision=mixed` makes the job about"},
 		"VNNI, from int8":             {cpu(3.5, 3.6, 3), quantized, ""},
-		"int8 gains too little":       {cpu(1.24, 1.35, 1), plain, "precision: mixed makes the job about"},
+		"int8 gains too little":       {cpu(1.24, 1.35, 1), plain, "`--set precision=mixed` makes the job about"},
 		"a small gain":                {cpu(1.1, 1.2, 1), plain, ""},
 		"only trained weights gain":   {cpu(1, 1, 4), plain, ""},
 		"adapters as large as layers": {cpu(1.3, 2.2, 1), lora(t, 4096), ""},
@@ -78,7 +78,7 @@ func TestPrecisionOfLoRA(t *testing.T) {
 func TestPrecisionMakesAJobFit(t *testing.T) {
 	j := lora(t, 2)
 	between := int64(j.Cost().Memory.Need(j.Spec.Lanes, 1)) - 100e6
-	for memory, want := range map[int64]string{between: "precision: int8 makes the job fit", 1e6: ""} {
+	for memory, want := range map[int64]string{between: "`--set precision=int8` makes the job fit", 1e6: ""} {
 		m := cpu(1, 1, 1)
 		m.Memory = memory
 		if got := advise(m, j, 1); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
@@ -90,7 +90,7 @@ func TestPrecisionMakesAJobFit(t *testing.T) {
 func TestMixedIsSuggested(t *testing.T) {
 	j := digits(t, "model=[flatten, {dense: 2048}, {dense: 2048}, dense]", "global_batch=512", "lanes=2", "epochs=500")
 	for speedup, want := range map[float64]bool{3: true, 1.1: false} {
-		if got := advise(cpu(1, 1, speedup), j, 1); strings.HasPrefix(got, "precision: mixed makes the job about") != want {
+		if got := advise(cpu(1, 1, speedup), j, 1); strings.HasPrefix(got, "`--set precision=mixed` makes the job about") != want {
 			t.Errorf("with products %g times as fast: %q", speedup, got)
 		}
 	}

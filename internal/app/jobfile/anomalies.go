@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // anomalyJob returns the automatic job of --anomalies.
@@ -15,7 +16,7 @@ func (f *File) anomalyJob() ([]byte, error) {
 		return nil, usererr.Usage(fmt.Errorf("--anomalies needs a table, but %s is a folder or an archive", f.Path))
 	case a.Target != "":
 		return nil, usererr.Usage(usererr.Hint(errors.New("--anomalies trains without a target"),
-			"remove --target; --set data.columns."+a.Target+"=ignore leaves that column out"))
+			"remove --target; "+remedy.Column(a.Target, "ignore")+" leaves that column out"))
 	case !a.hasOnly(allowed):
 		return nil, usererr.Usage(errors.New("--anomalies scores single rows; remove the flags for forecasts, quantiles, recommendations and encoders"))
 	}

@@ -14,9 +14,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -85,7 +85,7 @@ func (f *File) Text() ([]byte, error) {
 		return nil, err
 	}
 	if f.Auto.User == "" && !f.hasLabels() && !slices.ContainsFunc(f.Overrides, namesModelFile) {
-		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+display.ShellWord(f.localPath())+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+remedy.ShellWord(f.localPath())+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
 	}
 	return f.Auto.job(f.source()), nil
 }
@@ -207,7 +207,7 @@ func nameOfData(path string) string {
 // environment may set them for another command.
 func (f *File) warnUnused() {
 	if f.Auto != nil && !f.IsData() && (f.Auto.namesModel() || !f.Auto.hasOnly(Auto{})) {
-		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; use --set, as in --set data.target=NAME")
+		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; set its fields instead, as in "+remedy.Set("data.target", remedy.Verbatim("NAME")))
 	}
 }
 

@@ -6,20 +6,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// explainDataFields gives the full path for overrides that lack "data.". Warnings about data name fields without it.
+// explainDataFields gives the full path for overrides that lack "data.".
 func explainDataFields(err error) error {
 	problems, _ := errors.AsType[job.Problems](err)
 	for i, p := range problems {
-		path, _, _ := strings.Cut(p.Set, "=")
+		path, value, _ := strings.Cut(p.Set, "=")
 		name, _, _ := strings.Cut(path, ".")
 		if unknown := fmt.Sprintf("unknown field %q", name); strings.HasPrefix(p.Message, unknown) && isDataField(name) {
-			problems[i].Message = unknown + "; it belongs to data, so write --set " + display.ShellWord("data."+p.Set)
+			problems[i].Message = unknown + "; it belongs to data, so write " + remedy.Set("data."+path, remedy.Verbatim(value))
 		}
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -93,7 +94,7 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 		return nil, err
 	}
 	if kind == pretrained.ImageModel && len(overrides) == 0 {
-		fmt.Fprintln(f.Warnings(), "lockstep: the backbone of an image model stays frozen; --set model.mode=full trains it too, which takes much longer")
+		fmt.Fprintln(f.Warnings(), "lockstep: the backbone of an image model stays frozen; "+remedy.Set("model.mode", "full")+" trains it too, which takes much longer")
 	}
 	var settings []job.Setting
 	for _, p := range spec.Pretrained {

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -229,6 +230,6 @@ func (f *File) reportSplits() {
 		say("warning: %s: left out %s; only its splits are read", f.Path, suggest.Shortened(c.Unused))
 	}
 	if c.Doubtful != "" {
-		say("warning: %s counts as one class; if its subfolders are the classes, add --set %s", f.within(c.Doubtful), display.ShellWord("data.train.under="+c.Doubtful))
+		say("warning: %s counts as one class; if its subfolders are the classes, add %s", f.within(c.Doubtful), remedy.Set("data.train.under", c.Doubtful))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -55,7 +56,7 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 	if RefitSteps(j) > 0 {
 		lines = append(lines, "refit: the model has learned from all rows of data.train; the results above are from before it saw the held-out ones")
 	} else if series && (ownRows(spec.Data.Test) || ownRows(spec.Data.Validation)) {
-		lines = append(lines, "the model has not learned from the newest rows, which are held out; with data.refit: true it does")
+		lines = append(lines, "the model has not learned from the newest rows, which are held out; with "+remedy.Set("data.refit", true)+" it does")
 	}
 	return lines
 }
@@ -76,7 +77,7 @@ func temperatureLine(t *heldout.Temperature) string {
 	} else if t.Validation == 0 {
 		from = fmt.Sprintf("%d training", t.Training)
 	}
-	return fmt.Sprintf("calibration: temperature %v, estimated from %s records; calibrate: false turns it off", t.Value, from)
+	return fmt.Sprintf("calibration: temperature %v, estimated from %s records; %s turns it off", t.Value, from, remedy.Set("calibrate", false))
 }
 
 func intervalLines(c *heldout.Intervals) []string {
@@ -176,5 +177,6 @@ func coverageWarnings(j *pb.Job, split string, measured map[string]float64, lear
 	if len(levels) < 2 || spec.Calibrate || coverage >= levels[len(levels)-1]-levels[0]-coverageSlack {
 		return nil
 	}
-	return []string{fmt.Sprintf("the %s intervals cover only %s of the %s rows; calibrate: true widens them", percent(levels[len(levels)-1]-levels[0]), percent(coverage), split)}
+	return []string{fmt.Sprintf("the %s intervals cover only %s of the %s rows; %s widens them",
+		percent(levels[len(levels)-1]-levels[0]), percent(coverage), split, remedy.Set("calibrate", true))}
 }

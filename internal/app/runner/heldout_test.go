@@ -28,7 +28,7 @@ func TestShortfalls(t *testing.T) {
 		{test: metrics{"rmse": 60, "coverage": 0.75}, naive: naive},
 		{test: metrics{"rmse": 64}, naive: naive, want: "does not beat the seasonal naive forecast: test rmse 64"},
 		{test: metrics{"mae": 5}, naive: metrics{"rmse": 9, "mae": 4}, want: "does not beat the naive forecast: test mae"},
-		{test: metrics{"rmse": 60, "coverage": 0.54}, naive: naive, want: "80 % intervals cover only 54 % of the test rows; calibrate"},
+		{test: metrics{"rmse": 60, "coverage": 0.54}, naive: naive, want: "80 % intervals cover only 54 % of the test rows; `--set calibrate=true`"},
 		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.78)}},
 		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.6)}, want: "covered only 60 % of the test rows"},
 		{test: metrics{"ndcg_at_10": 0.1}, naive: metrics{"ndcg_at_10": 0.2}, want: "does not beat the most popular items"},
@@ -60,7 +60,7 @@ func TestOutputExplainsCalibration(t *testing.T) {
 }
 
 func TestOutputNamesRefit(t *testing.T) {
-	for steps, want := range map[int64]string{0: "with data.refit: true it does", 9: "has learned from all rows"} {
+	for steps, want := range map[int64]string{0: "with `--set data.refit=true` it does", 9: "has learned from all rows"} {
 		j := &pb.Job{SpecYaml: []byte(forecastJob), History: []*pb.EpochResult{{RefitSteps: steps}}}
 		if got := HeldOutLines(j, nil); len(got) != 1 || !strings.Contains(got[0], want) {
 			t.Errorf("with a refit of %d steps: %q", steps, got)

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -61,7 +62,7 @@ func checkWorkers(spec *job.Spec, workers int) error {
 	}
 	return usererr.Usage(usererr.Hint(
 		fmt.Errorf("--workers %d is less than the job's workers.min, and with arithmetic: fast the model depends on the number of workers", workers),
-		fmt.Sprintf("use --workers %d, or --set workers.min=%d", spec.Workers.Min, workers)))
+		fmt.Sprintf("use --workers %d, or %s", spec.Workers.Min, remedy.Set("workers.min", workers))))
 }
 
 // localWorkers is the part of a temporary cluster that a watcher of waits needs.
@@ -135,7 +136,7 @@ func (w *waits) check(j *pb.Job) error {
 	switch need := int(j.GetWorkersMin()); {
 	case alive < need:
 		return usererr.Hint(fmt.Errorf("the job needs %s (workers.min), and only %d of %d run", display.Plural(need, "worker"), alive, len(states)),
-			fmt.Sprintf("workers that are killed usually lack memory; use fewer, with --set workers.min=%d", max(alive, 1)))
+			fmt.Sprintf("workers that are killed usually lack memory; use fewer, with %s", remedy.Set("workers.min", max(alive, 1))))
 	case lacksMemory && time.Since(w.restartedAt) > restartTime:
 		return fmt.Errorf("too little memory: %s", why)
 	}

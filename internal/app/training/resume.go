@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
-	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -133,13 +133,13 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 
 // ways returns the commands that keep the work of a training, whose job is in a file, although next does not continue it.
 func (r *Resumption) ways(jobFile string, next *resume.Successor) string {
-	command := "lockstep train " + display.ShellWord(jobFile) + " --data-root " + display.ShellWord(next.Root)
+	command := "lockstep train " + remedy.ShellWord(jobFile) + " --data-root " + remedy.ShellWord(next.Root)
 	if r.Dir != "" {
-		command += " --checkpoint-dir " + display.ShellWord(r.Dir)
+		command += " --checkpoint-dir " + remedy.ShellWord(r.Dir)
 	}
 	weights, _ := filepath.Abs(next.Spec.Name + "-unfinished.safetensors") // identify has found the working directory
-	return fmt.Sprintf("finish it as it was with `%s`,\n  or add `--unfinished --out %s` to that, and start the changed job from its weights with `--set %s`",
-		command, display.ShellWord(filepath.Base(weights)), display.ShellWord("start.weights="+weights))
+	return fmt.Sprintf("finish it as it was with `%s`,\n  or add `--unfinished --out %s` to that, and start the changed job from its weights with %s",
+		command, remedy.ShellWord(filepath.Base(weights)), remedy.Set("start.weights", weights))
 }
 
 // configure returns a cluster whose workers continue the training, and save into its folder.

@@ -1,17 +1,19 @@
 // Package wrap lays out text for a terminal: paragraphs with a hanging indent, tables, and the help
 // of commands. Widths are counted in runes. A word that is longer than a line is not broken, so that
-// paths and hashes can be copied.
+// paths, hashes and settings can be copied.
 package wrap
 
 import (
 	"strings"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // Paragraph fills lines of at most width columns with the words of text, which begin at column
 // indent. The label stands in the margin of the first line, or on its own line if it is too long.
 func Paragraph(label string, indent int, text string, width int) []string {
-	return fill(label, indent, strings.Fields(text), width)
+	return fill(label, indent, remedy.Words(text), width)
 }
 
 func fill(label string, indent int, words []string, width int) (lines []string) {

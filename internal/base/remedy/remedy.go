@@ -23,7 +23,7 @@ import (
 
 // Set returns the text by which a message recommends a value for the field at a path, such as
 // "data.header". The value is nil, a bool, a number, a string, [Verbatim], or a slice or map of those.
-// The text may contain %, so it must not become part of a format string.
+// If the path or the value comes from the user, the text may contain % and must not be part of a format string.
 func Set(path string, value any) string {
 	return "`--set " + ShellWord(path+"="+format(value)) + "`"
 }

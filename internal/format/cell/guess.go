@@ -22,7 +22,7 @@ func (v Verdict) Warning(setting string) string {
 	if v.Doubt == "" {
 		return ""
 	}
-	return v.Doubt + "; set " + setting + " if " + v.Unless
+	return v.Doubt + "; use " + setting + " if " + v.Unless
 }
 
 // Amounts tests the guess that letters before numbers are a currency, as in Rp 12.000, and not part of a code, as in Br01.

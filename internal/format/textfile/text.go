@@ -14,6 +14,8 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	encodings "golang.org/x/text/encoding/unicode"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // The encodings that are recognized.
@@ -68,7 +70,7 @@ func CheckEncoding(name string) error {
 }
 
 // Readings lists what some encodings make of bytes that are not UTF-8, for a person to
-// choose from: windows-1250 for "łódź", windows-1251 for "уdџ".
+// choose from: each with the setting that selects it.
 func Readings(field string) string {
 	var out []string
 	seen := map[string]bool{}
@@ -82,7 +84,7 @@ func Readings(field string) string {
 			continue
 		}
 		seen[s] = true
-		out = append(out, fmt.Sprintf("%s for %q", name, s))
+		out = append(out, fmt.Sprintf("%s for %q", remedy.Set("data.encoding", name), s))
 	}
 	return strings.Join(out, ", ")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
@@ -93,5 +94,6 @@ func describeChange(c drift.Change, imputed bool) string {
 	if imputed {
 		effect = "so this change is not scored"
 	}
-	return fmt.Sprintf("column %q %s in %d of %d rows, %s; train again on such rows, or with data.columns.%[1]s=ignore", c.Column, what, c.Rows, c.Of, effect)
+	return fmt.Sprintf("column %q %s in %d of %d rows, %s; train again on such rows, or with %s",
+		c.Column, what, c.Rows, c.Of, effect, remedy.Column(c.Column, "ignore"))
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -76,7 +77,7 @@ func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profi
 	}
 	for _, name := range names {
 		a.Table.Warnings = append(a.Table.Warnings, profile.Warning{Column: name,
-			Message: fmt.Sprintf("its %d values count as classes; set columns.%s: number to predict a number", a.Table.Column(name).Distinct, name)})
+			Message: fmt.Sprintf("its %d values count as classes; use %s to predict a number", a.Table.Column(name).Distinct, remedy.Column(name, "number"))})
 	}
 	return targets, nil
 }
@@ -84,12 +85,12 @@ func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profi
 // asClasses returns the remedy for a target whose values may be classes after all, or "".
 func asClasses(c *profile.Column, rows int64) string {
 	if c.Distinct == 1 && c.Missing > 0 {
-		return "; if an empty cell means no, set data.missing_words: [] (--set 'data.missing_words=[]'), which makes it a class"
+		return "; if an empty cell means no, use " + remedy.Set("data.missing_words", []string{}) + ", which makes it a class"
 	}
 	if c.Distinct < 2 || 2*c.Distinct > rows-c.Missing {
 		return ""
 	}
-	return fmt.Sprintf("; if its values are classes, set data.columns.%s: category", c.Name)
+	return fmt.Sprintf("; if its values are classes, use %s", remedy.Column(c.Name, "category"))
 }
 
 // Held-out fractions shrink so that a split has at most about MaxHeldOut records. Fewer than

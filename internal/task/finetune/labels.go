@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -97,12 +98,12 @@ func Within(names, others []string) bool {
 // mismatch is the error of a target that does not name the outputs of the head.
 func (h head) mismatch(what string, names []string) error {
 	first := func(names []string) string { return strings.Join(names[:min(len(names), 12)], ", ") }
-	remedy := "use those or their numbers from 0"
+	advice := "use those or their numbers from 0"
 	if what == "columns" {
-		remedy = "name a column for each"
+		advice = "name a column for each"
 	}
-	return nn.Error{Path: "data.target", Msg: fmt.Sprintf("has the %s %s, but %s has the labels %s; %s, or train a new head with output: head",
-		what, first(names), h.model, first(h.labels), remedy)}
+	return nn.Error{Path: "data.target", Msg: fmt.Sprintf("has the %s %s, but %s has the labels %s; %s, or train a new head with %s",
+		what, first(names), h.model, first(h.labels), advice, remedy.Set("model.output", "head"))}
 }
 
 // TargetWarnings lists the signs that the job of a table trains another task than its target suggests.

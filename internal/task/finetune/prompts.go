@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -57,7 +58,8 @@ func PromptWarnings(spec *job.Spec, p job.Pretrained, folder *pretrained.Folder)
 	}
 	if known := knownPrompts(p.Model); known != nil && folder.Prompts == nil && spec.Contrastive() && !spec.Has("data.prompts") {
 		all = append(all, dataset.Warning{Field: "data", Message: fmt.Sprintf(
-			"%s was trained with prompts that its files do not declare; add prompts: %s or, if the texts begin with them, prompts: {default: \"\"}", p.Model, flow(known))})
+			"%s was trained with prompts that its files do not declare; add %s or, if the texts begin with them, %s",
+			p.Model, remedy.Set("data.prompts", known), remedy.Set("data.prompts", map[string]string{"default": ""}))})
 	}
 	return all
 }

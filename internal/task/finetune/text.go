@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -92,7 +93,8 @@ func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 		texts = []string{e.From}
 	}
 	if len(texts) == 0 || len(texts) > 2 {
-		return "", nn.Error{Path: "data.columns", Msg: fmt.Sprintf("has %d columns of type text, but %s reads one or a pair; write columns: {NAME: text}", len(texts), e.Model)}
+		return "", nn.Error{Path: "data.columns", Msg: fmt.Sprintf("has %d columns of type text, but %s reads one or a pair; name each with %s",
+			len(texts), e.Model, remedy.Column("NAME", "text"))}
 	}
 	if p.inputs == nil {
 		p.inputs = map[string]any{}

@@ -5,6 +5,7 @@ package forecast
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -42,7 +43,7 @@ func columns(m task.Model) []shard.Column {
 func onnx(m task.Model) (warning string, _ error) {
 	if optionsOf(m).Smoothing {
 		warning = "the input ends with rows of exponential smoothing, which the graph does not compute; " +
-			"for a graph that reads only the window, train with --set data.smoothing=false"
+			"for a graph that reads only the window, train with " + remedy.Set("data.smoothing", false)
 	}
 	return warning, nil
 }

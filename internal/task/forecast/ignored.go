@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
@@ -19,10 +20,11 @@ func (f *forecaster) warnIgnored(c profile.Column) {
 		c.Leak == "" && slices.ContainsFunc(f.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name }) {
 		return
 	}
-	remedy := "derive such a column from it"
+	advice := "derive such a column from it"
 	if c.Type == profile.Category && c.Distinct <= maxAdvisedCategories {
-		remedy = "give it the type category"
+		advice = "give it the type category"
 	}
 	f.Table.Warnings = append(f.Table.Warnings, profile.Warning{Column: c.Name,
-		Message: fmt.Sprintf("is ignored, as a forecast reads numbers and small categories; %s if it matters, or else set data.columns.%s: ignore", remedy, c.Name)})
+		Message: fmt.Sprintf("is ignored, as a forecast reads numbers and small categories; %s if it matters, or else use %s",
+			advice, remedy.Column(c.Name, "ignore"))})
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -107,5 +108,6 @@ func checkEndToken(spec *job.Spec, train *shard.Manifest, p job.Pretrained, fold
 	}
 	token, _ := prompter.Tokenizer().Token(end)
 	return []dataset.Warning{{Field: p.Path + ".mode", Message: fmt.Sprintf("the end token %s was not trained in %s: its row in the head nearly equals %d others, and LoRA cannot change it, "+
-		"so the model will not learn to stop; use mode: full, an instruction-tuned model, or a data.template with another end token", token, p.Model, twins)}}
+		"so the model will not learn to stop; use %s, an instruction-tuned model, or a data.template with another end token",
+		token, p.Model, twins, remedy.Set("model.mode", "full"))}}
 }

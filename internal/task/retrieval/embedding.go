@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -62,7 +63,7 @@ func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, e
 		return table.Columns[name] != "text" && table.Columns[name] != "ignore" && name != table.Weight
 	}
 	if len(texts) < 2 || slices.ContainsFunc(d.Keys("data.columns"), label) {
-		return nil, nil, nn.Error{Path: "data", Msg: "has no target; name the column to predict in target or, to train embeddings, list only two or more columns of matching texts: columns: {A: text, B: text}"}
+		return nil, nil, nn.Error{Path: "data", Msg: "has no target; name the column to predict in target or, to train embeddings, list only two or more columns of matching texts: " + remedy.Set("data.columns", remedy.Verbatim("{A: text, B: text}"))}
 	}
 	negative := func(name string) int { return len(negativeName.FindAllString(name, 1)) }
 	slices.SortStableFunc(texts, func(a, b string) int { return negative(a) - negative(b) }) // never the positive by its place

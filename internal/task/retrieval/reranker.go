@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -28,7 +29,7 @@ func labelPairs(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) 
 	inputs, columns, err := pairInputs(d)
 	if err != nil || len(inputs) < 3 {
 		return nil, spec.Explain(nn.Error{Path: "data", Msg: "has no target; name the column with the label in target or, for a reranker, list only " +
-			"the queries, their positives and their negatives: columns: {query: text, pos: text, neg: text}"})
+			"the queries, their positives and their negatives: " + remedy.Set("data.columns", remedy.Verbatim("{query: text, pos: text, neg: text}"))})
 	}
 	if spec.Data.Options.(*dataset.CSV).Columns[relevance] != "" {
 		return nil, spec.Explain(nn.Error{Path: "data.columns." + relevance, Msg: "has the name of the label that the pairs of a reranker get; rename the column"})

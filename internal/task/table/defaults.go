@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -59,7 +60,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 func (a *auto) setTable(targets []profile.Column) error {
 	inputs := a.paired(a.inputs())
 	if len(inputs) == 0 {
-		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in data.columns.NAME: category" + a.imageRemedy + a.whyIgnored()}
+		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in " + remedy.Column("NAME", "category") + a.imageRemedy + a.whyIgnored()}
 	}
 	if err := a.checkEncoders(); err != nil {
 		return err
@@ -91,7 +92,8 @@ func (a *auto) checkEncoders() error {
 			if e[1] == a.Auto.Finetune {
 				return a.nothingToFinetune(kind)
 			}
-			return nn.Error{Path: "model.auto." + kind + "_encoder", Msg: fmt.Sprintf("the table has no %s column; set data.columns.NAME to %[1]s, or remove the encoder", kind) + a.imageRemedy}
+			return nn.Error{Path: "model.auto." + kind + "_encoder", Msg: fmt.Sprintf("the table has no %s column; use %s, or remove the encoder",
+				kind, remedy.Column("NAME", kind)) + a.imageRemedy}
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -29,7 +30,7 @@ func (a *auto) setFeatures(ctx context.Context) (err error) {
 	if a.Value("data.hf_features") == true {
 		a.hfFeatures = features
 	} else if images {
-		a.imageRemedy = ". For the images of this Hugging Face dataset, set data.hf_features: true"
+		a.imageRemedy = ". For the images of this Hugging Face dataset, use " + remedy.Set("data.hf_features", true)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -82,11 +83,12 @@ func (a *auto) paired(inputs map[string][]string) map[string][]string {
 // nothingToFinetune is the error of a table without a column of the type that the fine-tuned model reads.
 func (a *auto) nothingToFinetune(kind string) error {
 	other := map[string]string{profile.Text: "images, such as hf://timm/resnet18.a1_in1k", profile.Image: "texts, such as hf://sentence-transformers/all-MiniLM-L6-v2"}[kind]
-	remedy := "remove --model to train the default model of a table"
+	advice := "remove --model to train the default model of a table"
 	if slices.ContainsFunc(a.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Text || c.Type == profile.Image }) {
-		remedy = "name a model for " + other
+		advice = "name a model for " + other
 	}
-	return nn.Error{Path: "model", Msg: fmt.Sprintf("%s reads %ss, but the table has no %[2]s column; %s, or set data.columns.NAME to %[2]s", a.Auto.Finetune, kind, remedy)}
+	return nn.Error{Path: "model", Msg: fmt.Sprintf("%s reads %ss, but the table has no %s column; %s, or use %s",
+		a.Auto.Finetune, kind, kind, advice, remedy.Column("NAME", kind))}
 }
 
 // finetuned returns the model of a job that fine-tunes its encoder. With one input and one target, that is the encoder

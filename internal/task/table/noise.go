@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -40,7 +41,8 @@ func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	for _, name := range noise {
 		c := a.Table.Column(name)
 		a.Table.Warnings = append(a.Table.Warnings, profile.Warning{Column: name, Message: fmt.Sprintf(
-			"is ignored: its %d values are rare, and tell nothing about the target beyond the other columns; set data.columns.%s to %s to use it", c.Distinct, name, c.Type)})
+			"is ignored: its %d values are rare, and tell nothing about the target beyond the other columns; use %s to use it",
+			c.Distinct, remedy.Column(name, c.Type))})
 		c.Type, c.Reason, c.HighCardinality = profile.Ignore, "rare values, unrelated to the target", false
 	}
 	a.Draft = before

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -71,7 +72,7 @@ func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error 
 	}
 	if o := spec.Data.AsTagged(ctx, root); o != nil {
 		return nn.Error{Path: "data.target", Msg: fmt.Sprintf("%q has a tag for each word of %q, which is token classification; "+
-			"use format: tagged, and a pretrained text encoder as the model", o.Target, o.Words)}
+			"use %s, and a pretrained text encoder as the model", o.Target, o.Words, remedy.Set("data.format", "tagged"))}
 	}
 	return nil
 }

@@ -306,7 +306,7 @@ func TestChangedTrainingContinues(t *testing.T) {
 // A job that needs a worker which has died gets it back once. Then the command ends, and keeps the checkpoint.
 func TestTrainingDoesNotWaitForDeadWorkers(t *testing.T) {
 	d := newDesk(t)
-	d.train("--set", "workers.min=2", "--set", "arithmetic=fast").ends(2, "use --workers 2, or --set workers.min=1")
+	d.train("--set", "workers.min=2", "--set", "arithmetic=fast").ends(2, "use --workers 2, or `--set workers.min=1`")
 	c := d.train("--workers", "2", "--set", "workers.min=2", "--set", "epochs=100000").saving().children("w2", syscall.SIGKILL)
 	(&cluster{t: t}).until("the restart", func() bool { return strings.Contains(readFile(t, c.log), "restarting w2") })
 	c.children("w2", syscall.SIGKILL).ends(1, "only 1 of 2 run", "is saved")

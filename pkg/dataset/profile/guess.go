@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -34,7 +35,7 @@ func (c *column) choose(distinct int64) (kind, reason, doubt string) {
 	if kind == Number && c.quantities == 0 && verdict.Doubt == "" {
 		return kind, reason, c.numberLists().doubt(c.name)
 	}
-	return kind, reason, verdict.Warning("columns." + c.name + ": " + other)
+	return kind, reason, verdict.Warning(remedy.Column(c.name, other))
 }
 
 // check returns the verdict on a type that the fields of the column allow.
@@ -107,11 +108,14 @@ func (c *column) warnGuess(t *Table, out Column) bool {
 	case c.doubt != "":
 		t.warn(c.name, "%s", c.doubt)
 	case out.Type != Vector && c.vectors.Length < 0 && !c.config.Series && c.fraction(decimalsShape.MatchString) >= 0.5:
-		t.warn(c.name, "is not read as vectors, as %s; write all like [0.5, 1.25] and with one length, or set columns.%s: ignore", c.notVector, c.name)
+		t.warn(c.name, "is not read as vectors, as %s; write all like [0.5, 1.25] and with one length, or use %s",
+			c.notVector, remedy.Column(c.name, "ignore"))
 	case (out.Type == Text || out.Type == Ignore) && out.Distinct > 1 && !c.target && c.fraction(objectsShape.MatchString) >= 0.5:
-		t.warn(c.name, "has lists of objects, whose members are not read as numbers or categories; give those that matter columns of their own, or set data.columns.%s: text to read them as words", c.name)
+		t.warn(c.name, "has lists of objects, whose members are not read as numbers or categories; give those that matter columns of their own, or use %s to read them as words",
+			remedy.Column(c.name, "text"))
 	case c.mayBeAmounts(out):
-		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else set columns.%s: %s", c.notNumbers.examples[0], c.name, out.Type)
+		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else use %s",
+			c.notNumbers.examples[0], remedy.Column(c.name, out.Type))
 	default:
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
@@ -112,5 +113,6 @@ func (l *numberLists) doubt(name string) string {
 	if !l.plausible() {
 		return ""
 	}
-	return fmt.Sprintf("values such as %q are read as one number; set columns.%s: list if they are several, such as labels or answers", l.example, name)
+	return fmt.Sprintf("values such as %q are read as one number; use %s if they are several, such as labels or answers",
+		l.example, remedy.Column(name, "list"))
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"regexp"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 const (
@@ -71,8 +73,8 @@ func (p *Profiler) keepAnInput(t *Table) {
 func (c *column) warnOrder(t *Table, out Column) {
 	switch {
 	case out.Reason == increasing:
-		t.warn(c.name, "is ignored, as its integers follow the order of the rows; set columns.%s: number if they are a measurement", c.name)
+		t.warn(c.name, "is ignored, as its integers follow the order of the rows; use %s if they are a measurement", remedy.Column(c.name, "number"))
 	case out.Type == Number && c.config.Types[c.name] == "" && out.Leak == "" && c.followsRows():
-		t.warn(c.name, "its integers follow the order of the rows; set columns.%s: ignore if they only number them", c.name)
+		t.warn(c.name, "its integers follow the order of the rows; use %s if they only number them", remedy.Column(c.name, "ignore"))
 	}
 }

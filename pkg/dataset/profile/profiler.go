@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
@@ -12,7 +13,7 @@ import (
 )
 
 // CoerceRemedy ends the warning about invalid values.
-const CoerceRemedy = "list the column in coerce to take them as missing"
+const CoerceRemedy = "list the column in data.coerce to take them as missing"
 
 // Config describes the table that a Profiler is given.
 type Config struct {
@@ -147,11 +148,11 @@ func (p *Profiler) Table() *Table {
 			if c.Unit != "" {
 				kind += " in " + cell.UnitName(c.Unit)
 			}
-			remedy := CoerceRemedy
+			advice := CoerceRemedy
 			if c.Invalid > t.Rows-c.Missing { // most of the column would be lost
-				remedy = fmt.Sprintf("write them like %s, or give the column another type", cell.Example(c.Type))
+				advice = fmt.Sprintf("write them like %s, or give the column another type", cell.Example(c.Type))
 			}
-			t.warn(c.Name, "%s not a %s, such as %q; %s", wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample, remedy)
+			t.warn(c.Name, "%s not a %s, such as %q; %s", wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample, advice)
 		}
 		p.columns[at].warnUnread(t, c)
 		p.columns[at].warnOrder(t, c)
@@ -190,7 +191,7 @@ func (p *Profiler) settleDates(t *Table) {
 		}
 		if times := c.dates.times; times.Settle(p.config.Dates, "") != nil {
 			if t.Dates = cmp.Or(order, cell.MonthFirst); order == "" {
-				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; set dates: dmy if the day is")
+				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; use %s if the day is", remedy.Set("data.dates", "dmy"))
 			}
 		}
 		out.First, out.Last = c.dates.span(cmp.Or(t.Dates, p.config.Dates))

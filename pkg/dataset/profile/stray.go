@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -99,8 +100,8 @@ func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 		}
 	}
 	if rows > 0 {
-		t.warn(shown.name, "%q is read as a value, but seems to be part of the header; to leave out %s below the column names, set data.train.skip: %d",
-			shown.top[0].text, wording.Plural(int(p.config.Skip+rows), "row"), p.config.Skip+rows)
+		t.warn(shown.name, "%q is read as a value, but seems to be part of the header; to leave out %s below the column names, use %s",
+			shown.top[0].text, wording.Plural(int(p.config.Skip+rows), "row"), remedy.Set("data.train.skip", p.config.Skip+rows))
 	}
 	return rows
 }

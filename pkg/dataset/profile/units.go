@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
@@ -37,7 +38,8 @@ func (c *column) warnUnits(t *Table, out Column) {
 		t.warn(c.name, "times such as 3:45 are read as hours and minutes; write 0:03:45 for minutes and seconds")
 	case !inferred || c.name == "" || out.Distinct <= fewValues:
 	case c.target && c.isQuantities(out.Distinct) && !c.check(Number, out.Distinct).Rejected:
-		t.warn(c.name, "its %d values count as classes; set columns.%s: number to predict a number in %s", out.Distinct, c.name, cell.UnitName(c.units().Unit()))
+		t.warn(c.name, "its %d values count as classes; use %s to predict a number in %s",
+			out.Distinct, remedy.Column(c.name, "number"), cell.UnitName(c.units().Unit()))
 	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):
 		for i, name := range names {
 			if names[i] = cell.UnitName(name); name == "" {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // The shapes of values that are meant as dates or numbers. Letters before an integer rather make a code.
@@ -44,9 +46,9 @@ func (c *column) warnUnread(t *Table, out Column) {
 // setting is the advice for a column of which only some values are valid as a kind. To coerce it must keep at least half of them.
 func (c *column) setting(out Column, kind string, valid int64) string {
 	if 2*valid >= c.present-c.markers {
-		return fmt.Sprintf("set columns.%s: %s and list it in coerce", c.name, kind)
+		return fmt.Sprintf("use %s and list it in data.coerce", remedy.Column(c.name, kind))
 	}
-	return fmt.Sprintf("set columns.%s: %s if they are not %ss", c.name, out.Type, kind)
+	return fmt.Sprintf("use %s if they are not %ss", remedy.Column(c.name, out.Type), kind)
 }
 
 // warnDash warns of a dash among numbers that are never 0.

@@ -7,6 +7,7 @@ from lockstep._connection import Connection, Deadline, StrPath, credentials
 from lockstep._files import Source
 from lockstep._job import Job
 from lockstep._nodes import Node, nodes_of
+from lockstep._remedy import spell
 from lockstep._search import Search, SearchStatus, search_status_of
 from lockstep._settings import remedy, resolve
 from lockstep._spec import Encoder
@@ -117,7 +118,7 @@ class Client:
     ) -> list[str]:
         """Check a job and its data as submit does, and queue nothing. Return the notes and warnings, or raise InvalidJob."""
         submission = Submission(job, overrides, files, data_root, upload, None, Deadline(timeout), progress)
-        return list(self._submit(submission, validate_only=True).notes)
+        return [spell(note) for note in self._submit(submission, validate_only=True).notes]
 
     def _submit(self, submission: Submission, *, validate_only: bool) -> jobs_pb2.SubmitResponse:
         def call(request: jobs_pb2.SubmitRequest) -> jobs_pb2.SubmitResponse:

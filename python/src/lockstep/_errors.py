@@ -5,6 +5,7 @@ from typing import Any
 import grpc
 from google.rpc import status_pb2
 
+from lockstep._remedy import spell
 from lockstep._text import escape
 from lockstep.v1 import files_pb2
 
@@ -13,7 +14,7 @@ class Error(Exception):
     """The base of all exceptions of this package."""
 
     def __str__(self) -> str:
-        return escape(super().__str__(), keep="\n\t")
+        return escape(spell(super().__str__()), keep="\n\t")
 
 
 class InvalidJob(Error, ValueError):

@@ -13,6 +13,7 @@ from lockstep._errors import Error, JobCancelled, JobFailed
 from lockstep._outfile import check_output
 from lockstep._predict import F, predict
 from lockstep._progress import bar, bytes_bar, set_status
+from lockstep._remedy import spell
 from lockstep._scratch import scratch
 from lockstep._status import Event, Status, Update, status_of, step_row
 from lockstep._warnings import warn
@@ -26,7 +27,7 @@ class Job:
         self._connection = connection
         self.id = job_id
         self._reference = reference or job_id  # never names another job, even if the cluster goes back in time
-        self.notes = tuple(notes)
+        self.notes = tuple(map(spell, notes))
         """What the cluster said about the job and its data when Client.submit queued it."""
 
     def __repr__(self) -> str:

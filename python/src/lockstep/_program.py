@@ -74,7 +74,7 @@ def failure(code: int, message: str) -> Error:
     if flag := _NEW_FLAG.search(message):
         release = "0.7" if flag[1] == "epoch-file" else "0.5"
         return Error(f"{find_program()} is older than this package, which needs lockstep {release} or newer; upgrade it")
-    message = re.sub(r"--set ([\w.]+)=VALUE", r'overrides={"\1": VALUE}', message)
+    message = re.sub(r"(?<!`)--set [\w.]+=VALUE", r"`\g<0>`", message)  # as programs up to 0.7 write it
     return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
 
 
@@ -89,7 +89,8 @@ class Child:
         if sys.platform == "win32":
             apart = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP | subprocess.CREATE_NO_WINDOW}
         pipe = subprocess.PIPE
-        self._process = subprocess.Popen([find_program(), *args], stdin=pipe, stdout=pipe, stderr=pipe, **apart)
+        env = os.environ | {"LOCKSTEP_CALLER": "python"}  # the program then leaves the spelling of settings to this package
+        self._process = subprocess.Popen([find_program(), *args], stdin=pipe, stdout=pipe, stderr=pipe, env=env, **apart)
         self._parent = os.getpid()
         self._output: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self.stderr: list[str] = []

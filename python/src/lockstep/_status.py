@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
+from lockstep._remedy import spell
 from lockstep.v1 import jobs_pb2, types_pb2
 
 State = Literal["queued", "running", "waiting", "succeeded", "failed", "cancelled"]
@@ -79,15 +80,15 @@ def status_of(job: jobs_pb2.Job) -> Status:
         id=job.id,
         name=job.name,
         state=STATES[job.state],
-        reason=job.reason,
-        error=job.error,
+        reason=spell(job.reason),
+        error=spell(job.error),
         epoch=job.history[-1].epoch + 1 if job.history else 0,
         epochs=job.epochs,
         step=_finished_steps(job),
         steps_per_epoch=job.steps_per_epoch,
         owner=job.owner,
         weights_sha256=job.weights_sha256,
-        warnings=tuple(job.warnings),
+        warnings=tuple(map(spell, job.warnings)),
         metrics=_results(delivered[-1]) if delivered else {},
         history=[{"epoch": e.epoch + 1, "step": e.global_step, "seconds": e.seconds, **_results(e)} for e in job.history],
         spec=job.spec_yaml.decode(),

@@ -17,6 +17,7 @@ from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
 from lockstep._progress import bar, set_status
+from lockstep._remedy import spell
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
@@ -165,7 +166,7 @@ def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Super
         message = last[1].strip() if (last := _LAST_MESSAGE.match(notes)) else notes
         kinds: dict[str, type[Error]] = {"failed": JobFailed, "cancelled": JobCancelled}
         raise kinds[result["state"]](message) if result.get("state") in kinds else failure(code, message)
-    return result | {"notes": notes, "warnings": list(dict.fromkeys([*warnings_in(notes), *warnings, *result.get("warnings", [])]))}
+    return result | {"notes": spell(notes), "warnings": list(dict.fromkeys([*warnings_in(notes), *warnings, *result.get("warnings", [])]))}
 
 
 def _follow(child: Child, progress: bool | None, supervisor: Supervisor | None, weights: Path) -> tuple[dict[str, Any], list[str]]:

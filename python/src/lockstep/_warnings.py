@@ -3,6 +3,7 @@
 import inspect
 import warnings
 
+from lockstep._remedy import spell
 from lockstep._text import escape
 
 
@@ -11,5 +12,5 @@ def warn(message: str) -> None:
     level, frame = 1, inspect.currentframe()
     while frame is not None and (frame.f_globals.get("__package__") or "").partition(".")[0] == __package__:
         level, frame = level + 1, frame.f_back
-    lines = message.split("\n ")  # a warning may continue on indented lines
+    lines = spell(message).split("\n ")  # a warning may continue on indented lines
     warnings.warn("\n ".join(map(escape, lines)), stacklevel=level)

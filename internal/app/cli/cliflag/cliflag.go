@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -153,7 +154,7 @@ func Usage(cmd *cobra.Command, err error) error {
 		}
 		for _, field := range job.Schema() {
 			if field.Name == strings.ReplaceAll(name, "-", "_") {
-				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job: --set %s=VALUE", field.Name, settable(field))))
+				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job: %s", field.Name, remedy.Set(settable(field), remedy.Verbatim("VALUE")))))
 			}
 		}
 	}

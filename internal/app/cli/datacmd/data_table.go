@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -52,7 +53,7 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, spec dataset.Spec, asJSO
 // profileTable describes the table at f.Path, with the tasks that train finds for its targets.
 func profileTable(ctx context.Context, f *jobfile.File, spec dataset.Spec) (*profile.Table, error) {
 	if dataset.IsCoNLL(spec.Train.Path) && len(f.Overrides) == 0 {
-		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Train.Path, display.ShellWord(f.Path))
+		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Train.Path, remedy.ShellWord(f.Path))
 	}
 	t, err := dataset.Profile(ctx, spec, f.DataRoot)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -133,7 +134,7 @@ func jobComments(table *profile.Table) map[string]string {
 		comments["data.columns."+c.Name] = clipLine(profileValues(c), 60)
 	}
 	for _, w := range slices.Backward(prepare.TableWarnings(table)) {
-		comments["data.columns."+w.Column] = "warning: " + w.Message
+		comments["data.columns."+w.Column] = "warning: " + remedy.JobFile.Spell(w.Message)
 	}
 	return comments
 }

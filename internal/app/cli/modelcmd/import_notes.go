@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -51,11 +52,11 @@ func exportNotes(d importer.Differences) string {
 func scalingNote(in nn.Value) string {
 	switch {
 	case in.Tokens > 0:
-		return "a job standardizes a numeric target; if the network predicts raw numbers, set normalise_target: none in data"
+		return "a job standardizes a numeric target; if the network predicts raw numbers, use " + remedy.Set("data.normalise_target", "none")
 	case isImage(in):
-		return "a job divides pixels by 255; if the network expects other numbers, set scale, mean and std in data"
+		return "a job divides pixels by 255; if the network expects other numbers, set data.scale, data.mean and data.std"
 	}
-	return "a job standardizes the columns and the numeric target of a table; if the network works with raw numbers, set normalise: none and normalise_target: none in data"
+	return "a job standardizes the columns and the numeric target of a table; if the network works with raw numbers, use " + remedy.Set("data.normalise", "none") + " and " + remedy.Set("data.normalise_target", "none")
 }
 
 // firstNames lists a few names, and counts the others.

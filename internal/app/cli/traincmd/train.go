@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task"
@@ -92,7 +93,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 			return usererr.Usage(usererr.Hint(err, "train starts a cluster of its own; `lockstep submit FILE --watch -c HOST:PORT` uses one that runs"))
 		}
 		if err.Error() == "unknown flag: --precision" {
-			return usererr.Usage(usererr.Hint(err, "the precision of a training is a field of its job: --set precision=mixed, or int8"))
+			return usererr.Usage(usererr.Hint(err, "the precision of a training is a field of its job: "+remedy.Set("precision", "mixed")+", or int8"))
 		}
 		return cliflag.Usage(cmd, err)
 	})

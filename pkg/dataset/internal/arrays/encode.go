@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -61,7 +62,7 @@ func (e *encoder) encode(values []float64) error {
 	if math.Abs(values[i]) < 1<<53 && values[i] == math.Trunc(values[i]) {
 		text = strconv.FormatFloat(values[i], 'f', 0, 64)
 	}
-	return fmt.Errorf("has %s%s%s", text, e.place(i), e.remedy(values[i]))
+	return fmt.Errorf("has %s%s%s", text, e.place(i), e.advice(values[i]))
 }
 
 // numbers stores float32. It returns the index of the first bad value, or -1.
@@ -128,7 +129,7 @@ func (e *encoder) place(i int) string {
 }
 
 // remedy says why a value is bad, and what to do.
-func (e *encoder) remedy(v float64) string {
+func (e *encoder) advice(v float64) string {
 	whole := v == math.Trunc(v) && !math.IsInf(v, 0)
 	switch {
 	case e.longest > 0:
@@ -142,9 +143,10 @@ func (e *encoder) remedy(v float64) string {
 	case e.Role == shard.RoleClass && !whole:
 		return ", which is not a class; correct it, or remove data.classes if the target holds numbers"
 	case e.Role == shard.RoleClass && v < 0:
-		return fmt.Sprintf(", but the classes are 0 to %d; correct it, or set data.ignore: %.0f to leave such targets out", e.ids-1, v)
+		return fmt.Sprintf(", but the classes are 0 to %d; correct it, or use %s to leave such targets out", e.ids-1, remedy.Set("data.ignore", int64(v)))
 	case e.Role == shard.RoleClass:
-		return fmt.Sprintf(", but the classes are 0 to %d; correct it, raise data.classes, or set data.ignore: %.0f to leave such targets out", e.ids-1, v)
+		return fmt.Sprintf(", but the classes are 0 to %d; correct it, raise data.classes, or use %s to leave such targets out",
+			e.ids-1, remedy.Set("data.ignore", int64(v)))
 	case e.Type == shard.U8:
 		return ", but the training array holds bytes or booleans; save both with the same dtype"
 	case math.IsNaN(v) || math.IsInf(v, 0):

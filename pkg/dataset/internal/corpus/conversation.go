@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -16,7 +17,7 @@ var ErrTooLong = errors.New("the answer does not fit the maximum length")
 const ChatML = "chatml"
 
 var (
-	errToolsNeedTemplate = errors.New("tools need a chat template; set data.template to " + ChatML)
+	errToolsNeedTemplate = errors.New("tools need a chat template; use " + remedy.Set("data.template", ChatML))
 	errNoAnswer          = errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
 )
 
@@ -53,7 +54,7 @@ func (e Encoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
 		ids, err := e.Chat.EncodePrompt(messages)
 		return ids, withRemedy(err)
 	case len(messages) != 1 || messages[0].Role != "user":
-		return nil, errors.New("a system message or several turns need a chat template; choose an instruction-tuned model, or set data.template, for example to " + ChatML)
+		return nil, errors.New("a system message or several turns need a chat template; choose an instruction-tuned model, or a template, as in " + remedy.Set("data.template", ChatML))
 	}
 	return e.RawPrompt(messages[0].Content), nil
 }
@@ -64,7 +65,7 @@ func withRemedy(err error) error {
 	case errors.Is(err, tokenizer.ErrTemplateLimit):
 		return fmt.Errorf("%w; set data.template of the job to another template", err)
 	case errors.Is(err, tokenizer.ErrToolsDropped):
-		return fmt.Errorf("%w; train with data.template: %s, the built-in template with tools (--set data.template=%[2]s)", err, ChatML)
+		return fmt.Errorf("%w; train with %s, the built-in template with tools", err, remedy.Set("data.template", ChatML))
 	}
 	return err
 }

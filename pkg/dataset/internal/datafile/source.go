@@ -160,7 +160,7 @@ func (s *File) NotUTF8(line int, where, text string) *Error {
 	}
 	word := wording.Clip(text[strings.LastIndexByte(text[:at], ' ')+1 : end])
 	if s.Decoded != nil && s.Decoded.Encoding() != textfile.UTF8 {
-		return s.LineErrorf(line, "%s%q is not UTF-8; set encoding: %s", where, word, textfile.Readings(word))
+		return s.LineErrorf(line, "%s%q is not UTF-8; use %s", where, word, textfile.Readings(word))
 	}
 	return s.LineErrorf(line, "%s%q is not UTF-8, as the rest of the file is; correct it", where, word)
 }

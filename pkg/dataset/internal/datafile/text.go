@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
@@ -43,9 +44,9 @@ func (s *File) Text(ctx context.Context, encoding string, training bool) (*textf
 
 // foreign are files that people give where a text is expected, by how they begin.
 var foreign = []struct{ magic, is, todo string }{
-	{"PAR1", "a Parquet file", "read it with format: table"},
+	{"PAR1", "a Parquet file", "read it with " + remedy.Set("data.format", "table")},
 	{"PARE", "an encrypted Parquet file", "write it without encryption"},
-	{"\x93NUMPY", "a NumPy array", "read it with format: table"},
+	{"\x93NUMPY", "a NumPy array", "read it with " + remedy.Set("data.format", "table")},
 	{"ARROW1", "an Arrow file", "convert it to Parquet or CSV"},
 	{"\x89HDF", "an HDF5 file", "convert it to Parquet or CSV"},
 	{"\x80\x04\x95", "a pickle, which is never loaded", "save the table as Parquet or CSV"},

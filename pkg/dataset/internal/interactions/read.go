@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -149,7 +150,8 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit 
 		return nil, rows.Source.Errorf("has no row with both %q and %q; check the columns, skip and take", o.User, o.Item)
 	case r.times.Settle(o.Dates, "") != nil:
 		return nil, &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
-			"dates such as 01/02/2024 may begin with the day or the month; set data.dates to %s or %s", cell.DayFirst, cell.MonthFirst)}
+			"dates such as 01/02/2024 may begin with the day or the month; use %s or %s",
+			remedy.Set("data.dates", cell.DayFirst), remedy.Set("data.dates", cell.MonthFirst))}
 	}
 	l := &log{users: r.users.names, items: r.items.names}
 	if fit != nil {
@@ -227,7 +229,8 @@ func (l *log) reportRepeats(p *core.Part) {
 	}
 	if 4*l.repeated >= l.rows {
 		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: "data.repeats", File: p.File, Message: fmt.Sprintf(
-			"%d of %d rows repeat an item of their user and are left out, because only new items are recommended; to recommend items again, train with --set data.repeats=true", l.repeated, l.rows)})
+			"%d of %d rows repeat an item of their user and are left out, because only new items are recommended; to recommend items again, train with %s",
+			l.repeated, l.rows, remedy.Set("data.repeats", true))})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -90,7 +91,7 @@ func Format() core.Format {
 func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 	t := m.Fit.TokenizerOf(LanguageInput)
 	if t == nil || t.Loaded == nil {
-		return c, &core.Error{Path: "data.format", Msg: "language needs a pretrained language model, such as model: hf://distilbert/distilgpt2; a new network trains on format: text"}
+		return c, &core.Error{Path: "data.format", Msg: "language needs a pretrained language model, as in " + remedy.Set("model", "hf://distilbert/distilgpt2") + "; a new network trains with " + remedy.Set("data.format", "text")}
 	}
 	if c.Tokenizer, c.Length = t.Loaded, t.Length; c.Tokenizer.Special().EOS < 0 {
 		return c, &core.Error{Path: "model", Msg: "the tokenizer has no end token, so the model could not learn to stop; set eos_token in tokenizer_config.json"}

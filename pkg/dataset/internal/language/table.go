@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -65,7 +66,7 @@ func (o *Language) plainWarnings(s core.Split) []core.Warning {
 	case o.HasExamples(s.Files.Path):
 		return nil
 	case isCSV(s.Files.Path):
-		w.Message = plain + "with a loss on its header, separators and prompts; to read its rows, set data.table: true, or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+		w.Message = plain + "with a loss on its header, separators and prompts; to read its rows, use " + remedy.Set("data.table", true) + ", or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
 	case o.Prompt+o.Answer != "":
 		w.Message = plain + "which has no columns of prompts and answers; if it is a table, give it the name of its format, such as .csv or .jsonl"
 	default:

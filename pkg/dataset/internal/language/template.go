@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -64,7 +65,7 @@ func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error
 		}
 	}
 	if err != nil && !errors.Is(err, tokenizer.ErrNoChatTemplate) {
-		return nil, &core.Error{Path: "data.template", Msg: fmt.Sprintf("%v; set data.template to another template, or to %s", err, NoTemplate), Err: err}
+		return nil, &core.Error{Path: "data.template", Msg: fmt.Sprintf("%v; use another template, as in %s", err, remedy.Set("data.template", NoTemplate)), Err: err}
 	}
 	if len(o.TemplateArguments) == 0 {
 		return chat, nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -220,7 +221,7 @@ func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
 	w.mismatched.warn(t, w.split.Path, fmt.Sprintf("%s with other markup than the model's prompts will have (this is the first), so its answers may be poor: the template writes %q; "+
 		`format the chats exactly so, write them as "messages", or set data.template to the template that wrote them`, wording.Plural(int(w.mismatched.count), "formatted chat"), w.markup.Example()))
 	w.closed.warn(t, "data.template_arguments", wording.Plural(int(w.closed.count), "formatted chat")+
-		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, set enable_thinking: true")
+		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, use "+remedy.Set("data.enable_thinking", true))
 }
 
 // report describes what was stored, and warns of what was cut, did not fit or was not read.
@@ -233,7 +234,7 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
 	w.warnOfFormatted(t)
 	w.unreasoned.warn(t, "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
-		" is not trained, because the prompt closes the thinking block (this is the first); to train it, set enable_thinking: true")
+		" is not trained, because the prompt closes the thinking block (this is the first); to train it, use "+remedy.Set("data.enable_thinking", true))
 	t.Warnings = append(t.Warnings, core.NewNotes(w.table)...)
 	unit := "line"
 	if w.unread.first.numbered {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -157,7 +158,8 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		}
 		t.Sort(o.timeOptions(nil), nil)
 		if t.Back != nil || t.Gaps+len(t.Same) > 0 {
-			return append(out, warn(nil, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; set time: %s, and by if there are several series", name, name))
+			return append(out, warn(nil, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; use %s, and data.by if there are several series",
+				name, remedy.Set("data.time", name)))
 		}
 	}
 	return out

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -35,7 +36,7 @@ func periodFields() []nn.Field {
 
 // checkPeriod checks period, combine and gaps.
 func (o *Series) checkPeriod(bad core.Reporter) {
-	const needsPeriod = "needs a period, such as period: day (--period day)"
+	needsPeriod := "needs a period, as in " + remedy.Set("data.period", "day")
 	switch {
 	case o.Period == "" && len(o.Combine) > 0:
 		bad("combine", needsPeriod)
@@ -60,7 +61,7 @@ func (o *Series) checkPeriod(bad core.Reporter) {
 		case slices.Contains(o.Time, name) || slices.Contains(o.By, name):
 			bad("combine."+name, "is in time or by, so it is not combined; remove it")
 		case how != timeaxis.Last && tables.ColumnType(table, name) == core.ColCategory:
-			bad("combine."+name, "is %s, but the column is a category; use last, or set columns.%s: number", how, name)
+			bad("combine."+name, "is %s, but the column is a category; use last, or use %s", how, remedy.Column(name, "number"))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -186,7 +187,7 @@ func (o *Series) checkForecast(bad core.Reporter) {
 		bad("smoothing", "needs numbers, but the target %q is a category; remove smoothing", class)
 	}
 	if o.PerYear != 0 && o.PerYear != 12 && len(o.Time) != 2 {
-		bad("per_year", "needs two columns of time, such as time: [year, period]; name them, or remove per_year")
+		bad("per_year", "needs two columns of time, as in %s; name them, or remove per_year", remedy.Set("data.time", remedy.Verbatim("[year, period]")))
 	}
 	if len(o.Calendar) > 0 && (len(o.Time) == 0 || o.Irregular) {
 		bad("calendar", "needs evenly spaced times; name their column in time, or remove calendar")

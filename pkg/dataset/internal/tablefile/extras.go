@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -57,7 +58,8 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 	}
 	for _, at := range candidates {
 		if f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error"); f.columns[at].Remarks && f.fitted && !f.Options.Sniff {
-			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; set columns.%s to text to learn from it, or to ignore", f.names[at], f.names[at])
+			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; use %s to learn from it, or the type ignore",
+				f.names[at], remedy.Column(f.names[at], "text"))
 		}
 	}
 }
@@ -90,15 +92,15 @@ func (f *file) checkFields(row *readRow) error {
 
 // widthRemedy says what to do about a row with too many or too few fields.
 func (f *file) widthRemedy(fields []string) string {
-	remedy := fmt.Sprintf("complete the line, or quote fields that contain %q", f.Reader.Format().Separator)
+	advice := fmt.Sprintf("complete the line, or quote fields that contain %q", f.Reader.Format().Separator)
 	switch {
 	case len(fields) < len(f.names):
 	case slices.ContainsFunc(fields, func(s string) bool { return strings.Contains(strings.TrimSpace(s), "\r") }):
 		return "the file mixes line ends, and this line has a CR within it; save the file with one kind"
 	case f.records == 1 && f.Options.Header:
-		return remedy + ". If all rows are longer than the header, add the name that it lacks, such as that of row names"
+		return advice + ". If all rows are longer than the header, add the name that it lacks, such as that of row names"
 	}
-	return remedy
+	return advice
 }
 
 // endsInRemark tells a remark after the last column from a row that a stray separator has shifted:
@@ -180,7 +182,7 @@ func (f *file) isTotalRow(row *readRow) bool {
 			return false
 		}
 		if next.err == io.EOF {
-			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others%s", word, f.Options.advice("; set totals: keep if it is a record"))
+			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others%s", word, f.Options.advice("; use "+remedy.Set("data.totals", "keep")+" if it is a record"))
 		}
 		if !isBlank {
 			return next.err == io.EOF

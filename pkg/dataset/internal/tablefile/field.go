@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -92,24 +93,24 @@ func (r *Row) readsDash(at int) bool {
 // Time reads the time that some columns of the row give.
 func (r *Row) Time(times *cell.Times, at ...int) (cell.Time, error) {
 	t, err := times.Read(r.Join(at))
-	remedy := "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
+	advice := "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
 	switch {
 	case err == nil:
 		return t, nil
 	case errors.Is(err, cell.ErrNoDate) && r.Options.Series:
-		remedy = "name the column of the date too, such as time: [date, time]"
+		advice = "name the column of the date too, as in " + remedy.Set("data.time", remedy.Verbatim("[date, time]"))
 	case errors.Is(err, cell.ErrCentury):
-		remedy = "write years with four digits"
+		advice = "write years with four digits"
 	case errors.Is(err, cell.ErrMixedTimes):
-		remedy = "write all in one way, such as 2024-01-31"
+		advice = "write all in one way, such as 2024-01-31"
 	case times.Part == cell.Week:
-		remedy = "number the weeks as ISO 8601 does, or give the date of each"
+		advice = "number the weeks as ISO 8601 does, or give the date of each"
 	}
 	names := make([]string, len(at))
 	for i, n := range at {
 		names[i] = r.Names[n]
 	}
-	return t, r.Source.LineErrorf(r.Line, "column %q: %q %v; %s", strings.Join(names, " "), wording.Clip(r.Join(at)), err, remedy)
+	return t, r.Source.LineErrorf(r.Line, "column %q: %q %v; %s", strings.Join(names, " "), wording.Clip(r.Join(at)), err, advice)
 }
 
 // Fields returns all columns of the row, as the file has them. They are valid until Next.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -138,7 +139,7 @@ func (f *file) header(rowNames bool) error {
 		}
 		name := strings.TrimSpace(strings.Clone(field))
 		if !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
-			return f.Source.LineErrorf(row.line, "is not text in UTF-8; give a CSV file, or set encoding")
+			return f.Source.LineErrorf(row.line, "is not text in UTF-8; give a CSV file, or set data.encoding")
 		}
 		if _, err := strconv.ParseFloat(name, 64); err == nil {
 			numbers++
@@ -151,7 +152,7 @@ func (f *file) header(rowNames bool) error {
 	}
 	f.headerFields = slices.Clone(row.fields)
 	if numbers == len(f.names) {
-		return f.Source.LineErrorf(row.line, "holds numbers where the column names should be; set header: false and names")
+		return f.Source.LineErrorf(row.line, "holds numbers where the column names should be; use %s, and set data.names", remedy.Set("data.header", false))
 	}
 	return f.checkUnique(row.line)
 }

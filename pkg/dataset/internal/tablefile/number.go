@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -165,11 +166,11 @@ func (r *Row) ambiguous(at int, field string) *datafile.Error {
 	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, r.Names[at], field, point, comma)
 	switch {
 	case r.Source.Field != datafile.NewRecords:
-		return e.Append(`set decimal: "." for %v, decimal: "," for %v`, point, comma)
+		return e.Append("use %s for %v, %s for %v", remedy.Set("data.decimal", "."), point, remedy.Set("data.decimal", ","), comma)
 	case r.otherDialect():
 		e = e.Append("write it with a fourth decimal, or without a thousands separator")
 	default:
-		e = e.Append(`give --set 'data.decimal="."' for %v, --set 'data.decimal=","' for %v`, point, comma)
+		e = e.Append("use %s for %v, %s for %v", remedy.Set("data.decimal", "."), point, remedy.Set("data.decimal", ","), comma)
 	}
 	e.Line = r.Line
 	return e
@@ -260,9 +261,9 @@ func (r *Row) explain(at int, field string, err error) string {
 	separator := strings.IndexAny(field, ";\t|")
 	switch {
 	case errors.Is(err, cell.ErrRange):
-		return "is too large; correct it, or add it to missing_words"
+		return "is too large; correct it, or add it to data.missing_words"
 	case err == nil:
-		return "is not a finite number; correct it, or add it to missing_words"
+		return "is not a finite number; correct it, or add it to data.missing_words"
 	case errors.Is(err, cell.ErrUnit) && cell.IsMeasure(r.Columns[at].Unit):
 		return "is not in " + cell.UnitName(r.Columns[at].Unit) + ", the unit of the column; convert it"
 	case !errors.Is(err, cell.ErrNotNumber):
@@ -278,19 +279,19 @@ func (r *Row) explain(at int, field string, err error) string {
 	case r.Options.Unlabeled:
 		return "is not a number; correct it"
 	case someDate.MatchString(field) && r.Options.Series && !r.Options.isTarget(name):
-		return "is a date; set time: " + name
+		return "is a date; use " + remedy.Set("data.time", name)
 	case someDate.MatchString(field) && !r.Options.isTarget(name):
-		return "is a date; set columns." + name + ": date (or ignore)"
+		return "is a date; use " + remedy.Column(name, "date") + " (or ignore)"
 	case separator >= 0:
-		return "is not a number; set separator: " + strconv.Quote(field[separator:separator+1]) + " if that is between the fields"
+		return "is not a number; use " + remedy.Set("data.separator", field[separator:separator+1]) + " if that is between the fields"
 	case r.Options.noNumber(field):
-		return "is not a number; if it means that there is none add it to missing_words"
+		return "is not a number; if it means that there is none add it to data.missing_words"
 	case withUnit.MatchString(field):
 		return "is a number with " + strconv.Quote(withUnit.FindStringSubmatch(field)[1]) + " behind it; write the number alone"
 	case r.Columns[at].Any() || someDigit.MatchString(field):
-		return "is not a number; correct it, or add it to missing_words"
+		return "is not a number; correct it, or add it to data.missing_words"
 	case r.Options.isTarget(name):
-		return "is not a number; if it names classes set columns." + name + ": category"
+		return "is not a number; if it names classes use " + remedy.Column(name, "category")
 	}
-	return "is not a number; if it is a word set columns." + name + ": category (or ignore)"
+	return "is not a number; if it is a word use " + remedy.Column(name, "category") + " (or ignore)"
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -114,7 +115,7 @@ func (r *Rows) noteFacts() {
 	}
 	if s := facts.Swallowed; s.First > 0 {
 		r.note("quote", s.First, "a quote makes one row of the %d lines up to line %d, although they look like records; remove it%s",
-			s.Last-s.First+1, s.Last, r.Options.advice(", or set quotes: false if quotes are text"))
+			s.Last-s.First+1, s.Last, r.Options.advice(", or use "+remedy.Set("data.quotes", false)+" if quotes are text"))
 	}
 }
 

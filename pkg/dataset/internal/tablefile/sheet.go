@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/xlsx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -235,7 +236,8 @@ func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 		}
 	}
 	if len(candidates) > 1 {
-		f.note("sheet", 0, "sheet %q is read; set sheet to read another of %s", best.name, wording.ClipList(names))
+		f.note("sheet", 0, "sheet %q is read; use %s to read another of %s",
+			best.name, remedy.Set("data.sheet", remedy.Verbatim("NAME")), wording.ClipList(names))
 	}
 	return best, nil
 }

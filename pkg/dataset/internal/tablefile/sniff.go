@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -51,7 +52,7 @@ func (f *file) doubtHeader(first []string, below [][]string) {
 		if isNumber(field) && inColumn(below, at, field) {
 			if !namesNumbers(first, below) {
 				f.note("header", 0, "the first row is read as the names of the columns, but %q is also a value below it; "+
-					"if that row is a record, set data.header: false, which names the columns c1, c2, …", wording.Clip(field))
+					"if that row is a record, use %s, which names the columns c1, c2, …", wording.Clip(field), remedy.Set("data.header", false))
 			}
 			return
 		}

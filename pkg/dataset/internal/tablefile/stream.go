@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -148,7 +149,7 @@ func (s *stream) readError(err error) error {
 	case errors.Is(err, textfile.ErrJSON) && errors.As(err, &bad):
 		return s.Source.LineErrorf(bad.Line, "%v; correct it", bad.Err)
 	case errors.As(err, &bad):
-		return s.Source.LineErrorf(bad.Line, "%v; close it, or set quotes: false if quotes are text", bad.Err)
+		return s.Source.LineErrorf(bad.Line, "%v; close it, or use %s if quotes are text", bad.Err, remedy.Set("data.quotes", false))
 	}
 	return s.Source.Unreadable(err)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/sums"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -129,13 +130,13 @@ func (f *file) setSums(found sums.Result) {
 		if n > 1 {
 			rows = "this row and " + wording.Plural(n-1, "later one") + " hold sums"
 		}
-		f.note("category of sums", found.Line, "%s of the rows above in column %q; %s%s", rows, column, verdict.Doubt, f.Options.advice("; set totals: drop if "+verdict.Unless))
+		f.note("category of sums", found.Line, "%s of the rows above in column %q; %s%s", rows, column, verdict.Doubt, f.Options.advice("; use "+remedy.Set("data.totals", "drop")+" if "+verdict.Unless))
 		return
 	case n == 1:
-		f.note("sums", found.Line, "the row is left out as a total: its %q is the sum of other rows%s", column, f.Options.advice("; set totals: keep if it is a record"))
+		f.note("sums", found.Line, "the row is left out as a total: its %q is the sum of other rows%s", column, f.Options.advice("; use "+remedy.Set("data.totals", "keep")+" if it is a record"))
 	default:
 		f.note("sums", found.Line, "this row and %s are left out as totals: their %q is the sum of other rows%s", wording.Plural(n-1, "later one"), column,
-			f.Options.advice("; set totals: keep if they are records"))
+			f.Options.advice("; use "+remedy.Set("data.totals", "keep")+" if they are records"))
 	}
 	f.sums, f.footer = found.Rows, found.Footer
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/npy"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
@@ -86,7 +87,7 @@ func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column)
 	}
 	if f.Options.HFFeatures {
 		if err := rows.ApplyFeatures(); err != nil {
-			return f.fileError(fmt.Errorf("%w; write it again, or set hf_features: false", err))
+			return f.fileError(fmt.Errorf("%w; write it again, or use %s", err, remedy.Set("data.hf_features", false)))
 		}
 	}
 	f.setDurations(rows)
@@ -124,7 +125,8 @@ func (f *file) setFeatures(rows *parquetfile.Reader, n int) {
 		case c.Classes == nil:
 		case !f.Options.HFFeatures:
 			if name := f.names[at]; f.Options.Sniff && !f.Options.Series && f.Options.isTarget(name) {
-				f.note("classes", 0, "the classes of %q are read as numbers; for their names, such as %q, set hf_features: true", name, c.Classes[0])
+				f.note("classes", 0, "the classes of %q are read as numbers; for their names, such as %q, use %s",
+					name, c.Classes[0], remedy.Set("data.hf_features", true))
 			}
 		case rows.IsList(at):
 			c.Feature = "list"
@@ -140,7 +142,8 @@ func (f *file) noteMissingTexts(row *readRow) {
 		field := strings.TrimSpace(row.fields[at])
 		found := field != "" && slices.Contains(f.Options.MissingWords, field)
 		if found {
-			f.note("missing "+f.names[at], row.line, `column %q: the text %q counts as missing, although it is not a null; if it is a value, set missing_words: [""]`, f.names[at], field)
+			f.note("missing "+f.names[at], row.line, `column %q: the text %q counts as missing, although it is not a null; if it is a value, use %s`,
+				f.names[at], field, remedy.Set("data.missing_words", []string{""}))
 		}
 		return found
 	})

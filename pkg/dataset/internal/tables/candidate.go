@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -186,24 +187,24 @@ func (c *candidate) parts(split func(string) []string) tokens {
 // reading is a way to use a candidate. finding says what predicts the target, with %q for a token.
 type reading struct {
 	tokens
-	finding, remedy string
+	finding, advice string
 }
 
 // readings returns the ways to use an ignored column, other than as phrases.
 func (c *candidate) readings() (all []reading) {
-	set := "set columns." + c.Name + ": "
+	use := func(columnType string) string { return "use " + remedy.Column(c.Name, columnType) }
 	if numbers := c.numbers(); numbers == nil {
-		all = append(all, reading{c.parts(splitWords), "parts such as %q predict", set + "text"},
+		all = append(all, reading{c.parts(splitWords), "parts such as %q predict", use("text")},
 			reading{c.parts(prefixesOf), "prefixes such as %q predict", "give them a column of their own"})
 	} else if isIndex := c.Name == "" && c.Distinct >= c.rows*9/10 && c.mostly(0.99, isDigits); !isIndex && !keyName.MatchString(c.Name) && !followsRows(numbers) {
-		all = append(all, reading{groupTokens(stats.Bins(numbers)), "its numbers predict", set + "number"})
+		all = append(all, reading{groupTokens(stats.Bins(numbers)), "its numbers predict", use("number")})
 	}
 	if c.Missing >= core.MinRows {
 		filled := stats.Factor{Groups: 2}
 		for _, v := range c.values {
 			filled.Of = append(filled.Of, int32(min(len(v), 1)))
 		}
-		all = slices.Insert(all, 0, reading{groupTokens(filled), "its missing values predict", set + "category"})
+		all = slices.Insert(all, 0, reading{groupTokens(filled), "its missing values predict", use("category")})
 	}
 	return all
 }
@@ -240,9 +241,9 @@ func (r reading) explains(targets [][][]float64) (fraction float64, finding stri
 func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warning string) {
 	var readings []reading
 	if c.isWorded() {
-		words := reading{c.tokenize(wordsOf), "words such as %q predict", "set columns." + c.Name + ": text"}
+		words := reading{c.tokenize(wordsOf), "words such as %q predict", "use " + remedy.Column(c.Name, "text")}
 		if fraction, finding := words.explains(targets); fraction >= minUsed && usable && c.mayBeText() {
-			return true, fmt.Sprintf("is read as text, as %s the target; set columns.%s: ignore unless it is known before the target", finding, c.Name)
+			return true, fmt.Sprintf("is read as text, as %s the target; use %s unless it is known before the target", finding, remedy.Column(c.Name, "ignore"))
 		}
 		readings = append(readings, words)
 	}
@@ -255,12 +256,12 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 		case c.Name == "":
 			return false, fmt.Sprintf("column %d has no name and is ignored, but %s the target; name it in the header if it is known before the target", c.at+1, finding)
 		default:
-			return false, fmt.Sprintf("is ignored as an identifier, but %s the target; %s if they are known before the target", finding, r.remedy)
+			return false, fmt.Sprintf("is ignored as an identifier, but %s the target; %s if they are known before the target", finding, r.advice)
 		}
 	}
 	if len(targets) > 0 && len(c.values) < minTestedRows && c.mayBeText() && c.sharesWords() {
 		return false, fmt.Sprintf("is ignored as an identifier, and %d training rows are too few to test whether its words predict the target; "+
-			"set data.columns.%s: text if they do, or else ignore", len(c.values), c.Name)
+			"use %s if they do, or else ignore", len(c.values), remedy.Column(c.Name, "text"))
 	}
 	return false, ""
 }

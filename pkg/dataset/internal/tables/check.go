@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -91,7 +92,8 @@ func (o *CSV) checkUntargeted(bad core.Reporter) {
 		case kind == core.ColCategory || kind == core.ColID || kind == core.ColDate || kind == core.ColList:
 			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
 		case (kind == core.ColNumber || kind == core.ColVector) && o.Normalise != "none":
-			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or normalise: none", name)
+			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or use %s",
+				name, remedy.Set("data.normalise", "none"))
 		}
 	}
 }

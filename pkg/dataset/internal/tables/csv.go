@@ -5,6 +5,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -245,7 +246,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 	o.Separator = decodeSeparator(a.Text("separator"), bad)
 	core.CheckEncoding(o.Encoding, bad)
 	if o.Header && len(o.Names) > 0 {
-		bad("names", "the header names the columns; set header: false if there is none")
+		bad("names", "the header names the columns; use %s if there is none", remedy.Set("data.header", false))
 	}
 	o.indexInputs()
 	defer func() { o.inputOf = nil }() // callers may change Inputs

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
@@ -242,8 +243,8 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 		col.Accumulator.AddCategory(r.Index)
 	case missing:
 	case c.Opts.Unknown == "error":
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %s %q is not in the training set%s; correct it, or set unknown: zero",
-			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %s %q is not in the training set%s; correct it, or use %s",
+			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories), remedy.Set("data.unknown", "zero"))
 	default:
 		col.Unknown++
 		c.warnRow(col, "%s %q is not in the training set, so %s", col.Type, wording.Clip(field), c.Opts.ofUnknown())

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
@@ -161,7 +162,8 @@ func orderClasses(o *CSV, targets []shard.Column) error {
 	}
 	t := targets[slices.Index(TargetNames(o), ClassTarget(o))]
 	if t.Type == core.ColNumber {
-		return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; set columns.%[1]s: category", t.Name)}
+		return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; use %s",
+			t.Name, remedy.Column(t.Name, "category"))}
 	}
 	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
 }

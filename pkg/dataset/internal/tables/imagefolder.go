@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -171,7 +172,7 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 		case r == nil:
 		case len(r.subfolders[c.Name]) == 1 && s.opts.Missing == "drop" && c.Missing > 0: // the split must stay
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; set columns.%s: image to read it", c.Name)})
+				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; use %s to read it", remedy.Column(c.Name, "image"))})
 		case len(r.subfolders[c.Name]) == 1:
 			if name, err := s.firstAbsent(ctx, t, at, r); err != nil {
 				return err

@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
@@ -37,7 +38,8 @@ func (s csvSource) warnOfImageIDs(t *profile.Table, candidates []*candidate) {
 		}
 		if file := r.imageOfIDs(folders, c.Examples); file != "" {
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("is not read as images, as its values lack the extension of the files; write them like %q, or set data.columns.%s: ignore", file, c.Name)})
+				Message: fmt.Sprintf("is not read as images, as its values lack the extension of the files; write them like %q, or use %s",
+					file, remedy.Column(c.Name, "ignore"))})
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -48,7 +49,7 @@ func checkUnnamed(columns []shard.Column) error {
 		case core.ColID:
 			name = "ids"
 		}
-		if inputs[name] = append(inputs[name], wording.YAML(c.Name)); c.Token || c.Type == core.ColText {
+		if inputs[name] = append(inputs[name], c.Name); c.Token || c.Type == core.ColText {
 			tokens++
 		} else if c.Type == core.ColImage {
 			images++
@@ -57,12 +58,8 @@ func checkUnnamed(columns []shard.Column) error {
 	if images == 0 && (tokens == len(columns) || mixedTypes(columns) == "") {
 		return nil
 	}
-	var block []string
-	for _, name := range core.SortedKeys(inputs) {
-		block = append(block, fmt.Sprintf("%s: [%s]", wording.YAML(name), strings.Join(inputs[name], ", ")))
-	}
-	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; set inputs: {%s}, and let layers read them with from",
-		cmp.Or(mixedTypes(columns), "an image column"), strings.Join(block, ", "))}
+	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; use %s, and let layers read them with from",
+		cmp.Or(mixedTypes(columns), "an image column"), remedy.Set("data.inputs", inputs))}
 }
 
 // tableFeatures returns the inputs that fitted columns form. Without Inputs there is one, without a name.

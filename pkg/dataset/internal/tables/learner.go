@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -127,13 +128,15 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 	case l.kind == core.ColList && IsTarget(l.opts, l.name):
 		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d labels; is it a text?", l.name, maxCategories)
 	case l.kind == core.ColText:
-		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; use %s",
+			l.name, encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))
 	case l.kind == core.ColID:
-		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; set columns.%s: ignore", l.name, maxIDs, l.name)
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; use %s", l.name, maxIDs, remedy.Column(l.name, "ignore"))
 	case IsTarget(l.opts, l.name):
 		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
 	}
-	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set max_categories, or columns.%s: ignore (or id)", l.name, maxCategories, l.name)
+	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; use %s, or %s (or id)",
+		l.name, maxCategories, remedy.Set("data.max_categories", remedy.Verbatim("N")), remedy.Column(l.name, "ignore"))
 }
 
 // fitColumns returns the fitted columns. What they share goes to fit.
@@ -166,10 +169,10 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 	case l.values == 0 && IsTarget(o, l.name) && !o.echo:
 		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
 	case l.values == 0 && (!c.Indicator || l.kind == core.ColVector): // nothing tells the length of a vector
-		return c, rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
+		return c, rows.Source.Errorf("column %q has no values in the training set; use %s", l.name, remedy.Column(l.name, "ignore"))
 	case dates != nil && dates.Settle() != nil:
-		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s",
-			l.name, cell.DayFirst, cell.MonthFirst)
+		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; use %s or %s",
+			l.name, remedy.Set("data.dates", cell.DayFirst), remedy.Set("data.dates", cell.MonthFirst))
 	}
 	if l.numbers == nil {
 		l.Fit(&c, fit)
@@ -185,7 +188,7 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 	case l.kind == core.ColImage:
 		err = fitImage(o, &c)
 	case l.kind == core.ColList && c.Width() == 0:
-		err = rows.Source.Errorf("column %q has only empty lists in the training set; fill it in, or set columns.%s: ignore", l.name, l.name)
+		err = rows.Source.Errorf("column %q has only empty lists in the training set; fill it in, or use %s", l.name, remedy.Column(l.name, "ignore"))
 	}
 	return c, err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -78,7 +79,7 @@ func (c *RowEncoder) incomplete() bool {
 
 // checkMissing returns an error if the column may not have a missing value.
 func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
-	what, others := "column", "median, mean, zero or drop"
+	what, others := "column", remedy.Set("data.missing", "median")+" (or mean, zero or drop)"
 	switch {
 	case len(o.Inputs) > 0 && ColumnType(o, name) == core.ColText: // a text of no tokens
 		return nil
@@ -87,21 +88,21 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
 		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
 	case IsTarget(o, name) && rows.Columns[slices.Index(rows.Names, name)].Feature == core.ColCategory:
-		return rows.Source.LineErrorf(rows.Line, "target %q is missing. %s; to skip such rows, set missing: drop", name, unlabeled)
+		return rows.Source.LineErrorf(rows.Line, "target %q is missing. %s; to skip such rows, use %s", name, unlabeled, remedy.Set("data.missing", "drop"))
 	case IsTarget(o, name) && !o.echo:
-		what, others = "target", "median, mean or zero to skip only such rows"
+		what, others = "target", remedy.Set("data.missing", "median")+" (or mean or zero) to skip only such rows"
 	case name == o.Weight:
-		what, others = "weight", "drop"
+		what, others = "weight", remedy.Set("data.missing", "drop")
 	case o.Missing != "error":
 		return nil
 	}
 	if o.echo {
-		others = "drop, last, mean or zero"
+		others = remedy.Set("data.missing", "drop") + " (or last, mean or zero)"
 	}
 	if field != "" && ColumnType(o, name) != core.ColNumber {
-		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
+		others += fmt.Sprintf(`; if %q is a value, use %s`, field, remedy.Set("data.missing_words", []string{""}))
 	}
-	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
+	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or use %s", what, name, field, others)
 }
 
 // MeansMissing reports whether a field of a column of a type is a word for a missing value.

@@ -114,7 +114,7 @@ func (n *numberSniffer) warn(t *profile.Table) {
 		if field := n.ambiguous[at]; field != "" && c.Type == core.ColNumber {
 			t.Decimal = n.decimal()
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("%q is read with the decimal separator %q; set decimal if it is the other", field, t.Decimal)})
+				Message: fmt.Sprintf("%q is read with the decimal separator %q; set data.decimal if it is the other", field, t.Decimal)})
 		}
 	}
 }

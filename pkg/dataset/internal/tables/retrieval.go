@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -130,8 +131,8 @@ func (l *learner) completeText(c *shard.Column, rows *tablefile.Rows) error {
 		return nil
 	}
 	return rows.Source.Errorf("column %q holds lists, but a field of type text is one text; join each list into one text. "+
-		"Words with a tag each are for token classification, with format: tagged. "+
-		"The positives and negatives of a job without a target may be lists of strings, written as in JSON", l.name)
+		"Words with a tag each are for token classification, with %s. "+
+		"The positives and negatives of a job without a target may be lists of strings, written as in JSON", l.name, remedy.Set("data.format", "tagged"))
 }
 
 // withItems returns the feature of an input, followed by one for each further text of a list of negatives.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -73,7 +74,8 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 		unknown("data.target", name)
 	}
 	if whole := strings.Join(o.Targets, ","); len(errs) > 0 && whole != "" && slices.Contains(rows.Names, whole) {
-		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("is read as a list of columns; for the column %q, add --set 'data.target=%[1]q'", whole)}
+		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("is read as a list of columns; for the column %q, add %s",
+			whole, remedy.Set("data.target", whole))}
 	}
 	for _, name := range inputColumns(o) {
 		unknown("data.inputs."+InputOfColumn(o, name), name)
@@ -156,7 +158,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 func headerRemedy(rows *tablefile.Rows, name string) string {
 	for at := range rows.Names {
 		if rows.Options.Header && rows.Separator() != "" && name == fmt.Sprint("c", at+1) {
-			return "; if those are a record, set data.header: false"
+			return "; if those are a record, use " + remedy.Set("data.header", false)
 		}
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -61,13 +62,13 @@ func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 	if err == nil {
 		return seconds, nil
 	}
-	remedy := "write it as 2024-01-31"
+	advice := "write it as 2024-01-31"
 	if errors.Is(err, cell.ErrDateOrder) && c.Rows.Source.Field != datafile.NewRecords && c.records == nil {
-		remedy = "set dates: dmy or dates: mdy"
+		advice = "use " + remedy.Set("data.dates", "dmy") + " or " + remedy.Set("data.dates", "mdy")
 	} else if errors.Is(err, cell.ErrDateOrder) {
-		remedy += ", or give --set data.dates=dmy or --set data.dates=mdy"
+		advice += ", or use " + remedy.Set("data.dates", "dmy") + " or " + remedy.Set("data.dates", "mdy")
 	}
-	return 0, c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; %s", col.Name, wording.Clip(field), err, remedy)
+	return 0, c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; %s", col.Name, wording.Clip(field), err, advice)
 }
 
 // dependsOnOrder reports whether a field is a date like 01/02/2024 or 31/01/2024.

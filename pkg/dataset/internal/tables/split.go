@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -74,7 +75,8 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 	}
 	if times.Settle(s.opts.Dates, "") != nil {
 		return &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
-			"dates of column %q may begin with the day or the month; set dates: %s or dates: %s", h.Time, cell.DayFirst, cell.MonthFirst)}
+			"dates of column %q may begin with the day or the month; use %s or %s",
+			h.Time, remedy.Set("data.dates", cell.DayFirst), remedy.Set("data.dates", cell.MonthFirst))}
 	}
 	return pass(func(row int64, t cell.Time) { plan.AddValue(row, times.Value(t)) })
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -48,7 +49,8 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		col := &columns[i]
 		written := &c.Rows.Columns[col.At]
 		if written.Assumed != "" && c.Rows.Reader.Format().Separator != ',' {
-			w.warn("decimal", `column %q: %q was read with decimals; set decimal: "," if the point separates thousands`, col.Name, written.Assumed)
+			w.warn("decimal", `column %q: %q was read with decimals; use %s if the point separates thousands`,
+				col.Name, written.Assumed, remedy.Set("data.decimal", ","))
 		}
 		if w.warnDominant(col, core.NotesOf(p).Trained); !core.NotesOf(p).Trained {
 			continue // the rest is about what a network learns
@@ -85,10 +87,10 @@ func (w *warner) warnConstant() {
 	for _, name := range w.constant {
 		if w.Opts.echo {
 			w.warn("columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
-				"and the errors do not show it; otherwise set columns.%s: ignore", name)
+				"and the errors do not show it; otherwise use %s", remedy.Column(name, "ignore"))
 			continue
 		}
-		w.warn("columns."+name, "has the same value in all training rows, which tells nothing; set columns.%s: ignore", name)
+		w.warn("columns."+name, "has the same value in all training rows, which tells nothing; use %s", remedy.Column(name, "ignore"))
 	}
 }
 
@@ -129,7 +131,8 @@ func (w *warner) warnValues(col *csvColumn) {
 		code = high
 	}
 	if code != "" {
-		w.warn("missing_words", "column %q: %s is far from all other numbers; if it means that there is no value, set missing_words: [\"\", %q] and missing", col.Name, code, code)
+		w.warn("missing_words", "column %q: %s is far from all other numbers; if it means that there is no value, use %s, and set data.missing",
+			col.Name, code, remedy.Set("data.missing_words", []string{"", code}))
 	}
 }
 
@@ -141,11 +144,11 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 	if !untyped || col.Type != core.ColNumber || col.Fraction || col.Min < -1 || col.Min > 1 || col.Max <= col.Min {
 		return
 	}
-	remedy := fmt.Sprintf("set columns.%s to category if they are classes, else to number", col.Name)
+	advice := fmt.Sprintf("use %s if they are classes, else %s", remedy.Column(col.Name, "category"), remedy.Column(col.Name, "number"))
 	if len(w.Opts.Targets) > 1 && len(w.Opts.Outputs) == 0 {
-		remedy = fmt.Sprintf("set loss: binary_cross_entropy if the targets are labels, else columns.%s: number", col.Name)
+		advice = fmt.Sprintf("use %s if the targets are labels, else %s", remedy.Set("loss", "binary_cross_entropy"), remedy.Column(col.Name, "number"))
 	}
-	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, remedy)
+	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, advice)
 }
 
 // warnUnlisted warns of the columns that a job without a target does not mention. A label or a score
@@ -153,7 +156,8 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 func (w *warner) warnUnlisted() {
 	for _, name := range w.Rows.Names {
 		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
-			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and set columns.%[1]s: ignore, or name it in target", name)
+			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and use %s, or name it in target",
+				name, remedy.Column(name, "ignore"))
 		}
 	}
 }
@@ -175,25 +179,25 @@ func (w *warner) warnInput(col *csvColumn) {
 	switch {
 	case w.Opts.echo && col.Name == w.Opts.Target:
 	case col.Present == 0 && (number || col.Type == core.ColDate):
-		w.warn(field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or set %s: ignore",
-			col.Type, cell.Example(col.Type), field)
+		w.warn(field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
+			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
 		return
 	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
 		w.constant = append(w.constant, col.Name)
 	case len(w.targets) == 0:
 	case !col.Differs && !w.Opts.echo:
-		w.warn(field, "is the target %q in every row; set %s: ignore", w.Opts.Target, field)
+		w.warn(field, "is the target %q in every row; use %s", w.Opts.Target, remedy.Column(col.Name, "ignore"))
 	case w.targets[0].Type == core.ColCategory && len(w.targets[0].Categories) > 1 && col.Type == core.ColCategory && col.ClassOf != nil && col.Present >= int64(core.MinRows*max(words, 2)):
-		w.warn(field, "tells the target %q in every row; set %s: ignore if it is not known before", w.Opts.Target, field)
+		w.warn(field, "tells the target %q in every row; use %s if it is not known before", w.Opts.Target, remedy.Column(col.Name, "ignore"))
 	case number && !col.Uneven && col.Present >= core.MinRows:
-		w.warn(field, "counts the rows, which tells nothing about new ones; set %s: ignore", field)
+		w.warn(field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
 	case number && !col.Fraction && idName.MatchString(col.Name):
-		w.warn(field, "looks like an id, of which the size means nothing; set %s: ignore", field)
+		w.warn(field, "looks like an id, of which the size means nothing; use %s", remedy.Column(col.Name, "ignore"))
 	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
-		w.warn(field, "has %d categories in %d rows, too many to learn from; set %s: ignore", words, col.Present, field)
+		w.warn(field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
 	}
 	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator {
-		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.Missing, rows, field)
+		w.warn(field, "has no value in %d of %d rows; use %s if it tells little", col.Missing, rows, remedy.Column(col.Name, "ignore"))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -133,7 +134,7 @@ func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err er
 		names["pos"], names["chunk"] = 1, 2
 	}
 	if l.numbered && l.columns != 10 && labelled && o.Target == "" && first[0].fields[l.tags] == "-" { // as in Universal NER
-		return l, fmt.Errorf(`has %d columns, and the last has no tags; set data.target to the number of theirs, such as "3"`, l.columns)
+		return l, fmt.Errorf(`has %d columns, and the last has no tags; give the number of theirs, as in %s`, l.columns, remedy.Set("data.target", "3"))
 	}
 	if l.words, err = l.find(o.Words, "words", l.words, names, wordColumns()); err != nil || !labelled {
 		return l, err

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -116,7 +117,7 @@ func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []
 func LayOut(m *shard.Manifest, tags []string) (err error) {
 	t := m.Fit.TokenizerOf(Input)
 	if t == nil || t.Loaded == nil {
-		return &core.Error{Path: "data.format", Msg: "tagged needs a pretrained text encoder, such as model: hf://google-bert/bert-base-cased"}
+		return &core.Error{Path: "data.format", Msg: "tagged needs a pretrained text encoder, as in " + remedy.Set("model", "hf://google-bert/bert-base-cased")}
 	}
 	m.Fit.Target = []shard.Column{{Name: target, Type: core.ColCategory, Categories: tags}}
 	m.Input = shard.Input{

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -59,7 +60,7 @@ func (o *Text) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Mani
 	fitter := core.TokenFitter(t)
 	err := Scan(ctx, e, s, o.Encoding, t, func(run string, src *datafile.File) error {
 		if fitter.Add(encoder.Value{Text: run}) != nil {
-			return src.Errorf("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
+			return src.Errorf("has more than %d different tokens; use %s", encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))
 		}
 		return nil
 	})

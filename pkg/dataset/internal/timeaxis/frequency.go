@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -40,7 +41,7 @@ func (t *Order) OtherFrequency() string {
 	case all[n/10] > 1.5*clock.Step:
 		return problem(all[n/2]) + ", or train a model on rows like these"
 	case 1.5*all[n-1-n/10] < clock.Step && clock.Dates && period.Length() < 1.1*clock.Step:
-		return problem(all[n/2]) + fmt.Sprintf(", or train with period: %s (--period %[1]s), which combines finer rows", period)
+		return problem(all[n/2]) + fmt.Sprintf(", or train with %s, which combines finer rows", remedy.Set("data.period", period))
 	case 1.5*all[n-1-n/10] < clock.Step:
 		return problem(all[n/2]) + ", or train a model on rows like these"
 	case 10*weekends > n && weekends > 2:
@@ -100,7 +101,7 @@ func (t *Order) likelyPeriod() Period {
 // sumRemedy ends the error about rows of one time.
 func (t *Order) sumRemedy() string {
 	if p := t.likelyPeriod(); p != "" {
-		return fmt.Sprintf(". To sum the rows of each %s, as for sales, train with period: %[1]s (--period %[1]s)", p)
+		return fmt.Sprintf(". To sum the rows of each %s, as for sales, train with %s", p, remedy.Set("data.period", p))
 	}
 	return ""
 }
@@ -131,5 +132,6 @@ func (t *Order) Advice() string {
 	if shared > absent {
 		problem = fmt.Sprintf("the %ss have several rows each", p)
 	}
-	return fmt.Sprintf("%s: %s. If no row means 0, as for sales, set period: %s and gaps: zero (--period %[3]s --gaps zero); for measurements, --period %[3]s --combine mean", problem, effect, p)
+	return fmt.Sprintf("%s: %s. If no row means 0, as for sales, use %s and %s; for measurements, that period and %s",
+		problem, effect, remedy.Set("data.period", p), remedy.Set("data.gaps", "zero"), remedy.Set("data.combine.COLUMN", "mean"))
 }

@@ -3,6 +3,7 @@ package timeaxis
 import (
 	"cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -17,7 +18,7 @@ func (t *Order) guessPart(o Options, rows *tablefile.Rows, time []int) {
 	case rows.IsTrainingFile() || !rules.ChecksGuesses():
 		var verdict cell.Verdict
 		t.Times.Part, verdict = rows.PartsOfYear(time).Settle(rules, o.Times.Part)
-		t.doubt = verdict.Warning("per_year: N")
+		t.doubt = verdict.Warning(remedy.Set("data.per_year", remedy.Verbatim("N")))
 	}
 }
 
@@ -28,9 +29,9 @@ func (t *Order) checkYears(o Options, rows *tablefile.Rows) error {
 		t.lookalike = cell.Lookalike{}
 	case !rows.IsTrainingFile() || !o.Times.Rules.ChecksGuesses():
 	case verdict.Rejected:
-		return &datafile.Error{Path: "data.time", File: rows.Source.Name, Msg: verdict.Warning("per_year: 12")}
+		return &datafile.Error{Path: "data.time", File: rows.Source.Name, Msg: verdict.Warning(remedy.Set("data.per_year", 12))}
 	case verdict.Doubt != "":
-		t.doubt = verdict.Doubt + "; set per_year: 12 to confirm that, or write days like 2025-01-24"
+		t.doubt = verdict.Doubt + "; use " + remedy.Set("data.per_year", 12) + " to confirm that, or write days like 2025-01-24"
 	}
 	return nil
 }

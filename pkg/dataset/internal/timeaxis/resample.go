@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
@@ -113,7 +114,7 @@ func (r *resampler) findRange(src *datafile.File) error {
 		p.At = Instant{t.Times.Value(p.Parsed), p.Parsed.Zone}.Local()
 		switch {
 		case r.Period != Step && !t.Times.Dates():
-			return refuse("the period is %s, but the times are numbers; write them as dates, or train with period: step (--period step) if they number the periods", r.Period)
+			return refuse("the period is %s, but the times are numbers; write them as dates, or train with "+remedy.Set("data.period", "step")+" if they number the periods", r.Period)
 		case r.Period == Step && (t.Times.Dates() || !isWhole(p.At)):
 			return refuse("the period is step, but the time %s is not a whole number; for dates, train with a period such as day", t.Times.Write(p.At))
 		case !p.Future:
@@ -294,7 +295,8 @@ func (r *resampler) countZeros(src *datafile.File) error {
 			"%.0f %ss from %s to %s have no row, and only %.0f have one; check these times, or train with a longer period or fewer series", zeros, r.Period, r.label(r.first), r.label(r.last), others)}
 	}
 	if zeros > 0 && r.Unconfirmed {
-		r.note("%.0f of %.0f %ss have no row and count as 0; confirm that with gaps: zero (--gaps zero), or set gaps: missing if their values are unknown", zeros, zeros+others, r.Period)
+		r.note("%.0f of %.0f %ss have no row and count as 0; confirm that with %s, or use %s if their values are unknown",
+			zeros, zeros+others, r.Period, remedy.Set("data.gaps", "zero"), remedy.Set("data.gaps", "missing"))
 	}
 	return nil
 }

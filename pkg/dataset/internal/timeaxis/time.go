@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -23,7 +24,8 @@ func (t *Order) Settle(o Options, src *datafile.File, fitted *shard.Time) error 
 		return nil
 	}
 	return &datafile.Error{Path: "data.dates", File: src.Name, Msg: fmt.Sprintf(
-		`dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s`, cell.DayFirst, cell.MonthFirst)}
+		`dates such as 01/02/2024 may begin with the day or the month; use %s or %s`,
+		remedy.Set("data.dates", cell.DayFirst), remedy.Set("data.dates", cell.MonthFirst))}
 }
 
 // Notation returns how the settled times are written, for reading later files.
@@ -153,7 +155,7 @@ func (t *Order) Check(rows *tablefile.Rows) error {
 		}
 		return errorAt(&t.Same[1], "has the same time as %s; remove one, or name the columns that tell series apart in by%s", first, t.sumRemedy())
 	case t.Gaps > 0 && rows.Options.Missing == "error" && !rows.Options.Unlabeled:
-		return errorAt(t.Gap, "%s missing before %s, and there are %s in all; set missing: drop, last, mean or zero, or regular: false if rows are not evenly spaced",
+		return errorAt(t.Gap, "%s missing before %s, and there are %s in all; use "+remedy.Set("data.missing", "drop")+" (or last, mean or zero), or "+remedy.Set("data.regular", false)+" if rows are not evenly spaced",
 			wording.Are(int(t.Gap.Steps-1), "point in time", "points in time"), t.Times.Write(t.Gap.At), wording.Plural(t.Gaps, "gap"))
 	}
 	return nil

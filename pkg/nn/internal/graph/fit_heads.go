@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
@@ -115,7 +116,7 @@ func (p headFitter) fitLoss(h *Head) {
 	}
 	if objective.Unconverted(h.Objective, n, h.Truth) {
 		p.Warnings.Addf(n.Path, "reads several outputs for a normalized target, and predictions give them as they are; "+
-			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or set data.normalise_target: none")
+			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or use %s", remedy.Set("data.normalise_target", "none"))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
@@ -102,7 +103,7 @@ func (p trainingFitter) fitEarlyStop() {
 func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
 	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
 	if !p.Spec.Tested {
-		p.errs.Addf(path, "needs an evaluation after every epoch; give the job validation data, such as validation: {fraction: 0.1}")
+		p.errs.Addf(path, "needs an evaluation after every epoch; give the job validation data, as in %s", remedy.Set("data.validation.fraction", 0.1))
 	}
 	if w.name == "loss" {
 		return w
@@ -204,8 +205,9 @@ func (p trainingFitter) checkInt8() {
 	case slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Factor == 0 && prm.quantizable() }):
 		p.Warnings.Addf("precision", "int8 has no effect: tensors whose names begin with %q stay in float32", constantPrefix)
 	case p.Trained == p.Size:
-		p.errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use precision: mixed, use mode: lora or mode: frozen for a pretrained model, "+
-			"freeze layers with lr_factor: 0, or remove precision. To apply a trained model in int8, use --precision int8")
+		p.errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use %s, use %s (or frozen) for a pretrained model, "+
+			"freeze layers with lr_factor: 0, or remove precision. To apply a trained model in int8, use --precision int8",
+			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "lora"))
 	default:
 		p.errs.Addf("precision", "int8 is for frozen dense and attention layers with at least %d inputs and outputs, and frozen conv2d layers "+
 			"with at least %d, unless they are grouped or 3 x 3 with stride 1; this job has none, so remove precision", tensor.Int8Block, tensor.Int8Channels)

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
@@ -105,7 +106,7 @@ func (p *Plan) CheckTargets(b *record.Batch) (row int, err error) {
 			}
 			if low := slices.Min(values); (y.Mask == nil || y.Mask[row] != 0) && (low < 0 || math.Abs(sum-1) > distributionTolerance) {
 				return row, fmt.Errorf("kl_divergence needs targets that are at least 0 and sum to 1, but these sum to %.4g and the smallest is %.4g; "+
-					"divide them by their sum, and set data.normalise_target: none", sum, low)
+					"divide them by their sum, and use %s", sum, low, remedy.Set("data.normalise_target", "none"))
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package objective
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
@@ -54,7 +55,7 @@ func (s *LossSite) probabilities(kind string) bool {
 			return ok
 		}
 		s.Fail("%s needs targets from 0 to 1, but after normalization they range from %.3g to %.3g; "+
-			"if the target is one of two classes, declare its column as a category; if it is a probability, set data.normalise_target: none", kind, t.Low, t.High)
+			"if the target is one of two classes, declare its column as a category; if it is a probability, use "+remedy.Set("data.normalise_target", "none"), kind, t.Low, t.High)
 	case t.Classes != 2:
 		s.Fail("%s needs two classes, but the dataset has %d; use cross_entropy", kind, t.Classes)
 	case shapes.Size(s.Out) != t.Size():

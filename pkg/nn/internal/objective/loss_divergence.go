@@ -2,6 +2,7 @@ package objective
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
@@ -24,7 +25,7 @@ func divergenceKind() lossKind {
 					"use binary_cross_entropy for a probability, or list one target column per outcome")
 			case t.Low < 0 || t.High > 1:
 				s.Fail("kl_divergence needs probabilities as targets, but they range from %.4g to %.4g; "+
-					"if the file holds probabilities, set data.normalise_target: none", t.Low, t.High)
+					"if the file holds probabilities, use "+remedy.Set("data.normalise_target", "none"), t.Low, t.High)
 			default:
 				return Divergence{s.compose([]int{n}, []int{n}, func(x, y autodiff.Value) autodiff.Value {
 					zero := y.Const(0)

@@ -2,6 +2,7 @@ package objective
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
@@ -45,7 +46,7 @@ func (s *LossSite) numbers(kind string) (int, bool) {
 		s.Fail("%s needs numbers as target, but the dataset has classes; use cross_entropy", kind)
 		return 0, false
 	case record.TargetNone:
-		s.Fail("%s needs numbers as target, but the dataset has none; recipe: autoencoder makes every record its own target", kind)
+		s.Fail("%s needs numbers as target, but the dataset has none; "+remedy.Set("recipe", "autoencoder")+" makes every record its own target", kind)
 		return 0, false
 	}
 	want := s.Target.Shape

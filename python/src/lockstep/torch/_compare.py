@@ -146,7 +146,7 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
         if (fraction := (mask & torch.isclose(nudged[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
                 f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights may not learn; "
-                "normalize the inputs. A job with arithmetic: fast has no such limit, but its hash depends on the workers"
+                'normalize the inputs. With overrides={"arithmetic": "fast"} there is no such limit, but the hash depends on the workers'
             )
             return
 

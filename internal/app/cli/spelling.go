@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+)
+
+// wayOf returns how a command has been given its job. Beside other overrides a remedy is a flag too, because they
+// would replace an edit of the job file. The Python client spells the flags itself.
+func wayOf(cmd *cobra.Command) remedy.Way {
+	set := cmd.Flags().Lookup("set")
+	extension := strings.ToLower(filepath.Ext(cmd.Flags().Arg(0)))
+	if set == nil || !slices.Contains([]string{".yaml", ".yml"}, extension) || os.Getenv("LOCKSTEP_CALLER") == "python" {
+		return remedy.Flag
+	}
+	if overrides, ok := set.Value.(pflag.SliceValue); !ok || len(overrides.GetSlice()) > 0 {
+		return remedy.Flag
+	}
+	return remedy.JobFile
+}
+
+// spelledError is an error whose remedies are spelled for a way of giving jobs.
+type spelledError struct {
+	error
+	way remedy.Way
+}
+
+func (e spelledError) Error() string { return e.way.Spell(e.error.Error()) }
+func (e spelledError) Unwrap() error { return e.error }
