@@ -43,7 +43,7 @@ func (s stage) record(before, after *job.Spec) *job.Spec {
 	for _, field := range fieldsOf(after) {
 		if field.Value != old[field.Path] {
 			field.Origin = s.origin
-			field.Reason = cmp.Or(reasonFor(field.Path, record.Reasons), s.reason)
+			field.Reason = cmp.Or(reasonFor(field.Path, record.Reasons), s.reason) + changedElements(before, field.Path)
 			record.Chosen[field.Path] = field
 		}
 	}

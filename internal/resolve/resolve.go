@@ -27,6 +27,7 @@ func stages() (completing, pinning, reading, training []stage) {
 	completing = []stage{
 		{(*resolver).ownDataRules, defaults.Default, "those of the job's version of the defaults"},
 		{(*resolver).adjustable, defaults.Default, "the job leaves them open"},
+		{(*resolver).splitByColumn, defaults.Default, "the usual size of this split"},
 		{(*resolver).complete, defaults.Default, "suits the task and the training data"},
 		{(*resolver).adoptStart, defaults.StartModel, "its weights need the network that they were trained in"},
 	}
@@ -167,6 +168,9 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	progress.Report(ctx, "fitting the model to the data", 0, 0)
 	if err := r.run(ctx, training); err != nil {
 		return nil, read.explainClasses(r.spec, err)
+	}
+	if err := checkDeferred(r.spec); err != nil {
+		return nil, err
 	}
 
 	record := defaults.Of(r.spec)

@@ -1,0 +1,61 @@
+package resolve
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// deferred returns the paths of the overrides that wait for a default. Package job applies each when a stage writes that default.
+func deferred(spec *job.Spec) []string {
+	return slices.DeleteFunc(spec.Keys(""), func(key string) bool { return !strings.ContainsAny(key, ".[") })
+}
+
+// splitByColumn gives a fraction to a split that names only its group or time. That cannot wait for the task, which
+// must not take the column as an input, or stratify the split.
+func (r *resolver) splitByColumn(context.Context) (*job.Spec, error) {
+	d := r.draft()
+	for _, path := range deferred(r.spec) {
+		switch path {
+		case "data.test.group", "data.test.time":
+			d.Set("data.test.fraction", r.defaults().TestFraction)
+		case "data.validation.group", "data.validation.time":
+			d.Set("data.validation.fraction", r.defaults().ValidationFraction)
+		}
+	}
+	if d.Settings == nil {
+		return r.spec, nil
+	}
+	return d.Apply()
+}
+
+// checkDeferred refuses a resolved job with overrides whose default has never come.
+func checkDeferred(spec *job.Spec) (err error) {
+	for _, path := range deferred(spec) {
+		section, _, isList := strings.Cut(path, "[")
+		advice := "give the whole list"
+		if !isList {
+			section = path[:strings.LastIndex(path, ".")]
+			advice = "add " + remedy.Set(section+".fraction", 0.1)
+		}
+		if section == "local_steps" {
+			advice = "add " + remedy.Set("local_steps.steps", remedy.Verbatim("N"))
+		}
+		err = errors.Join(err, nn.Error{Path: path, Msg: "the job has no " + section + ", not even by default; " + advice})
+	}
+	return spec.Explain(err)
+}
+
+// changedElements returns the end of the reason for a default list that overrides of the job change, or "".
+func changedElements(spec *job.Spec, list string) string {
+	paths := slices.DeleteFunc(deferred(spec), func(path string) bool { return !strings.HasPrefix(path, list+"[") })
+	if len(paths) == 0 {
+		return ""
+	}
+	return "; the user sets " + strings.Join(paths, ", ")
+}

@@ -1,0 +1,84 @@
+package resolve_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// firstElements returns the paths of the scalars in the first element of each list below a path.
+func firstElements(spec *job.Spec, path string) (paths []string) {
+	switch spec.Value(path).(type) {
+	case nil:
+	case []any:
+		return firstElements(spec, path+"[0]")
+	case map[string]any:
+		for _, key := range spec.Keys(path) {
+			paths = append(paths, firstElements(spec, strings.TrimPrefix(path+"."+key, "."))...)
+		}
+	default:
+		if strings.Contains(path, "[") {
+			return []string{path}
+		}
+	}
+	return paths
+}
+
+func TestOverridesReachIntoDefaultLists(t *testing.T) {
+	t.Parallel()
+	root, jobs := newRoot(t), ownJobs()
+	for _, name := range tier.Sample(t, tier.CI, 4, slices.Sorted(maps.Keys(jobs))) {
+		t.Run(name, func(t *testing.T) {
+			given, usual := decode(t, jobs[name]), resolved(t, root, jobs[name]).Spec
+			var overrides []string
+			for _, path := range firstElements(usual, "") {
+				list, _, _ := strings.Cut(path, "[")
+				// Pinning adds options to a pretrained model, in the order in which they are missing.
+				if !given.Has(list) && !strings.Contains(path, ".pretrained.") {
+					overrides = append(overrides, usual.Copy(path).Override())
+				}
+			}
+
+			if got := resolved(t, root, jobs[name], overrides...).Spec; digest(got) != digest(usual) {
+				t.Errorf("%q changes\n%s\nto\n%s", overrides, usual.Canonical(), got.Canonical())
+			}
+		})
+	}
+}
+
+func TestOverridesChangePartsOfDefaults(t *testing.T) {
+	t.Parallel()
+	root, jobs := newRoot(t), ownJobs()
+	for _, c := range []struct{ job, set, field, want string }{
+		{"regression", "data.validation.stratify=true", "data.validation", "map[fraction:0.1 stratify:true]"},
+		{"table", "data.test.seed=3", "data.test", "map[fraction:0.2 seed:3 stratify:true]"},
+		{"table", "data.test.time=median_house_value", "data.test", "map[fraction:0.2 time:median_house_value]"},
+		{"continued", "data.test.seed=3", "data.test.seed", "3"},
+		{"photos", "augment[0].crop.padding=1", "augment", "[map[crop:1]]"},
+		{"encoder", "model.mode=lora", "model[0].pretrained.mode", "lora"},
+		{"texts", "groups[0].lr_factor=7", "groups[0].lr_factor", "7"},
+	} {
+		if got := fmt.Sprint(resolved(t, root, jobs[c.job], c.set).Spec.Value(c.field)); got != c.want {
+			t.Errorf("%s with %s: %s is %s, want %s", c.job, c.set, c.field, got, c.want)
+		}
+	}
+
+	for _, c := range []struct{ job, set, want string }{
+		{"texts", "data.test.seed=3", "add `--set data.test.fraction=0.1`"},
+		{"texts", "augment[0]=flip", "the job has no augment"},
+		{"table", "groups[0].lr_factor=7", "the job has no groups"},
+		{"table", "model[99].dropout=0.1", "there is no model[99]"},
+		{"table", "data.test.seed=x", "expected an integer"},
+	} {
+		_, err := prepare.Resolve(t.Context(), decode(t, jobs[c.job], c.set), root)
+		if err == nil || !strings.HasPrefix(err.Error(), "--set "+c.set) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s with %s: got %v, want %q", c.job, c.set, err, c.want)
+		}
+	}
+}
