@@ -187,6 +187,6 @@ func (s Store) noteDifferences(t *Training) {
 		return
 	}
 	if reasons := edition.Reasons(t.Job.Edition, provenance.Traits(t.Inherited)); len(reasons) > 0 {
-		s.Say("the model may differ from that of an uninterrupted training, and then cannot be verified:\n  " + strings.Join(reasons, "\n  "))
+		s.Say("warning: the model may differ from that of an uninterrupted training, and then cannot be verified:\n  " + strings.Join(reasons, "\n  "))
 	}
 }
