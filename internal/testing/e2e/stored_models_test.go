@@ -84,7 +84,14 @@ func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 
 func TestReleasedDeltasDownloadWhole(t *testing.T) {
 	tier.From(t, tier.CI)
-	s := stored{unpackModels(t, "609a4b5").path("frozen")}
+	for _, commit := range []string{"609a4b5", "a4b5eab", "798c5c7"} {
+		s := stored{unpackModels(t, commit).path("frozen")}
+		t.Run(commit, s.delta)
+	}
+}
+
+// delta downloads a model that the release has stored as a delta, without the worker that trained it.
+func (s stored) delta(t *testing.T) {
 	for _, source := range []string{"c1", "backup"} {
 		t.Run(source, func(t *testing.T) {
 			c, model := s.cluster(t, source), filepath.Join(t.TempDir(), "model.safetensors")
