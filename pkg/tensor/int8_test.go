@@ -104,7 +104,7 @@ func TestInt8BitsArePinned(t *testing.T) {
 		e.GatherInt8(c, w, []int32{0, 100, rows - 1})
 		put(c[:3*cols])
 		if got := hex.EncodeToString(h.Sum(nil)); got != want {
-			t.Errorf("%s, want %s; if other bits are meant, raise Edition in internal/base/buildinfo", got, want)
+			t.Errorf("%s, want %s; keep these bits, and add other ones as a difference in internal/base/edition", got, want)
 		}
 	})
 }

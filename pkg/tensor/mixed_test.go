@@ -45,7 +45,7 @@ func TestMixedBitsArePinned(t *testing.T) {
 			put(c[:rows*g.N])
 		}
 		if got := hex.EncodeToString(h.Sum(nil)); got != want {
-			t.Errorf("%s, want %s; if other bits are meant, raise Edition in internal/base/buildinfo", got, want)
+			t.Errorf("%s, want %s; keep these bits, and add other ones as a difference in internal/base/edition", got, want)
 		}
 	})
 }

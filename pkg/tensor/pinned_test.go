@@ -66,7 +66,7 @@ func TestBitsArePinned(t *testing.T) {
 		put(m)
 		put(v)
 		if got := hex.EncodeToString(h.Sum(nil)); got != want {
-			t.Errorf("%s: %s, want %s; if other bits are meant, raise Edition in internal/base/buildinfo", e.ISA(), got, want)
+			t.Errorf("%s: %s, want %s; keep these bits, and add other ones as a difference in internal/base/edition", e.ISA(), got, want)
 		}
 	}
 }
