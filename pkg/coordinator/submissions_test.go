@@ -74,7 +74,7 @@ func TestWarningOfMoreWorkersThanLanes(t *testing.T) {
 			}
 			g.connect(&pb.Hello{WorkerId: fmt.Sprint("w", i)})
 		}
-		if got := notes(); !strings.Contains(got, "only 4 of 5 free workers") || !strings.Contains(got, "set lanes: 5") {
+		if got := notes(); !strings.Contains(got, "only 4 of 5 free workers") || !strings.Contains(got, "`--set lanes=5`") {
 			t.Errorf("with 5 workers: %q", got)
 		}
 		id := g.submit(at, "busy")
