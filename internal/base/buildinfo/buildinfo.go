@@ -11,7 +11,10 @@ import (
 const Number = "0.8"
 
 // Protocol is the version of the messages in a ring and in a worker's session, which includes the trials of
-// pkg/allreduce and internal/transport/overlap. Releases up to 0.7 call it the edition, and refuse a peer with another.
+// pkg/allreduce and internal/transport/overlap. Releases up to 0.7 call it the edition.
+//
+// Peers refuse another version, so raising it would end rolling upgrades. Instead, use a new message only in jobs of a
+// new edition, or with workers that announce it in their Hello, as they do tunnels.
 const Protocol = 9
 
 // LogVersion is the newest version of the Raft log that this program reads. Raise it, at most once per release, when

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 )
 
 func TestEveryBuildHasTheNumber(t *testing.T) {
@@ -27,7 +29,7 @@ func TestEveryBuildHasTheNumber(t *testing.T) {
 
 func TestChangelogAndPythonClientHaveTheNumber(t *testing.T) {
 	for file, want := range map[string]string{
-		"CHANGELOG.md":          fmt.Sprintf("\n## %s (", Number),
+		"CHANGELOG.md":          fmt.Sprintf("\n## %s (edition %d", Number, edition.Newest),
 		"python/pyproject.toml": fmt.Sprintf("\nversion = \"%s.0\"", Number),
 	} {
 		text, err := os.ReadFile("../../../" + file)
