@@ -48,6 +48,10 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return err
 	}
+	if a.c.fresh.Load() {
+		_ = a.c.upgrade(stream.Context()) // a backup that needs it fails with ErrLogVersion
+	}
+
 	a.c.restoring.Add(1)
 	defer a.c.restoring.Add(-1)
 	state := a.c.fsm.clone()

@@ -83,6 +83,7 @@ type Coordinator struct {
 	receivers sync.WaitGroup // the sessions' receiving goroutines
 	proposals atomic.Int64   // that Raft has not answered
 	closing   atomic.Bool    // no further proposals are accepted
+	fresh     atomic.Bool    // this node was the first leader of the cluster, and has met no member of an earlier release
 	restoring atomic.Int32   // restores under way, during which the state is incomplete and nothing is scheduled
 
 	// prepare checks a submitted job; outside tests it is receive in submit_files.go.

@@ -125,6 +125,7 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 	for {
 		err := c.raft.Barrier(barrierTimeout).Error()
 		if err == nil {
+			c.noteFresh()
 			err = c.identity.EnsureID()
 		}
 		if err == nil {

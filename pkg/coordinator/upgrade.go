@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -38,25 +39,15 @@ func (l *leader) awaitUpgrade() {
 	}
 }
 
-// upgrade raises the log version to that of this program, if all members say that they read it, also those
-// without a vote. Otherwise it names the first that does not.
+// upgrade raises the log version to that of this program, or names the member that prevents it.
 func (c *Coordinator) upgrade(ctx context.Context) error {
 	if !c.upgradePending() {
 		return nil
 	}
 
 	members := c.raft.Members()
-	for _, id := range slices.Sorted(maps.Keys(members)) {
-		if id == c.conf.ID {
-			continue
-		}
-		state, err := c.stateOf(ctx, members[id])
-		if err != nil || state.Id != id || c.identity.Foreign(state.ClusterId) {
-			return fmt.Errorf("coordinator %s does not answer: start it, or remove it", id)
-		}
-		if newestLogOf(state) < c.conf.newestLog {
-			return fmt.Errorf("coordinator %s runs lockstep %s: upgrade it", id, state.Version)
-		}
+	if err := c.checkReaders(ctx, members); err != nil {
+		return err
 	}
 
 	err := c.raft.WithMembers(members, func() error {
@@ -67,6 +58,37 @@ func (c *Coordinator) upgrade(ctx context.Context) error {
 		c.log.Info("log version raised; earlier releases can no longer be coordinators", zap.Uint32("version", c.conf.newestLog))
 	}
 	return err
+}
+
+// checkReaders returns an error unless all members say that they read this program's log, also those without a vote.
+// A fresh cluster has no earlier release to go back to, so it needs answers only from a quorum.
+func (c *Coordinator) checkReaders(ctx context.Context, members raftnode.Peers) error {
+	absent := 0
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if id == c.conf.ID {
+			continue
+		}
+
+		state, err := c.stateOf(ctx, members[id])
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil || state.Id != id || c.identity.Foreign(state.ClusterId):
+			absent++
+			if !c.fresh.Load() || 2*absent >= len(members) {
+				return fmt.Errorf("coordinator %s does not answer: start it, or remove it", id)
+			}
+		case newestLogOf(state) < c.conf.newestLog:
+			c.fresh.Store(false)
+			return fmt.Errorf("coordinator %s runs lockstep %s: upgrade it", id, state.Version)
+		}
+	}
+	return nil
+}
+
+// noteFresh sets c.fresh. A new leader calls it before it gives the cluster an id.
+func (c *Coordinator) noteFresh() {
+	c.fsm.read(func(s *cluster.State) { c.fresh.Store(len(s.IDs()) == 0 && s.Empty()) })
 }
 
 // canQueue returns an error unless all coordinators can read a job. One that cannot would not know, as the leader,
@@ -109,6 +131,7 @@ func (l *leader) excuse(j *cluster.Job, op *cluster.Mismatch) {
 		return
 	}
 
+	l.log.Warn("mismatch in a ring of several releases", zap.String("job", j.ID), zap.String("report", op.Error))
 	op.Outvoted = false
 	op.Error = truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
 		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))

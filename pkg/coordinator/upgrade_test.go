@@ -50,6 +50,7 @@ func TestLogVersionWaitsForAllCoordinators(t *testing.T) {
 		}
 
 		g.leader()
+		time.Sleep(upgradeEvery) // the leader meets c3
 		g.stop("c3")
 		refuses("c3 does not answer")
 		g.start("c3", nil)
@@ -70,6 +71,19 @@ func TestLogVersionWaitsForAllCoordinators(t *testing.T) {
 		if got := g.nodes["c1"].c.fsm.logVersion(); got != buildinfo.LogVersion {
 			t.Errorf("it states log version %d before it has applied its log", got)
 		}
+	})
+}
+
+func TestFreshClusterNeedsOnlyAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		g.stop("c3")
+		if _, err := g.submitNewer(); err != nil {
+			t.Fatal(err)
+		}
+
+		g.start("c3", nil)
+		g.eventually("upgrade", func() bool { return !g.nodes["c3"].c.upgradePending() })
 	})
 }
 
