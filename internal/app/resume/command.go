@@ -1,17 +1,20 @@
 package resume
 
 import (
+	"context"
 	"maps"
+	"path/filepath"
 	"reflect"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // repeats reports whether n is the command with which another release began a training, although its job differs.
-func (n *Successor) repeats(t *Training) bool {
-	if !t.ofOtherRelease() || !maps.Equal(t.Job.Files, n.Job.Files) {
+func (n *Successor) repeats(ctx context.Context, t *Training) bool {
+	if !t.ofOtherRelease() {
 		return false
 	}
 
@@ -19,12 +22,37 @@ func (n *Successor) repeats(t *Training) bool {
 	switch {
 	case err != nil:
 		return false
+	case !maps.Equal(t.Job.Files, n.Job.Files):
+		return t.Job.Edition < edition.First && t.Job.Source == n.Job.Source && n.sameFolder(ctx, t, old)
 	case t.Job.Source != n.Job.Source: // lockstep.torch writes each job into a new folder
 		return t.Job.Edition < edition.First && sameModule(old, n.Spec)
 	case t.Job.Command != "":
 		return t.Job.Command == n.Job.Command
 	}
 	return differsByDefaults(n.Written, old, n.Spec)
+}
+
+// sameFolder reports whether n repeats a `train FOLDER` of release 0.6 or older, which read the folder as a whole,
+// where n finds splits.
+func (n *Successor) sameFolder(ctx context.Context, t *Training, old *job.Spec) bool {
+	folder := old.Data.Train.Path
+	if source, err := filepath.Abs(folder); err != nil || source != t.Job.Source {
+		return false
+	}
+
+	var splits []job.Setting
+	for field, name := range n.Spec.Data.Fields() {
+		if within, err := filepath.Rel(folder, name); err == nil && filepath.IsLocal(within) {
+			splits = append(splits, n.Spec.Copy(field))
+		}
+	}
+	split, err := old.With(splits...)
+	if err != nil || !differsByDefaults(n.Written, split, n.Spec) {
+		return false
+	}
+
+	files, err := prepare.Digests(ctx, old, n.Root)
+	return err == nil && maps.Equal(files, t.Job.Files)
 }
 
 // sameModule reports whether lockstep.torch of release 0.6 wrote old for the call that gives now. It chose no

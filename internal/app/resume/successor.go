@@ -136,7 +136,7 @@ func (t *Training) EarlierJobs() (files []string, err error) {
 func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	t, err := s.Find(ctx, n.Job)
 	if t == nil && err == nil {
-		t, err = s.find(ctx, n.Job, n.repeats)
+		t, err = s.find(ctx, n.Job, func(t *Training) bool { return n.repeats(ctx, t) })
 	}
 	if t != nil && t.ofOtherRelease() {
 		return s.continueInherited(ctx, n, t)

@@ -178,6 +178,7 @@ func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training)
 	s.noteDifferences(t)
 
 	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
+	t.Job.Files = n.Job.Files
 	return t, nil
 }
 

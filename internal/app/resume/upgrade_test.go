@@ -11,12 +11,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // ofEdition8 returns a training as release 0.6 left it after two steps, and the folder of its data.
 func ofEdition8(t *testing.T, s Store, settings string) (*Training, string) {
 	root := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(root, "rows.csv"), []byte("a,y\n5,0.5\n"+strings.Repeat("1,2.5\n3,4.5\n", 20)), 0o644))
+	must(t, os.Mkdir(filepath.Join(root, "folder"), 0o755))
+	for _, name := range []string{"rows.csv", "folder/train.csv", "folder/test.csv"} {
+		must(t, os.WriteFile(filepath.Join(root, name), []byte("a,y\n5,0.5\n"+strings.Repeat("1,2.5\n3,4.5\n", 20)), 0o644))
+	}
+
 	n := successor(t, root, settings)
 	j, err := n.resolve(t.Context(), n.Spec)
 	must(t, err)
@@ -51,6 +56,42 @@ func TestAnOlderEditionContinuesAgainAndAgain(t *testing.T) {
 		}
 		got.Runs(string(spec.Canonical()))
 		must(t, errors.Join(got.Begin(), got.Close()))
+	}
+}
+
+func TestAFolderThatWasReadAsAWholeContinues(t *testing.T) {
+	s, _ := newStore(t)
+	k, root := ofEdition8(t, s, "data.train=folder")
+	t.Chdir(root)
+	command := func(settings string) *Successor {
+		n := successor(t, root, settings)
+		files, err := prepare.Digests(t.Context(), n.Spec, root)
+		must(t, err)
+		n.Job.Source, n.Job.Files = filepath.Join(root, "folder"), files
+		return n
+	}
+	k.Job = command("data.train=folder").Job
+	k.Job.Edition = 8
+	must(t, k.Save())
+
+	const splits = "data.train=folder/train.csv; data.test=folder/test.csv"
+	for _, change := range []string{"data.test=rows.csv", "seed=1"} {
+		if command(splits+"; "+change).repeats(t.Context(), k) {
+			t.Errorf("%s counts as the same command", change)
+		}
+	}
+
+	for range 2 {
+		got, err := s.Continue(t.Context(), command(splits))
+		if err != nil || got == nil || got.Inherited.Spec.Data.Train.Path != "folder" {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+		must(t, errors.Join(got.Begin(), got.Close()))
+	}
+
+	must(t, os.WriteFile("folder/test.csv", []byte("a,y\n1,2\n"), 0o644))
+	if command(splits).repeats(t.Context(), k) {
+		t.Error("a changed folder counts as the same")
 	}
 }
 
@@ -115,7 +156,7 @@ func TestAModuleOfRelease06MayGainASeed(t *testing.T) {
 
 	for change, want := range map[string]bool{"seed=7": true, "seed=7; optimizer=sgd": false} {
 		n := successor(t, "", start+"data={format: arrays, train: train, inputs: [x], target: y}; "+change)
-		if got := n.repeats(old); got != want {
+		if got := n.repeats(t.Context(), old); got != want {
 			t.Errorf("with %s: got %t", change, got)
 		}
 	}
