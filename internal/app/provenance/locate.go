@@ -134,7 +134,8 @@ func candidates(root, format string, split shard.Split) (names []string, err err
 		if !strings.Contains(base, string(split)[:3]) {
 			unlikely[name] += maxDepth
 		}
-		if info.IsDir() != (format == "images") || slices.Contains([]string{".log", ".out", ".md", ".py", ".ipynb"}, path.Ext(base)) {
+		mayBeProgram := !info.IsDir() && path.Ext(base) == "" && format == "csv"
+		if mayBeProgram || info.IsDir() != (format == "images") || slices.Contains([]string{".log", ".out", ".md", ".py", ".ipynb"}, path.Ext(base)) {
 			unlikely[name] += maxDepth
 		}
 		if !info.IsDir() || level == maxDepth {

@@ -41,6 +41,18 @@ func TestCandidatesFollowLinks(t *testing.T) {
 	}
 }
 
+func TestTablesAreTriedBeforePrograms(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{"lockstep": {}, "data/a.csv": {}}); err != nil {
+		t.Fatal(err)
+	}
+
+	got, err := candidates(dir, "csv", shard.Train)
+	if err != nil || got[0] != "data/a.csv" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 // A continued job encodes its records as its start model does, so the search must too.
 func TestDataOfContinuedModelAreFound(t *testing.T) {
 	must := func(err error) {
