@@ -331,6 +331,26 @@ func TestVerify(t *testing.T) {
 	}
 }
 
+// A training that release 0.5 began has version 3 of the rules. Mixed precision changed with 0.6, which has version 4.
+func TestVerifyAcrossAKnownDifference(t *testing.T) {
+	t.Parallel()
+	dir := table(t)
+	for rules, undecided := range map[string]bool{"data.rules=3": true, "data.rules=4": false} {
+		_, file := train(t, lockstep.Job{Text: sides, Set: []string{rules, "precision=mixed"}, DataRoot: dir}, lockstep.Options{})
+		changed, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changed[len(changed)-4] ^= 1
+		write(t, file, string(changed))
+
+		err = lockstep.Verify(t.Context(), file, dir, lockstep.Options{})
+		if errors.Is(err, lockstep.ErrUndecided) != undecided || errors.Is(err, lockstep.ErrNotVerified) == undecided {
+			t.Errorf("%s: %v", rules, err)
+		}
+	}
+}
+
 func TestTrainKeepsItsData(t *testing.T) {
 	dir := table(t)
 	_, err := lockstep.Train(t.Context(), lockstep.Job{Text: sides, DataRoot: dir}, filepath.Join(dir, "t.csv"), lockstep.Options{})

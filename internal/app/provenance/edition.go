@@ -3,6 +3,7 @@ package provenance
 import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -28,6 +29,22 @@ func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 		settings = append(settings, job.Setting{Path: "optimizer.muon.lr", Value: 0.004})
 	}
 	return spec.With(settings...)
+}
+
+// EarliestEdition returns the oldest edition in which the training of a model may have begun. A training that went on
+// after an upgrade from release 0.6 or older records edition 9, but keeps the data rules of its release. A job that
+// starts from a model may have inherited those instead.
+func EarliestEdition(spec *job.Spec, recorded int) int {
+	if recorded != edition.First || spec.Start.Weights != "" {
+		return recorded
+	}
+
+	for earlier := 1; earlier < recorded; earlier++ {
+		if int(rules.Stored(0, earlier)) == spec.Data.Rules() {
+			return earlier
+		}
+	}
+	return recorded
 }
 
 // Traits describes a job for the table of differences between editions.

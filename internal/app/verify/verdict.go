@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/app/provenance"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // ErrUndecided means that a known difference between releases can explain a mismatch. The release that
@@ -30,10 +32,12 @@ type Verdict struct {
 	Files         map[string]string `json:"files"` // by the field of the job
 	Differences   []string          `json:"differences"`
 	Reasons       []string          `json:"reasons,omitempty"` // why it is undecided
+
+	continued bool // an earlier release may have begun the training
 }
 
 // compare records how a model differs from the one that its job has given again.
-func (v *Verdict) compare(file, again *model.File, job edition.Job) {
+func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 	v.Trained, v.Compared = true, Tensors
 	if v.Edition >= edition.First {
 		v.Compared = WholeFile
@@ -48,7 +52,9 @@ func (v *Verdict) compare(file, again *model.File, job edition.Job) {
 		v.Differences = append(v.Differences, tensors...)
 	}
 	if len(tensors) > 0 {
-		v.Reasons = edition.Reasons(v.Edition, job)
+		earliest := provenance.EarliestEdition(j.Spec, v.Edition)
+		v.continued = earliest < v.Edition
+		v.Reasons = edition.Reasons(earliest, provenance.Traits(j))
 	}
 }
 
@@ -78,6 +84,10 @@ func (v *Verdict) Err(path string) error {
 
 	if !v.Undecided {
 		return fmt.Errorf("%s is not verified: %s", path, text)
+	}
+	if v.continued {
+		return fmt.Errorf("%s is %w: %s\nit has the data.rules of an earlier release; if that release began its training, a known difference can explain the mismatch:\n  %s\n"+
+			"for a model that can be verified, train its job again", path, ErrUndecided, text, strings.Join(v.Reasons, "\n  "))
 	}
 	return fmt.Errorf("%s is %w: %s\nit is of edition %d, and a known difference can explain that:\n  %s\nto decide, verify it with the release that trained it",
 		path, ErrUndecided, text, v.Edition, strings.Join(v.Reasons, "\n  "))

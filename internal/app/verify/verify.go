@@ -95,7 +95,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if len(result.Differences) > 0 {
 		result.Reasons = edition.RecordReasons(p.Edition, provenance.Traits(j))
 	} else if !v.DataOnly {
-		err := v.retrain(ctx, j, func(again *model.File) { result.compare(file, again, provenance.Traits(j)) })
+		err := v.retrain(ctx, j, func(again *model.File) { result.compare(file, again, j) })
 		if err != nil {
 			return nil, err
 		}
