@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -46,7 +47,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	root := request.GetDataRoot()
 	ask := func() (answer *pb.SubmitResponse, err error) {
 		display.During(warn, "the cluster checks the job and its data", func() { answer, err = submitJob(ctx, c, request, warn) })
-		return answer, err
+		return answer, connect.HintOlderLeader(ctx, c.Nodes, err)
 	}
 	if spec.Data.Name != "" && spec.Start.Weights == "" && len(spec.Pretrained) == 0 { // nothing of this machine belongs to the job
 		return ask()

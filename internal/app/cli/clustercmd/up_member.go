@@ -237,7 +237,7 @@ func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Sess
 	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return u.add(ctx, c, m.ID) })
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
 		// The coordinator has got nothing from the group, and starts afresh.
-		return errors.Join(usererr.Hint(err, "the coordinators must reach "+u.advertise+"; if they can, run this command again"), os.Remove(u.memberFile()))
+		return errors.Join(usererr.Hint(err, "correct that, and run this command again; the coordinators must reach "+u.advertise), os.Remove(u.memberFile()))
 	} else if err != nil {
 		return err
 	}

@@ -1,0 +1,33 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// HintOlderLeader names the release of an older leader that finds mistakes in a job which this program has accepted.
+func HintOlderLeader(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error), err error) error {
+	refusal, ok := errors.AsType[*client.Error](err)
+	if !ok || refusal.Code != codes.InvalidArgument || refusal.DataMissing {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	nodes, _ := list(ctx) // without an answer there is no hint
+	for _, c := range nodes.GetCoordinators() {
+		if c.GetLeader() && buildinfo.CompareReleases(c.GetVersion(), buildinfo.Number) < 0 {
+			return usererr.Hint(err, fmt.Sprintf("the leader %s runs lockstep %s; if the job uses something new in %s, upgrade all coordinators",
+				c.GetId(), c.GetVersion(), buildinfo.Number))
+		}
+	}
+	return err
+}
