@@ -74,6 +74,7 @@ func TestOverridesChangePartsOfDefaults(t *testing.T) {
 		{"texts", "augment[0]=flip", "the job has no augment"},
 		{"table", "groups[0].lr_factor=7", "the job has no groups"},
 		{"table", "model[99].dropout=0.1", "there is no model[99]"},
+		{"photos", "augment[0].rotate=5", "augment[0] is crop, not rotate"},
 		{"table", "data.test.seed=x", "expected an integer"},
 	} {
 		_, err := prepare.Resolve(t.Context(), decode(t, jobs[c.job], c.set), root)

@@ -97,7 +97,7 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 		}
 		if _, setting, ok := strings.Cut(c.doubt, ": "); ok {
 			other := strings.Fields(setting)[0]
-			if kind, warnings := read(object{"columns": object{c.name: other}}); kind != other || strings.Contains(warnings, "set columns") {
+			if kind, warnings := read(object{"columns": object{c.name: other}}); kind != other || strings.Contains(warnings, "--set data.columns") {
 				t.Errorf("%s like %s, set to %s, is a %s with the warnings %q", c.name, c.field(1), other, kind, warnings)
 			}
 		}

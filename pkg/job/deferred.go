@@ -18,13 +18,28 @@ func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 	for _, e := range deferred {
 		path := longPath(root, overridePath(e.key))
 		lacksSection := isRefinement(path) && root.descend(path[:len(path)-1]) == nil
-		if hasTrainingDefaults(root) && (lacksSection || r.needsDefault(root, path)) {
+		switch other := otherKind(root, path); {
+		case hasTrainingDefaults(root) && (lacksSection || r.needsDefault(root, path)):
 			waiting = append(waiting, e)
-		} else {
+		case other != "":
+			ps.add(e.at, "%s is %s, not %s; `lockstep validate --resolved` shows the defaults", joinPath(path[:2]), other, path[2].key)
+		default:
 			r.assign(root, path, e.at, e.value, ps)
 		}
 	}
 	root.entries = append(root.entries, waiting...)
+}
+
+// otherKind returns the kind of the layer, metric or augmentation on a path, if the path names another; otherwise "".
+func otherKind(root *node, path []seg) string {
+	if len(path) < 3 || path[1].index < 0 || path[2].index >= 0 || !slices.Contains([]string{"model", "metrics", "augment"}, path[0].key) {
+		return ""
+	}
+	element := root.descend(path[:2])
+	if element == nil || len(element.entries) != 1 || element.child(path[2]) != nil {
+		return ""
+	}
+	return element.entries[0].key
 }
 
 // needsDefault reports whether a path leads into an automatic model, or into a list that the job lacks.

@@ -54,7 +54,7 @@ func TestRareValuesAreIgnoredUnlessTheyHelp(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			used, warned := j.Spec.Value("data.columns.street") != "ignore", strings.Contains(fmt.Sprint(j.Warnings()), "set data.columns.street to")
+			used, warned := j.Spec.Value("data.columns.street") != "ignore", strings.Contains(fmt.Sprint(j.Warnings()), "use `--set data.columns.street=")
 			if used != c.used || warned == used {
 				t.Errorf("%s, %d streets: the column is used: %v, want %v; warned: %v", name, streets, used, c.used, warned)
 			}
