@@ -3,6 +3,9 @@ package resolve_test
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -49,6 +52,22 @@ func TestOverridesReachIntoDefaultLists(t *testing.T) {
 				t.Errorf("%q changes\n%s\nto\n%s", overrides, usual.Canonical(), got.Canonical())
 			}
 		})
+	}
+}
+
+// The default model of a table is built twice if a column turns out to be noise, and has fewer layers then.
+func TestOverridesCountTheLayersOfTheFinalModel(t *testing.T) {
+	t.Parallel()
+	root, random := t.TempDir(), rand.New(rand.NewPCG(1, 2))
+	table := []byte("x,street,y\n")
+	for i := range 400 {
+		table = fmt.Appendf(table, "%f,p%d,%c\n", random.Float64(), i%40, "ab"[random.IntN(2)])
+	}
+	noError(t, os.WriteFile(filepath.Join(root, "t.csv"), table, 0o600))
+
+	j := resolved(t, root, "data: {train: t.csv, target: y}\n", "model[2].dense.units=4")
+	if j.Spec.Value("model[2].dense") != int64(4) || !strings.Contains(fmt.Sprint(j.Warnings()), "values are rare") {
+		t.Errorf("got the warnings %v, and\n%s", j.Warnings(), j.Spec.Canonical())
 	}
 }
 

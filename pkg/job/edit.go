@@ -27,6 +27,12 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	ps := newProblems(from.file, from.text)
 	deferred := takePaths(from.root)
 	for _, set := range settings {
+		i := slices.IndexFunc(deferred, func(e entry) bool { return e.key == set.Path })
+		if i >= 0 && set.Value == nil { // removes the deferred override itself
+			deferred = slices.Delete(deferred, i, i+1)
+			continue
+		}
+
 		at, value := from.root.locate(set.Path), treeOf(set.Value)
 		if from.root.find(set.Path) == from.root {
 			at = wholeFile()

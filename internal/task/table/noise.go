@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // A network memorizes the rows of a category with at least minRareValues values of fewer than maxRareRows
@@ -26,7 +28,7 @@ func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	if err := build(); err != nil || len(suspects) == 0 {
 		return err
 	}
-	spec, err := a.With(a.Settings...)
+	spec, err := a.provisional()
 	if err != nil {
 		return nil // applying the settings reports it
 	}
@@ -47,6 +49,18 @@ func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	}
 	a.Draft = before
 	return build()
+}
+
+// provisional returns the job with the settings so far. It leaves out the user's changes to single layers and
+// inputs, whose indexes refer to the final job.
+func (a *auto) provisional() (*job.Spec, error) {
+	var removals []job.Setting
+	for _, key := range a.Keys("") {
+		if strings.Contains(key, "[") {
+			removals = append(removals, job.Setting{Path: key})
+		}
+	}
+	return a.With(slices.Concat(removals, a.Settings)...)
 }
 
 // rareCategories returns the inputs that ignoreNoise tests.
