@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -93,7 +94,7 @@ func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 		return completed, nil
 	}
 	old, _ := startmodel.Read(spec, r.root) // loading the weights reports an error
-	h := &heir{draft.Draft{Spec: spec}, old}
+	h := &heir{draft.Draft{Spec: draft.WithRecord(spec, defaults.Of(completed))}, old}
 	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 {
 		return completed, nil
 	}

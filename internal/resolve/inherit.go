@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
@@ -110,6 +111,7 @@ func flatten(parent string, f nn.Field) (all []nn.Field) {
 // copy gives a field the value that it has in another job, unless the job has its own.
 func (h *heir) copy(from *job.Spec, paths ...string) {
 	for _, path := range paths {
+		h.NoteReplaced(path, from.Value(path))
 		if from.Has(path) && !h.Sets(path) {
 			h.Settings = append(h.Settings, from.Copy(path))
 		}
@@ -155,6 +157,8 @@ func (h *heir) inheritLoss() {
 	old := h.old.Job
 	if !h.Has("loss") && !h.Has("outputs") {
 		h.copy(old, "loss", "outputs", "metrics")
+	} else if h.Defaults().InheritsMetrics && h.Has("loss") && reflect.DeepEqual(h.Value("loss"), old.Value("loss")) {
+		h.copy(old, "metrics")
 	}
 }
 

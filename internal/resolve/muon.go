@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -35,7 +36,10 @@ func leavesMuonOpen(s *job.Spec) bool {
 
 // muon gives the settings of plans to a job that names Muon, but no learning rate.
 func (r *resolver) muon(context.Context) (*job.Spec, error) {
-	if !leavesMuonOpen(r.spec) || !r.defaults().TunesMuon {
+	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) { // the plan has a note of its own
+		return r.spec, nil
+	}
+	if r.spec.Net.Optimizer.Kind != "muon" || !measuredWithMuon(r.spec) || !r.defaults().TunesMuon {
 		return r.spec, nil
 	}
 	j, err := r.fitted()
@@ -43,13 +47,40 @@ func (r *resolver) muon(context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 
+	if !leavesMuonOpen(r.spec) {
+		return j.noteUntunedMuon(), nil
+	}
+
 	rate := draft.ScaleRate(maxMuonRate, math.Sqrt(min(muonWidth/float64(j.width()), 1)))
 	d := j.tunedMuon(draft.Overlay(j.Spec.Net.Optimizer.Fields, object{"lr": rate}))
 	d.Because("optimizer.muon.lr", "%g up to a width of %d, and less beyond; the network has %d", maxMuonRate, muonWidth, j.width())
-	if steps, _ := j.Length(); !j.Spec.Has("schedule") {
+	steps, _ := j.Length()
+	d.NoteReplaced("schedule", object{"cosine": object{"warmup": steps / 20}})
+	if !j.Spec.Has("schedule") {
 		d.Replace("schedule.cosine.warmup", steps/20)
 	}
 	return d.Apply()
+}
+
+// noteUntunedMuon says what a job lacks because it names Muon's rate. One with betas and a schedule is tuned by hand.
+func (j *Fitted) noteUntunedMuon() *job.Spec {
+	d := &draft.Draft{Spec: j.Spec}
+	lost := slices.DeleteFunc([]string{"beta1", "beta2"}, func(name string) bool { return d.Net.Optimizer.Fields[name] != nil })
+	if !d.Has("schedule") {
+		lost = append(lost, "schedule")
+	}
+	if len(lost) == 0 {
+		return j.Spec
+	}
+	if steps, _ := j.Length(); steps < shortRun && d.Net.Optimizer.Fields["momentum"] == nil {
+		lost = slices.Insert(lost, 0, "momentum")
+	}
+	if d.Net.Schedule.Kind == "cosine" && d.Net.Schedule.Fields["hold"] == nil {
+		lost = append(lost, "hold")
+	}
+	d.Note("optimizer.muon.lr is named, so the job does not get Muon's tuned " + strings.Join(lost, ", ") +
+		"; `lockstep validate --explain` shows them for the job without lr")
+	return d.Spec
 }
 
 // tunedMuon returns the job with Muon of some fields. It adds short running means, and a rate that is held and then falls.

@@ -86,9 +86,10 @@ func fieldsOf(spec *job.Spec) (all fields) {
 
 func (f *fields) add(path string, value any) {
 	mapping, ok := value.(object)
-	if !ok {
+	if !ok || path == "data.inputs" { // naming one input leaves out the others
 		text := strings.TrimPrefix(job.Setting{Value: value}.Override(), "=")
 		*f = append(*f, defaults.Setting{Path: path, Value: text, Origin: defaults.User})
+		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(mapping)) {
 		f.add(path+"."+key, mapping[key])

@@ -165,6 +165,10 @@ func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	p.chosen = append(p.chosen, e.Options)
 	p.Set(e.Path+".output", string(e.Output))
 	p.Set(e.Path+".mode", string(e.Mode))
+	p.Because(e.Path+".output", "suits the task, and the layers that follow")
+	for _, option := range append(loraFields(), "mode") {
+		p.Because(e.Path+"."+option, "that of an adapter which the job continues, or else usual for this kind of model")
+	}
 	if e.Mode == pretrained.LoRA {
 		p.setLoRA(e)
 	}

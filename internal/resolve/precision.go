@@ -39,7 +39,7 @@ func (r *resolver) precision(context.Context) (*job.Spec, error) {
 	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
 		return r.spec, nil
 	}
-	j, err := r.fitted()
+	j, err := r.withoutLimits()
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,25 @@ func (r *resolver) precision(context.Context) (*job.Spec, error) {
 	if mixed == nil || !mixed.repaysQuantizing() {
 		return r.spec, nil
 	}
-	return mixed.Spec, nil
+
+	d := r.draft()
+	d.Set("precision", "mixed")
+	return d.Apply()
+}
+
+// withoutLimits returns the job with the batch and the lanes that it would have without its limits for workers.
+func (r *resolver) withoutLimits() (*Fitted, error) {
+	d := r.draft()
+	if size := r.batch.Unlimited; size != nil && r.defaults().PrecisionIgnoresWorkers {
+		d.Replace("workers", nil)
+		d.Replace("global_batch", size.Batch)
+		d.Replace("lanes", size.Lanes)
+	}
+	spec, err := d.Apply()
+	if err != nil {
+		return nil, err
+	}
+	return r.fit(spec, r.data)
 }
 
 // inMixedPrecision returns the job in mixed precision, or nil if its quality is unmeasured or one worker would gain too little.

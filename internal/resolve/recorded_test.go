@@ -15,20 +15,32 @@ import (
 // digest identifies the text of a resolved job.
 func digest(spec *job.Spec) string { return fmt.Sprintf("%.6x", sha256.Sum256(spec.Canonical())) }
 
-// Each line of the file has the digest that release 0.7 gives, one of allJobs, and overrides. Never regenerate it.
+// recordedCase is one of allJobs with overrides, and the digest that release 0.7 gives it.
+type recordedCase struct {
+	name, digest, job string
+	overrides         []string
+}
+
+// recordedCases reads a file that nobody regenerates.
+func recordedCases(t *testing.T) (all []recordedCase) {
+	text, err := os.ReadFile("testdata/release-0.7.txt")
+	noError(t, err)
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		all = append(all, recordedCase{strings.Join(fields[1:], " "), fields[0], fields[1], fields[2:]})
+	}
+	return all
+}
+
 func TestJobsResolveAsInRelease07(t *testing.T) {
 	t.Parallel()
 	root, jobs := newRoot(t), allJobs(t)
-	text, err := os.ReadFile("testdata/release-0.7.txt")
-	noError(t, err)
-
-	for _, line := range tier.Sample(t, tier.CI, 3, strings.Split(strings.TrimSpace(string(text)), "\n")) {
-		fields := strings.Fields(line)
-		t.Run(strings.Join(fields[1:], " "), func(t *testing.T) {
-			trial := defaults.Mark{Version: defaults.Release07}.AddTo([]byte(jobs[fields[1]]))
-			spec := resolved(t, root, string(trial), fields[2:]...).Spec
-			if got := digest(spec); got != fields[0] {
-				t.Errorf("the digest is %s, want %s:\n%s", got, fields[0], spec.Canonical())
+	for _, c := range tier.Sample(t, tier.CI, 4, recordedCases(t)) {
+		t.Run(c.name, func(t *testing.T) {
+			trial := defaults.Mark{Version: defaults.Release07}.AddTo([]byte(jobs[c.job]))
+			spec := resolved(t, root, string(trial), c.overrides...).Spec
+			if got := digest(spec); got != c.digest {
+				t.Errorf("the digest is %s, want %s:\n%s", got, c.digest, spec.Canonical())
 			}
 
 			// That release stored it without a mark.

@@ -2,6 +2,7 @@ package resolve
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -144,6 +145,10 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	d := &draft.Draft{Spec: c.job.Spec}
 	if d.Has("workers.max") && d.Workers.Max > d.Lanes {
 		d.Replace("workers.max", d.Lanes)
+	}
+	if open := d.Scale.Adjust; len(open) > 0 && len(c.named) > 0 {
+		d.Note(fmt.Sprintf("scale keeps the named %s, so its plan for %s may differ; list them in scale.adjust to let it change them",
+			strings.Join(c.named, ", "), strings.Join(open, ", ")))
 	}
 	d.Replace("scale.adjust", nil)
 	d.Replace("scale.planned", c.machines)

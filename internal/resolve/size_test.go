@@ -81,7 +81,7 @@ func TestSizeOfPretrainedJobs(t *testing.T) {
 		{"chats", 1e6, 300, "lanes=4", "8 in 4 lanes, lr 0.0005, 1 epochs"},
 		{"chats", 1e6, 300, "gradients=int8", "16 in 16 lanes, lr 0.00071, 1 epochs"},
 		{"chats", 1e6, 300, "local_steps=10", "32 in 32 lanes, lr 0.001, 1 epochs"},
-		{"chats", 1e6, 300, "global_batch=64", "64 in 64 lanes, lr 0.0005, 1 epochs"},
+		{"chats", 1e6, 300, "global_batch=64", "64 in 64 lanes, lr 0.001, 1 epochs"},
 		{"chats", 900, 300, "lanes=32 global_batch=96 epochs=2 optimizer.adamw.lr=0.1", "96 in 32 lanes, lr 0.1, 2 epochs"},
 		{"texts", 10_000, 14, "", "32 in 4 lanes, lr 0.0005, 5 epochs"},
 		{"texts", 10_000, 14, "lanes=16", "64 in 16 lanes, lr 0.00071, 8 epochs"},

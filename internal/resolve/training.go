@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -53,7 +54,7 @@ func (r *resolver) size(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	switch {
 	case len(d.Pretrained) > 0 || !d.Has("global_batch"):
-		r.batch = d.SetSize(r.usual.Sizing, r.records(), r.usual.DefaultEpochs(r.records()))
+		r.batch = d.SetSize(r.usual, r.records())
 	case d.Scale != nil:
 		r.batch = draft.Size{Batch: d.GlobalBatch, Usual: d.GlobalBatch, RateFactor: 1}
 		d.Set("lanes", min(max(8, d.Workers.Min), d.GlobalBatch)) // workers.max changes no result
@@ -65,11 +66,19 @@ func (r *resolver) size(context.Context) (*job.Spec, error) {
 func (r *resolver) optimizer(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	kind := cmp.Or(d.Net.Optimizer.Kind, "adamw")
-	if len(d.Pretrained) == 0 && d.Has("optimizer") || !hasAdamsRates(kind) {
+	if !hasAdamsRates(kind) {
 		return r.spec, nil
 	}
 	usual := object{"lr": r.batch.Rate(r.usual.LR), "clip_norm": 1.0}
+	if len(d.Pretrained) == 0 && d.Has("optimizer") {
+		if r.sizedOwnLayers() {
+			d.NoteReplaced("optimizer", object{"adamw": usual})
+		}
+		return d.Spec, nil
+	}
+
 	d.Replace("optimizer", object{kind: draft.Overlay(usual, d.Net.Optimizer.Fields)})
+	d.Because("optimizer."+kind+".lr", "%s", r.batch.RateReason(r.usual.LR))
 	return d.Apply()
 }
 
@@ -81,9 +90,15 @@ func (r *resolver) length(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if len(d.Pretrained) > 0 || !d.Has("epochs") && !d.Has("steps") {
 		d.SetLength(r.usual, r.batch, r.records())
+	} else if r.sizedOwnLayers() && !d.Has("schedule") && !leavesMuonOpen(r.spec) {
+		d.Note("the length is named, so the job does not get the default schedule; " + remedy.Set("schedule", "cosine") + " lets the rate fall")
 	}
 	return d.Apply()
 }
+
+// sizedOwnLayers reports whether a job without pretrained models has left its batch to the field scale. One that
+// names it is taken as tuned for one machine, and misses no default.
+func (r *resolver) sizedOwnLayers() bool { return r.batch.Lanes > 0 }
 
 // maxFeatureCache bounds the default of workers.features, in MiB.
 const maxFeatureCache = 4 << 10

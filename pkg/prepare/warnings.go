@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -102,6 +103,7 @@ func (j *Job) Notes() []string {
 	if j.Start != nil {
 		notes = append(notes, j.Start.Lines()...)
 	}
+	notes = append(notes, defaults.Of(j.Spec).Notes...)
 	for _, note := range []string{j.PrecisionNote(), j.ScaleNote(), j.MemoryNote()} {
 		if note != "" {
 			notes = append(notes, note)

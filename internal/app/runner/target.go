@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -48,10 +49,15 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 		}
 	}
 	ctx, end := display.Reading(ctx, f.Warnings()) // an automatic job reads its table
-	defer end()
 	spec, request, err := f.Read(ctx)
 	if f.Fetched && t.Send == "auto" { // the copies are here, and nowhere else
 		t.Send = "always"
+	}
+	end()
+	if err == nil {
+		for _, note := range defaults.Of(spec).Notes { // the coordinator gets the job after these stages
+			fmt.Fprintln(f.Warnings(), note)
+		}
 	}
 	return spec, request, err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -45,6 +46,11 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
 		if err != nil {
 			return nil, usererr.Usage(err)
+		}
+		for _, note := range defaults.Of(j.Spec).Notes {
+			if !slices.Contains(defaults.Of(spec).Notes, note) { // Read has shown those
+				fmt.Fprintln(log, note)
+			}
 		}
 		if note := j.PrecisionNote(); note != "" { // the coordinator gets it as named
 			fmt.Fprintln(log, note)

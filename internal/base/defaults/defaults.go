@@ -19,8 +19,9 @@ type Version int
 const (
 	Release06 Version = 1 + iota // and all earlier ones
 	Release07
+	Release08
 
-	Newest = Release07
+	Newest = Release08
 )
 
 // Table holds the defaults that may differ between versions.
@@ -44,6 +45,13 @@ type Table struct {
 	// MixedTokens is the number of tokens in a worker's step that repay quantizing the trained weights.
 	MixedTokens float64
 
+	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
+	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
+	SizesAsIfUnnamed bool
+	// PrecisionIgnoresWorkers chooses the precision for the batch and the lanes that the job has without its limits for workers.
+	PrecisionIgnoresWorkers bool
+	// InheritsMetrics gives the metrics of the start model also to a job that restates its loss.
+	InheritsMetrics bool
 	// GroupsEndDefaults takes any job that names groups, optimizer, global_batch and lanes for a resolved one.
 	GroupsEndDefaults bool
 }
@@ -59,6 +67,13 @@ func (v Version) Table() Table {
 		t.Mixed = true
 		t.MixedFamilies = []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}
 		t.MixedTokens = 200
+	}
+
+	if v.since(Release08) {
+		t.SizesAsIfUnnamed = true
+		t.PrecisionIgnoresWorkers = true
+		t.InheritsMetrics = true
+		t.GroupsEndDefaults = false
 	}
 	return t
 }

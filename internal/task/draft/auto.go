@@ -112,29 +112,31 @@ func withSplits(t defaults.Table, data dataset.Spec, records int, classes bool) 
 		}
 		records -= int(float64(records) * fraction)
 	}
-	holdOut(&data.Test, t.TestFraction, classes && data.Validation.Group+data.Validation.Time == "")
+	holdOut(&data.Test, t.TestFraction, classes && mayStratifyTest(data))
 	if records >= minValidated || !data.Validation.IsZero() {
 		holdOut(&data.Validation, t.ValidationFraction, classes && t.StratifiesValidation)
 	}
 	return data, max(records, 1)
 }
 
+func mayStratifyTest(data dataset.Spec) bool { return data.Validation.Group+data.Validation.Time == "" }
+
 // SetSplits sets the splits that withSplits adds, and returns about how many of the records remain for training.
 func (a *AutoJob) SetSplits(records int, classes bool) int {
 	data, records := withSplits(a.Defaults(), a.Data, records, classes)
-	a.setSplit("data.test", data.Test)
+	a.setSplit("data.test", data.Test.Fraction, classes && mayStratifyTest(data))
 	if !data.Validation.IsZero() {
-		a.setSplit("data.validation", data.Validation)
+		a.setSplit("data.validation", data.Validation.Fraction, classes && a.Defaults().StratifiesValidation)
 	}
 	return records
 }
 
-func (a *AutoJob) setSplit(path string, split dataset.Files) {
-	fields := object{"fraction": split.Fraction}
-	if split.Stratify {
+func (a *AutoJob) setSplit(path string, fraction float64, stratify bool) {
+	fields := object{"fraction": fraction}
+	if stratify {
 		fields["stratify"] = true
 	}
-	a.Set(path, fields)
+	a.SetWhole(path, fields)
 	a.Because(path, "held out at random, at most about %d records", MaxHeldOut)
 	a.Because(path+".stratify", "keeps the proportions of the classes")
 }
@@ -177,18 +179,29 @@ type AutoTraining struct {
 	Steps, MinEpochs, MaxEpochs int
 }
 
+// steps returns the default length for a size.
+func (t AutoTraining) steps(s Size, records int) int {
+	perEpoch := s.stepsPerEpoch(records)
+	epochs := max(int(float64(t.Steps)/s.stretch())/perEpoch, t.MinEpochs)
+	return min(epochs, int(float64(t.MaxEpochs)*s.stretch())) * perEpoch
+}
+
 // SetTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
 func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	a.Set("optimizer", object{}) // for its place in the job
-	size := a.SetSize(t.Sizing, records, float64(t.MinEpochs))
-	t.Optimizer["lr"] = ScaleRate(t.Optimizer["lr"].(float64), size.RateFactor)
-	stepsPerEpoch := (records + size.Batch - 1) / size.Batch
+	size := a.setSize(sizer{Sizing: t.Sizing, records: records, epochs: float64(t.MinEpochs), steps: t.steps})
+	rate := t.Optimizer["lr"].(float64)
+	t.Optimizer["lr"] = size.Rate(rate)
+
+	stepsPerEpoch := size.stepsPerEpoch(records)
 	steps, epochs := a.Length(stepsPerEpoch)
 	if steps == 0 {
-		epochs = min(max(int(float64(t.Steps)/size.stretch())/stepsPerEpoch, t.MinEpochs), int(float64(t.MaxEpochs)*size.stretch()))
-		steps = epochs * stepsPerEpoch
+		steps = t.steps(size, records)
+		epochs = steps / stepsPerEpoch
 		a.Set("epochs", epochs)
+		a.Because("epochs", "about %d steps, in %d to %d epochs; an epoch has %d", t.Steps, t.MinEpochs, t.MaxEpochs, stepsPerEpoch)
 	}
+
 	if t.Average && steps > 20 && a.Net.LocalSteps == nil { // over a tenth of the steps, and at most 100
 		t.Optimizer["ema"] = float64(99-999/steps) / 100
 	}
@@ -199,18 +212,27 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	if cmp.Or(a.Net.Optimizer.Kind, kind) == kind {
 		maps.Copy(t.Optimizer, a.Net.Optimizer.Fields)
 		a.Replace("optimizer", object{kind: t.Optimizer})
+		a.Because("optimizer", "tuned for the default model")
+		a.Because("optimizer."+kind+".lr", "%s", size.RateReason(rate))
+		a.Because("optimizer."+kind+".ema", "the model averages a tenth of the steps, and at most 100")
 	}
-	a.Set("schedule", object{"cosine": schedule})
+	a.SetWhole("schedule", object{"cosine": schedule})
+	a.Because("schedule", "the rate rises for a twentieth of the %d steps, and falls towards the end", steps)
+	a.Because("schedule.cosine.max_warmup", "shortens the warm-up if you shorten the job")
+
 	if a.Sets("data.validation") && !t.LastEpoch {
-		a.Set("early_stop", object{"patience": max(epochs/3, 3)})
+		a.SetWhole("early_stop", object{"patience": max(epochs/3, 3)})
+		a.Because("early_stop", "a third of the epochs, and at least 3")
 	}
-	a.Set("checkpoint", object{"every": max(stepsPerEpoch, 500)}) // epochs may last milliseconds
+	a.Set("checkpoint", object{"every": max(stepsPerEpoch, 500)})
+	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
 }
 
 // SetRefit makes the one-line command deliver a model that has learned from the newest rows.
 func (a *AutoJob) SetRefit() {
 	if a.Auto.OneLine && CanRefit(a.Net) {
 		a.Set("data.refit", true)
+		a.Because("data.refit", "the model should learn from the newest rows too")
 	}
 }
 

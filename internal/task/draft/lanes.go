@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"fmt"
 	"math"
 	"math/bits"
 	"slices"
@@ -11,7 +12,7 @@ import (
 )
 
 // Sizing holds the rules by which a kind of job gets its batch and lanes. They look at the job and its
-// data, never at the cluster, which must not change the result. docs/guides/scaling.md states them.
+// data, never at the cluster, which must not change the result. docs/reference/defaults.md states them.
 type Sizing struct {
 	// Batch is that of a small job. It grows up to MaxBatch while the job keeps EnoughSteps steps.
 	Batch, MaxBatch, EnoughSteps int
@@ -33,15 +34,27 @@ const (
 
 // Size is the batch that a job has got.
 type Size struct {
-	Batch int
+	Batch, Lanes int
 	// Usual is the batch that the job would have if it did not ask for more lanes than the default.
 	Usual int
 	// RateFactor multiplies the default learning rates.
 	RateFactor float64
+	// Unlimited is the size without workers.min and workers.records; nil if they change nothing.
+	Unlimited *Size
 }
 
 // Rate returns a default learning rate for the batch.
 func (s Size) Rate(usual float64) float64 { return ScaleRate(usual, s.RateFactor) }
+
+// RateReason explains Rate.
+func (s Size) RateReason(usual float64) string {
+	if s.RateFactor == 1 {
+		return "usual for this kind and size of model"
+	}
+	return fmt.Sprintf("%g for this kind and size of model, times %.2g for the batch of %d", usual, s.RateFactor, s.Batch)
+}
+
+func (s Size) stepsPerEpoch(records int) int { return (records + s.Batch - 1) / s.Batch }
 
 // stretch returns by how much to lengthen the training, in records, because the job asks for more lanes.
 func (s Size) stretch() float64 { return math.Sqrt(float64(s.Batch) / float64(s.Usual)) }
@@ -53,49 +66,6 @@ func RateFactor(optimizer string, growth float64) float64 {
 		growth = math.Sqrt(growth)
 	}
 	return max(growth, 1)
-}
-
-// SetSize sets global_batch and lanes. The job trains on its records for a number of epochs,
-// unless it says otherwise.
-func (d *Draft) SetSize(s Sizing, records int, epochs float64) Size {
-	if d.Epochs > 0 {
-		epochs = float64(d.Epochs)
-	}
-	if TrainsBatchNorm(d.Spec) {
-		s.MaxBatch = s.Batch // a single worker would need memory for all of it
-	}
-	batch := max(min(RoundBatch(int(epochs*float64(records))/s.EnoughSteps), s.MaxBatch), s.Batch)
-	lane := s.laneRecords(batch, records)
-	wanted := max(batch/lane, minLanes)
-	if d.GlobalBatch > 0 {
-		batch, wanted = d.GlobalBatch, max(d.GlobalBatch/s.laneRecords(d.GlobalBatch, records), min(wanted, 2*minLanes))
-	}
-	lanes := max(min(wanted, d.laneLimit(s)), d.Workers.Min)
-	if d.Has("lanes") {
-		lanes = d.Lanes
-	}
-	got := Size{batch, batch, 1}
-	if d.GlobalBatch == 0 {
-		got.Usual = max(min(batch, max(lanes*lane, s.Batch), records), min(lanes, wanted))
-		got.Batch = widen(got.Usual, lanes, wanted, records)
-		got.RateFactor = RateFactor("adamw", min(float64(got.Batch)/float64(s.Batch), maxRateGrowth))
-	}
-	d.Set("global_batch", got.Batch)
-	d.setLanes(min(lanes, got.Batch), got.Batch)
-	return got
-}
-
-// setLanes sets the default for lanes, so that it contradicts none of the job's limits for workers.
-func (d *Draft) setLanes(lanes, batch int) {
-	if d.Has("lanes") {
-		return
-	}
-	if n := d.Workers.Records; n > 0 {
-		lanes = max(lanes, (batch+n-1)/n)
-	}
-	if d.Set("lanes", lanes); d.Has("workers.max") && d.Workers.Max > lanes && !d.NeedsPlan() {
-		d.Replace("workers.max", lanes)
-	}
 }
 
 // TrainsBatchNorm reports whether a job's model has a batch_norm that is not frozen.
@@ -165,23 +135,39 @@ func (t Training) DefaultEpochs(records int) float64 {
 	return max(min(float64(t.Budget)/float64(records), float64(t.Epochs)), float64(t.MinEpochs))
 }
 
+// steps returns the default length for a size.
+func (t Training) steps(s Size, records int) int {
+	epochs, wanted := t.DefaultEpochs(records), t.MinSteps
+	if s.Batch > s.Usual {
+		wanted = max(wanted, min(int(epochs*float64(records)/float64(s.Batch)*s.stretch()), t.EnoughSteps))
+	}
+	perEpoch := s.stepsPerEpoch(records)
+	if steps := int(math.Round(epochs * float64(perEpoch))); steps >= wanted {
+		return steps
+	}
+	return min((wanted+perEpoch-1)/perEpoch, t.MaxEpochs) * perEpoch
+}
+
+// SetSize sets global_batch and lanes for a number of training records.
+func (d *Draft) SetSize(t Training, records int) Size {
+	return d.setSize(sizer{Sizing: t.Sizing, records: records, epochs: t.DefaultEpochs(records), steps: t.steps})
+}
+
 // SetLength sets epochs, or steps if the last epoch is cut short, and the schedule.
 func (d *Draft) SetLength(t Training, s Size, records int) {
-	stepsPerEpoch := (records + s.Batch - 1) / s.Batch
+	stepsPerEpoch := s.stepsPerEpoch(records)
 	steps, _ := d.Length(stepsPerEpoch)
 	if steps == 0 {
-		epochs, wanted := t.DefaultEpochs(records), t.MinSteps
-		if s.Batch > s.Usual {
-			wanted = max(wanted, min(int(epochs*float64(records)/float64(s.Batch)*s.stretch()), t.EnoughSteps))
-		}
-		if steps = int(math.Round(epochs * float64(stepsPerEpoch))); steps < wanted {
-			steps = min((wanted+stepsPerEpoch-1)/stepsPerEpoch, t.MaxEpochs) * stepsPerEpoch
-		}
+		steps = t.steps(s, records)
 		if steps%stepsPerEpoch == 0 {
 			d.Set("epochs", steps/stepsPerEpoch)
 		} else {
 			d.Set("steps", steps)
 		}
+		d.Because("epochs", "usually %.3g, or up to %d to reach %d steps; an epoch has %d", t.DefaultEpochs(records), t.MaxEpochs, t.MinSteps, stepsPerEpoch)
+		d.Because("steps", "they cover about %d records", t.Budget)
 	}
-	d.Set("schedule", map[string]any{"cosine": map[string]any{"warmup": steps / 10}})
+
+	d.SetWhole("schedule", object{"cosine": object{"warmup": steps / 10}})
+	d.Because("schedule", "the rate rises for a tenth of the %d steps, and then falls", steps)
 }

@@ -52,7 +52,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 		object{"dropout": 0.5},
 		object{"dense": object{"tie": "vectors", "name": "scores"}},
 	})
-	a.Set("loss", object{"multinomial": object{"exclude": "owned"}})
+	a.SetWhole("loss", object{"multinomial": object{"exclude": "owned"}})
 	a.Set("metrics", list{"recall_at_10", "ndcg_at_10"})
 	size := draft.Sizing{Batch: 256, MaxBatch: 2048, EnoughSteps: 4000, Lane: 64}
 	a.SetTraining(draft.AutoTraining{Optimizer: object{"lr": 0.007, "weight_decay": 1}, Sizing: size, Steps: 600, MinEpochs: 4, MaxEpochs: 30}, max(likes*4/5/stride, 1))

@@ -181,6 +181,12 @@ func (a *auto) setColumns(inputs map[string][]string) {
 	delete(options, "columns")
 	a.SetAll("data", options)
 	a.SetAll("data", object{"missing": "median", "missing_indicator": true, "unknown": "zero", "normalise": "quantile"})
+
+	a.Because("data.inputs", "the columns, grouped by their types")
+	a.Because("data.missing", "a gap does not cost its row")
+	a.Because("data.missing_indicator", "a gap may tell something")
+	a.Because("data.unknown", "an unseen category does not stop a prediction")
+	a.Because("data.normalise", "ranks are robust to outliers")
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)

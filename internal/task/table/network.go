@@ -192,7 +192,12 @@ func (n *tableNet) training() draft.AutoTraining {
 	if slices.ContainsFunc(n.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Image }) {
 		t.MaxBatch = 512 // batch_norm needs memory for the whole batch
 	}
-	t.LastEpoch = n.calibrated && n.Auto.TextEncoder != "" && n.records < fewTexts && !n.Has("data.validation")
+	if n.calibrated && n.Auto.TextEncoder != "" && n.records < fewTexts {
+		t.LastEpoch = !n.Has("data.validation")
+		if !t.LastEpoch && !n.Has("early_stop") {
+			n.Note("data.validation is named, so the job gets early_stop.patience; otherwise it would keep its last epoch")
+		}
+	}
 	t.Steps = min(maxTableSteps, maxTableMACs/(n.macs*t.Batch))
 	return t
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -33,7 +35,7 @@ that does not fit. The exit code is then 2.
 
 A job with a pretrained model is printed with the defaults that it gets, and the
 memory that a worker needs. A job with scale is printed with the settings that
-were chosen for its machines.
+were chosen for its machines. --explain says who chose each setting, and why.
 
 The duration of training is estimated for this machine, and for 8 and 32 like it
 with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with the
@@ -53,7 +55,7 @@ source (the text of the line) for a problem in the file, or set for one in --set
 // NewValidate returns the command validate.
 func NewValidate(r job.Reader) *cobra.Command {
 	f := jobfile.File{Reader: r}
-	var asJSON, layers, resolved bool
+	var asJSON, layers, resolved, explain bool
 	var gradients string
 	cmd := &cobra.Command{
 		Use:   "validate FILE",
@@ -67,7 +69,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			c, err := jobfile.Check(ctx, &f)
 			if err == nil && gradients != "" {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
-			} else if err == nil && (asJSON || !resolved) {
+			} else if err == nil && (asJSON || !resolved && !explain) {
 				c.Duration, err = estimate.Duration(ctx, c.Job, runner.PredictWorkers(ctx, &f, c.Job))
 			}
 			end()
@@ -78,7 +80,13 @@ func NewValidate(r job.Reader) *cobra.Command {
 			case err != nil:
 				return err
 			case asJSON:
-				return display.JSONLine(out, viewChecked(c))
+				v := viewChecked(c)
+				if explain {
+					v.Settings = resolve.Settings(c.Spec)
+				}
+				return display.JSONLine(out, v)
+			case explain:
+				return printExplained(out, c.Spec)
 			case resolved:
 				_, err := display.Raw(out).Write(resolve.Text(c.Spec))
 				return err
@@ -90,6 +98,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 	cliflag.AutoJob(&f, cmd.Flags())
 	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
 	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
+	cmd.Flags().BoolVar(&explain, "explain", false, "print only the settings of the job, each with its origin and the reason for it")
 	cmd.Flags().StringVar(&gradients, "gradients", "", "write the loss and the gradients of the first batch to this safetensors file")
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
@@ -136,6 +145,10 @@ type checkedView struct {
 
 	// Resolved is the job with its defaults, as YAML, if it is automatic, or has a pretrained model, Muon or the field scale.
 	Resolved string `json:"resolved,omitempty"`
+	// Settings is absent without --explain.
+	Settings []defaults.Setting `json:"settings,omitempty"`
+	// Notes say what else the named settings have changed.
+	Notes []string `json:"notes,omitempty"`
 	// Table has the inferred columns of an automatic job.
 	Table *profile.Table `json:"table,omitempty"`
 
@@ -213,7 +226,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	}
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
-		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Table: c.Table, Duration: c.Duration,
+		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Notes: defaults.Of(c.Spec).Notes, Table: c.Table, Duration: c.Duration,
 		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Mixed: c.Plan.MixedWeights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, RefitSteps: c.Job.RefitSteps(steps), Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
 	}
 }
@@ -257,7 +270,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range []string{c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote()} {
+	for _, note := range slices.Concat(v.Notes, []string{c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote()}) {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}

@@ -1,0 +1,30 @@
+package datacmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// maxExplainedValue is the width of a value in the table; --resolved and --json have all of it.
+const maxExplainedValue = 28
+
+// printExplained prints the settings of a resolved job with their origins and reasons, and then its notes.
+func printExplained(out io.Writer, spec *job.Spec) error {
+	rows := [][]string{{"SETTING", "VALUE", "ORIGIN", "REASON"}}
+	for _, s := range resolve.Settings(spec) {
+		rows = append(rows, []string{s.Path, clipLine(s.Value, maxExplainedValue), string(s.Origin), s.Reason})
+	}
+	if err := display.Table(out, rows); err != nil {
+		return err
+	}
+
+	for _, note := range defaults.Of(spec).Notes {
+		fmt.Fprintln(out, "\n"+note)
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+package draft
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// sizer chooses the batch and the lanes of one job.
+type sizer struct {
+	Sizing
+	records int
+	// epochs is the length for which the batch is chosen, unless the job names one.
+	epochs float64
+	// steps returns the default length for a size and the records.
+	steps func(Size, int) int
+
+	maxLanes int
+	table    defaults.Table
+}
+
+// named holds the settings that a size depends on. Each is 0 if the job leaves it open.
+type named struct {
+	batch, lanes, epochs int
+	workers              job.Workers
+}
+
+// setSize sets global_batch and lanes, so that they contradict none of the job's limits for workers.
+func (d *Draft) setSize(s sizer) Size {
+	s.maxLanes, s.table = d.laneLimit(s.Sizing), d.Defaults()
+	if TrainsBatchNorm(d.Spec) {
+		s.MaxBatch = s.Batch // a single worker would need memory for all of it
+	}
+	n := named{batch: d.GlobalBatch, epochs: d.Epochs}
+	if d.Has("lanes") {
+		n.lanes = d.Lanes
+	}
+	unlimited := s.choose(n)
+	n.workers = d.Workers
+	size := s.choose(n)
+
+	d.Set("global_batch", size.Batch)
+	d.Set("lanes", size.Lanes)
+	if n.lanes == 0 && d.Has("workers.max") && d.Workers.Max > size.Lanes && !d.NeedsPlan() {
+		d.Replace("workers.max", size.Lanes)
+		d.Because("workers.max", "every worker needs a lane")
+	}
+
+	d.Because("global_batch", "for %d training records: from %d up to %d, while the job keeps %d steps", s.records, s.Batch, max(s.MaxBatch, s.Batch), s.EnoughSteps)
+	if size.Batch > size.Usual {
+		d.Because("global_batch", "%d, widened for the %d lanes", size.Usual, size.Lanes)
+	}
+	d.Because("lanes", "the batch in parts of %d, for at most as many workers", (size.Batch+size.Lanes-1)/size.Lanes)
+	if size.Batch != unlimited.Batch || size.Lanes != unlimited.Lanes {
+		size.Unlimited = &unlimited
+		d.noteLimits(size)
+	}
+	return size
+}
+
+// noteLimits says what the job's limits for workers have changed.
+func (d *Draft) noteLimits(s Size) {
+	cause := "workers.records"
+	if s.Lanes == d.Workers.Min {
+		cause = "workers.min"
+	}
+	d.Because("lanes", "%s needs them", cause)
+
+	note := fmt.Sprintf("%s raises lanes from %d to %d", cause, s.Unlimited.Lanes, s.Lanes)
+	if s.Batch == s.Unlimited.Batch {
+		d.Note(note + ", which changes the model's hash")
+		return
+	}
+	note += fmt.Sprintf(", and global_batch from %d to %d, which the defaults of lr and epochs follow", s.Unlimited.Batch, s.Batch)
+	if s.Lanes <= s.Unlimited.Batch {
+		note += "; " + remedy.Set("global_batch", s.Unlimited.Batch) + " keeps those"
+	}
+	d.Note(note)
+}
+
+// choose returns the size of a job. It is that of the same job with fewer named settings, if that has the named
+// values anyway. So restating a default changes nothing else.
+func (s sizer) choose(n named) Size {
+	if !s.table.SizesAsIfUnnamed {
+		return s.size(n)
+	}
+	for _, batch := range []int{0, n.batch} {
+		for _, lanes := range []int{0, n.lanes} {
+			for _, epochs := range []int{0, n.epochs} {
+				got := s.size(named{batch, lanes, epochs, n.workers})
+				sameLength := epochs == n.epochs || s.steps(got, s.records) == n.epochs*got.stepsPerEpoch(s.records)
+				if sameLength && (batch == n.batch || got.Batch == n.batch) && (lanes == n.lanes || got.Lanes == n.lanes) {
+					return got
+				}
+			}
+		}
+	}
+	return s.size(n)
+}
+
+// size applies the rules of Sizing.
+func (s sizer) size(n named) Size {
+	epochs := cmp.Or(float64(n.epochs), s.epochs)
+	batch := max(min(RoundBatch(int(epochs*float64(s.records))/s.EnoughSteps), s.MaxBatch), s.Batch)
+	lane := s.laneRecords(batch, s.records)
+
+	wanted := max(batch/lane, minLanes)
+	if n.batch > 0 {
+		wanted = max(n.batch/s.laneRecords(n.batch, s.records), min(wanted, 2*minLanes))
+	}
+	lanes := cmp.Or(n.lanes, max(min(wanted, s.maxLanes), n.workers.Min))
+
+	got := Size{Batch: n.batch, Usual: n.batch, Lanes: lanes, RateFactor: 1}
+	switch {
+	case n.batch == 0:
+		got.Usual = max(min(batch, max(lanes*lane, s.Batch), s.records), min(lanes, wanted))
+		got.Batch = widen(got.Usual, lanes, wanted, s.records)
+		got.RateFactor = s.rateFactor(got.Batch)
+	case s.table.SizesAsIfUnnamed:
+		got.RateFactor = s.rateFactor(min(n.batch, batch, s.records))
+	}
+
+	if n.lanes == 0 {
+		got.Lanes = min(lanes, got.Batch)
+		if limit := n.workers.Records; limit > 0 {
+			got.Lanes = max(got.Lanes, (got.Batch+limit-1)/limit)
+		}
+	}
+	return got
+}
+
+func (s Sizing) rateFactor(batch int) float64 {
+	return RateFactor("adamw", min(float64(batch)/float64(s.Batch), maxRateGrowth))
+}
