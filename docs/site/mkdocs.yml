@@ -54,7 +54,7 @@ nav:
   - Concepts: [docs/concepts/*.md]
   - Reference:
       - docs/reference/commands.md
-      - Job files: [docs/reference/job-spec.md, docs/reference/job/*.md]
+      - Job files: [docs/reference/job-spec.md, docs/reference/defaults.md, docs/reference/job/*.md]
       - Clusters and models: [docs/reference/python.md, docs/reference/api.md, docs/reference/certificates.md, docs/reference/backups.md, docs/reference/metrics.md, docs/reference/runs.md, docs/reference/searches.md, docs/reference/records.md, docs/reference/serve.md, docs/reference/export.md, docs/reference/onnx.md]
   - Examples: [examples/README.md, examples/*/README.md]
   - Benchmarks:

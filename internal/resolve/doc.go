@@ -1,5 +1,5 @@
 // Package resolve decides what a job gets where it leaves settings open, and records why. No other package chooses a
-// setting of training, apart from the tasks, whose hooks it calls.
+// setting of training, apart from the tasks, whose hooks it calls. docs/reference/defaults.md states the rules.
 //
 // # Stages
 //

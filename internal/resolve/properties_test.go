@@ -23,6 +23,9 @@ func changedPaths(a, b *job.Spec) map[string][2]string {
 			if s.Path == "model" { // Settings only counts the layers
 				s.Value = fmt.Sprint(spec.Value("model"))
 			}
+			if s.Path == "data.tokenizers" { // each names its input, so their order means nothing
+				s.Value = fmt.Sprint(slices.Sorted(strings.SplitSeq(strings.Trim(s.Value, "[{}]"), "}, {")))
+			}
 			both := values[s.Path]
 			both[i] = s.Value
 			values[s.Path] = both
@@ -44,8 +47,8 @@ func TestRestatingASettingChangesNothingInSilence(t *testing.T) {
 	root := newRoot(t)
 	jobs := allJobs(t)
 	jobs["scaled"] = jobs["wide"] + "scale: {machines: 8, cores: 1, network: 10Gbit}\n"
-	// These record the files of a pretrained model, and are refused without the rest of a pinned job.
-	pins := regexp.MustCompile(`^data\.tokenizers$|\.pretrained\.(config|model)$`)
+	// These are not settings: they record that a job is pinned or planned.
+	pins := regexp.MustCompile(`^(data\.tokenizers|scale\.planned)$|\.pretrained\.(config|model)$`)
 
 	for name, text := range tier.SampleKeys(t, tier.CI, 7, jobs) {
 		base := resolved(t, root, text)

@@ -25,7 +25,7 @@ type stage struct {
 // model file, so another order gives other hashes.
 func stages() (completing, pinning, reading, training []stage) {
 	completing = []stage{
-		{(*resolver).ownDataRules, defaults.Default, "those of the job's version of the defaults"},
+		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
 		{(*resolver).adjustable, defaults.Default, "the job leaves them open"},
 		{(*resolver).splitByColumn, defaults.Default, "the usual size of this split"},
 		{(*resolver).complete, defaults.Default, "suits the task and the training data"},

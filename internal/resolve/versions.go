@@ -27,18 +27,14 @@ func markOf(spec *job.Spec) defaults.Mark {
 	return mark
 }
 
-// ownDataRules is dataRules before any data are read, for a job that cannot inherit rules.
-func (r *resolver) ownDataRules(ctx context.Context) (*job.Spec, error) {
-	if r.spec.Start.Weights != "" {
-		return r.spec, nil
-	}
-	return r.dataRules(ctx)
-}
-
-// dataRules names the rules of the job's defaults, unless it has those anyway.
+// dataRules names the rules of the job's defaults, unless it has those anyway. It runs before any data are read, and
+// again once the job has inherited its rules and has its final format.
 func (r *resolver) dataRules(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	implied, wanted := d.Data.Rules(), int(d.Defaults().DataRules)
+	if d.Start.Weights != "" && (r.start == nil || wanted > implied) { // those weights were not fitted to newer rules
+		return r.spec, nil
+	}
 	if implied != 0 && implied != wanted && !defaults.Of(r.spec).Resolved {
 		d.Set("data.rules", wanted)
 	}

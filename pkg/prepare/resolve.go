@@ -15,7 +15,7 @@ import (
 // them open. The table is nil unless one was read. Other jobs are returned as they are, except that
 // scale.adjust gets the settings that a job leaves open.
 //
-// The result depends on the job and its data alone. docs/guides/tables.md states the rules.
+// The result depends on the job and its data alone. docs/reference/defaults.md states the rules.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
 	return resolve.Complete(ctx, spec, root)
 }

@@ -1,5 +1,5 @@
 // Package finetune holds the defaults of jobs with pretrained models: the rules for classifying texts and images,
-// of which other tasks replace some, and the use of a head as it was published. docs/guides/pretrained.md states the rules.
+// of which other tasks replace some, and the use of a head as it was published. docs/reference/defaults.md states the rules.
 package finetune
 
 import (

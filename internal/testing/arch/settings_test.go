@@ -15,11 +15,13 @@ const trainingSetting = `(optimizer|schedule|groups|global_batch|lanes|epochs|st
 func TestOnlyTheResolverChoosesTrainingSettings(t *testing.T) {
 	free := regexp.MustCompile(`^(internal/(resolve|task|bench|gen|testing)|bench|examples)/`)
 	unused := map[string]string{
-		"internal/app/cli/modelcmd/precision.go": "the precision of predictions",
-		"internal/app/tuning/tuning.go":          "the user's flag --lr",
-		"pkg/model/file.go":                      "placeholders in a job that only predicts",
-		"pkg/model/pretrained.go":                "the precision of predictions",
-		"pkg/prepare/published.go":               "a placeholder in a job that only predicts",
+		"internal/app/cli/modelcmd/precision.go":  "the precision of predictions",
+		"internal/app/tuning/tuning.go":           "the user's flag --lr",
+		"internal/app/cli/modelcmd/import_use.go": "placeholders in a job that only predicts",
+		"pkg/model/precision.go":                  "reads the precision of a stored model",
+		"pkg/model/file.go":                       "placeholders in a job that only predicts",
+		"pkg/model/pretrained.go":                 "the precision of predictions",
+		"pkg/prepare/published.go":                "a placeholder in a job that only predicts",
 	}
 	exceptions := maps.Clone(unused)
 
