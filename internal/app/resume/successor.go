@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -185,7 +186,7 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 			why += ": " + err.Error()
 		}
 		switch {
-		case !maps.Equal(t.Job.Files, n.Job.Files) || os.WriteFile(t.path(jobFile), []byte(t.Job.Spec), 0o600) != nil:
+		case !maps.Equal(t.Job.Files, n.Job.Files) || os.WriteFile(t.path(jobFile), t.jobText(), 0o600) != nil:
 			advice = "with the job and its files as they were, train continues it, and --unfinished writes its model so far, which start.weights takes"
 		default:
 			advice = ways(t.path(jobFile))
@@ -195,4 +196,13 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
 		return
 	}
+}
+
+// jobText returns a job file that gets the defaults of the training again.
+func (t *Training) jobText() []byte {
+	var mark defaults.Mark
+	if n := len(t.Resolved); n > 0 {
+		mark.Version = defaults.MarkOf([]byte(t.Resolved[n-1])).Version
+	}
+	return mark.AddTo([]byte(t.Job.Spec))
 }

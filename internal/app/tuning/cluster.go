@@ -16,6 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -239,7 +241,12 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 	trials := "`lockstep searches " + id + "` shows its trials"
 	switch last.GetState() {
 	case pb.JobState_JOB_STATE_SUCCEEDED:
-		return t.conclude(&report, report.Best(), id)
+		best := report.Best()
+		if winner, err := c.Job(ctx, best.Job); err == nil { // otherwise it was deleted, and its defaults are unknown
+			versions := resolve.SearchVersions(defaults.MarkOf(winner.GetSpecYaml()).Version, false)
+			t.job = *t.job.WithDefaults(versions[0])
+		}
+		return t.conclude(&report, best, id)
 	case pb.JobState_JOB_STATE_CANCELLED:
 		return nil, usererr.Hint(fmt.Errorf("search %s was cancelled", id), trials)
 	}

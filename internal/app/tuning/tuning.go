@@ -18,7 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
@@ -201,9 +200,8 @@ func (t *Tuning) conclude(report *tune.Report, best *tune.Trial, id string) (*Re
 	if err != nil {
 		return nil, err
 	}
-	mark := defaults.Mark{Version: defaults.Of(t.job.Resolved).Version}
 	r := &Result{Search: id, Metric: t.Objective.Metric, Split: t.Objective.Split, Best: best, Result: t.Objective.Signed(best.Result), Job: t.Out,
-		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: mark.AddTo(resolve.Text(spec))}
+		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: resolve.Text(spec)}
 	if t.Out == "" {
 		return r, nil
 	}

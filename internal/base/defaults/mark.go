@@ -17,7 +17,7 @@ type Mark struct {
 
 const markPrefix = "# lockstep: "
 
-var markLine = regexp.MustCompile(`(?m)^` + markPrefix + `(resolved with )?defaults ([1-9]\d{0,3})[ \r]*$\n?`)
+var markLine = regexp.MustCompile(`(?m)^` + markPrefix + `(resolved with )?defaults ([1-9]\d{0,3})[ \r]*$`)
 
 // MarkOf returns the first mark in a job file.
 func MarkOf(text []byte) Mark {
@@ -43,6 +43,3 @@ func (m Mark) AddTo(text []byte) []byte {
 	}
 	return fmt.Appendf(nil, "%s\n%s%sdefaults %d\n", bytes.TrimSuffix(text, []byte("\n")), markPrefix, state, m.Version)
 }
-
-// Unmarked returns a job file without its mark.
-func Unmarked(text []byte) []byte { return markLine.ReplaceAll(text, nil) }

@@ -30,8 +30,5 @@ func FuzzMark(f *testing.F) {
 		if got := MarkOf(marked); got != cmp.Or(old, added) || !bytes.HasPrefix(marked, []byte(text)) {
 			t.Errorf("%q has the mark %+v", marked, got)
 		}
-		if plain := string(Unmarked(marked)); old.Version == 0 && plain != text && plain != text+"\n" {
-			t.Errorf("%q becomes %q", text, plain)
-		}
 	})
 }
