@@ -60,7 +60,11 @@ func TestRestatingASettingChangesNothingInSilence(t *testing.T) {
 				if s.Reason == "" {
 					t.Error("no reason")
 				}
-				restated := resolved(t, root, text, s.Path+"="+s.Value)
+				overrides := []string{s.Path + "=" + s.Value}
+				if s.Path == "loss.quantile.mean" { // it is refused without the levels
+					overrides = append(overrides, base.Spec.Copy("loss.quantile.quantiles").Override())
+				}
+				restated := resolved(t, root, text, overrides...)
 				changed, notes := changedPaths(base.Spec, restated.Spec), newNotes(base, restated)
 				for path := range changed {
 					if !slices.ContainsFunc(notes, func(note string) bool { return names(note, path) }) {

@@ -5,12 +5,20 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // Text returns a job as a file that keeps its version of the defaults, and says whether it is resolved.
 // Hashes are taken of Spec.Canonical, which lacks that mark.
 func Text(spec *job.Spec) []byte { return defaults.Of(spec).AddTo(spec.Canonical()) }
+
+// WithVersion returns a job that gets a version of the defaults for what it still leaves open.
+func WithVersion(spec *job.Spec, v defaults.Version) *job.Spec {
+	record := defaults.Of(spec)
+	record.Version = v
+	return draft.WithRecord(spec, record)
+}
 
 // markOf returns the mark by which a job is resolved.
 func markOf(spec *job.Spec) defaults.Mark {

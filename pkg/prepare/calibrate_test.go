@@ -20,7 +20,7 @@ func TestWhichClassifiersAreCalibrated(t *testing.T) {
 		"data.target=score;data.columns={text: text}":         false,
 		"data.train=many.csv":                                 false,
 		"data.train=many.csv;data.validation={fraction: 0.1}": true,
-		"groups=[];optimizer=adamw;global_batch=8;lanes=2":    false, // as an earlier release has resolved it
+		"groups=[];optimizer=adamw;global_batch=8;lanes=2":    true,
 		"model=auto":                     true,
 		"model=auto;data.train=many.csv": false,
 		"model={auto: {text_encoder: bert}};data.train=many.csv": true,

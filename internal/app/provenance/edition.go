@@ -4,6 +4,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -25,8 +26,8 @@ func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 		settings = append(settings, job.Setting{Path: "data.rules", Value: then})
 	}
 
-	if o := spec.Net.Optimizer; o.Kind == "muon" && o.Fields["lr"] == nil && !edition.TunedMuon.In(trainedIn) {
-		settings = append(settings, job.Setting{Path: "optimizer.muon.lr", Value: 0.004})
+	if trainedIn < edition.First {
+		spec = resolve.WithVersion(spec, defaults.Release06)
 	}
 	return spec.With(settings...)
 }

@@ -100,22 +100,11 @@ func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*jo
 		return nil, err
 	}
 
-	var set, unset []job.Setting
-	for _, s := range []job.Setting{{Path: "precision", Value: "float32"}, {Path: "calibrate", Value: false}} {
-		if !spec.Has(s.Path) {
-			set = append(set, s)
-			unset = append(unset, job.Setting{Path: s.Path})
-		}
-	}
-	if spec, err = spec.With(set...); err != nil {
-		return nil, err
-	}
-
 	j, err := n.resolveAsTrained(ctx, t, spec)
 	if err != nil {
 		return nil, err
 	}
-	return j.Spec.With(append(unset, spec.Copy("data.rules"))...)
+	return j.Spec.With(spec.Copy("data.rules"))
 }
 
 // resolveStored reads the data of a stored job. Its workers were fitted to the last cluster, so they are replaced.

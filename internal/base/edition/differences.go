@@ -14,7 +14,6 @@ const (
 	GroupNormScales
 	SingleRecordStatistics
 	LargeScores
-	TunedMuon
 
 	count
 )
@@ -75,11 +74,6 @@ func table() [count]row {
 			release: "0.7", until: 8,
 			change:  "log_softmax and kl_divergence normalize scores beyond ±16,384",
 			touches: func(j Job) bool { return j.Kinds["log_softmax"] || j.Kinds["kl_divergence"] },
-		},
-		TunedMuon: {
-			release: "0.7", until: 8, kept: true,
-			change:  "muon without a learning rate gets tuned settings, instead of the rate 0.004",
-			touches: func(j Job) bool { return j.Kinds["muon"] },
 		},
 	}
 }
