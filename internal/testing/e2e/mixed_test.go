@@ -3,7 +3,9 @@ package e2e
 import (
 	"encoding/json"
 	"math"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -68,7 +70,7 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5, 6]}}\n")
 	lockstep := commandsIn(t, dir)
-	hubtest.Write(t, dir, "old.yaml", strings.NewReplacer("precision: mixed\n", "", "calibrate: true\n", "").Replace(lockstep("validate job.yaml --resolved")))
+	hubtest.Write(t, dir, "old.yaml", regexp.MustCompile(`(?m)^(precision|calibrate|# lockstep): .*\n`).ReplaceAllString(lockstep("validate job.yaml --resolved"), ""))
 	loss := func(command string) float64 {
 		var r struct{ Loss, Result float64 }
 		noError(t, json.Unmarshal([]byte(lockstep(command+" --json")), &r))
@@ -83,10 +85,17 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 		{"eval --job old.yaml", "eval --job job.yaml"},
 		{"eval old.safetensors --job old.yaml", "eval old.safetensors --job job.yaml"},
 		{"eval wide.safetensors --job old.yaml --set precision=mixed", "eval wide.safetensors --job job.yaml"},
-		{"tune old.yaml --search search.yaml --study study.json", "tune job.yaml --search search.yaml --study study.json"},
 	} {
 		if want, got := loss(same[0]), loss(same[1]); got != want {
 			t.Errorf("%s gives %v, but %s gives %v", same[0], want, same[1], got)
 		}
+	}
+
+	want := loss("tune old.yaml --search search.yaml --study study.json")
+	study, err := os.ReadFile(filepath.Join(dir, "study.json"))
+	noError(t, err)
+	hubtest.Write(t, dir, "study.json", regexp.MustCompile(`"defaults": \d+,`).ReplaceAllString(string(study), "")) // as those releases wrote it
+	if got := loss("tune job.yaml --search search.yaml --study study.json"); got != want {
+		t.Errorf("the continued search gives %v, want %v", got, want)
 	}
 }
