@@ -66,6 +66,8 @@ func TestNothingAllocates(t *testing.T) {
 			},
 			"DropoutMask": func() { e.DropoutMask(x, 0.5, philox.Stream{}, 1) },
 			"optimisers":  func() { e.SGD(x, y, z, SGDStep{Momentum: 1}); e.Adam(x, y, z, u, AdamStep{}) },
+			"RMSprop":     func() { e.RMSProp(x, y, z, nil, u, RMSPropStep{Centred: true}) },
+			"Adadelta":    func() { e.Adadelta(x, y, z, u, AdadeltaStep{}) },
 			"Dequantise":  func() { e.Dequantise(x, where, 2); e.AddLane(q, 1, x) },
 			"sums":        func() { e.Dot(x, y); e.SumSquares(x); e.MaxAbs(x); e.Sum(x) },
 		} {

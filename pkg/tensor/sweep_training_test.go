@@ -4,6 +4,8 @@ func trainingSweeps() []sweep {
 	return []sweep{
 		{[]string{"SGD"}, 200, sweepSGD},
 		{[]string{"Adam"}, 150, sweepAdam},
+		{[]string{"RMSProp"}, 200, sweepRMSProp},
+		{[]string{"Adadelta"}, 150, sweepAdadelta},
 		{[]string{"LSTMForward", "LSTMBackward"}, 200, sweepLSTM},
 		{[]string{"GRUForward", "GRUBackward"}, 200, sweepGRU},
 		{[]string{"CopyStrided"}, 120, sweepCopyStrided},
@@ -63,6 +65,84 @@ func sweepAdam(c *trial) {
 		step := exact(s.Step).mul(first(i)).div(second(i).sqrt().mul(exact(s.Root)).add(exact(s.Epsilon)))
 		return exact(s.Shrink).mul(exact(wasW[i])).sub(step)
 	})
+}
+
+// squares draws an output whose elements are not negative.
+func (c *trial) squares(n int) []float32 {
+	v := c.out(n)
+	for i := range v {
+		v[i] = abs32(v[i])
+	}
+	copy(c.was(v), v)
+	return v
+}
+
+func sweepRMSProp(c *trial) {
+	n := c.length()
+	s := RMSPropStep{LR: 0.1, Decay: 0.01, Rho: 0.9, Rest: 0.1, Epsilon: 1e-3, Initial: 0.5, Momentum: 0.8 * float32(c.i%2), Centred: c.i%4 > 1}
+	w, g := c.out(n), c.in(n)
+	mean, m := c.out(n), c.out(n)
+	v := c.squares(n)
+	for i := range v { // a variance is not negative
+		v[i] += float32(2 * mean[i] * mean[i])
+	}
+	copy(c.was(v), v)
+	c.batch(n, func(from, to int) { c.e.RMSProp(w[from:to], v[from:to], mean[from:to], m[from:to], g[from:to], s) })
+
+	wasW, wasV := c.was(w), c.was(v)
+	wasMean, wasM := c.was(mean), c.was(m)
+	average := func(was float32, x num) num { return exact(s.Rho).mul(exact(was)).add(exact(s.Rest).mul(x)) }
+	gradient := func(i int) num { return exact(g[i]).add(exact(s.Decay).mul(exact(wasW[i]))) }
+	second := func(i int) num { return average(wasV[i], gradient(i).mul(gradient(i))) }
+	first := func(i int) num {
+		if !s.Centred {
+			return exact(wasMean[i])
+		}
+		return average(wasMean[i], gradient(i))
+	}
+	step := func(i int) num {
+		square := second(i).add(exact(s.Initial))
+		if s.Centred {
+			square = square.sub(first(i).mul(first(i)))
+		}
+		d := gradient(i).div(square.sqrt().add(exact(s.Epsilon)))
+		if s.Momentum == 0 {
+			return d
+		}
+		return exact(s.Momentum).mul(exact(wasM[i])).add(d)
+	}
+
+	c.check("v", v, 4, second)
+	c.check("mean", mean, 4, first)
+	c.check("m", m, 12, func(i int) num {
+		if s.Momentum == 0 {
+			return exact(wasM[i])
+		}
+		return step(i)
+	})
+	c.check("w", w, 12, func(i int) num { return exact(wasW[i]).sub(exact(s.LR).mul(step(i))) })
+}
+
+func sweepAdadelta(c *trial) {
+	n := c.length()
+	s := AdadeltaStep{LR: 0.5, Decay: 0.01, Rho: 0.9, Rest: 0.1, Epsilon: 1e-6}
+	w, g := c.out(n), c.in(n)
+	v, u := c.squares(n), c.squares(n)
+	c.batch(n, func(from, to int) { c.e.Adadelta(w[from:to], v[from:to], u[from:to], g[from:to], s) })
+
+	wasW := c.was(w)
+	wasV, wasU := c.was(v), c.was(u)
+	meanSquare := func(was float32, x num) num { return exact(s.Rho).mul(exact(was)).add(exact(s.Rest).mul(x.mul(x))) }
+	gradient := func(i int) num { return exact(g[i]).add(exact(s.Decay).mul(exact(wasW[i]))) }
+	second := func(i int) num { return meanSquare(wasV[i], gradient(i)) }
+	step := func(i int) num {
+		ratio := exact(wasU[i]).add(exact(s.Epsilon)).div(second(i).add(exact(s.Epsilon)))
+		return gradient(i).mul(ratio.sqrt())
+	}
+
+	c.check("v", v, 4, second)
+	c.check("u", u, 12, func(i int) num { return meanSquare(wasU[i], step(i)) })
+	c.check("w", w, 12, func(i int) num { return exact(wasW[i]).sub(exact(s.LR).mul(step(i))) })
 }
 
 // ofSigmoid returns the derivative of a sigmoid whose value is s.

@@ -335,6 +335,21 @@ func vecScaleSums_avx2(p *vector)
 func vecQuantizeSums_avx2(p *vector)
 
 //go:noescape
+func vecRMSProp_avx2(p *vector)
+
+//go:noescape
+func vecRMSPropM_avx2(p *vector)
+
+//go:noescape
+func vecRMSPropC_avx2(p *vector)
+
+//go:noescape
+func vecRMSPropCM_avx2(p *vector)
+
+//go:noescape
+func vecAdadelta_avx2(p *vector)
+
+//go:noescape
 func sum64_avx2(p *vector)
 
 //go:noescape
@@ -462,5 +477,10 @@ func vectors_avx2() vectors {
 		opBytesOfColumns:  vecBytesOfColumns_avx2,
 		opScaleSums:       vecScaleSums_avx2,
 		opQuantizeSums:    vecQuantizeSums_avx2,
+		opRMSProp:         vecRMSProp_avx2,
+		opRMSPropM:        vecRMSPropM_avx2,
+		opRMSPropC:        vecRMSPropC_avx2,
+		opRMSPropCM:       vecRMSPropCM_avx2,
+		opAdadelta:        vecAdadelta_avx2,
 	}
 }

@@ -16144,6 +16144,966 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecRMSProp_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecRMSProp_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 128(AX), Y3
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 88(AX), Y5
+	MOVQ         56(AX), R8
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y6
+	VMOVUPS    32(BX)(DX*1), Y7
+	VMOVUPS    (SI)(DX*1), Y8
+	VMOVUPS    32(SI)(DX*1), Y9
+	VMULPS     Y6, Y0, Y10
+	VMULPS     Y7, Y0, Y11
+	VADDPS     Y10, Y8, Y8
+	VADDPS     Y11, Y9, Y9
+	VMULPS     Y8, Y8, Y10
+	VMULPS     Y9, Y9, Y11
+	VMOVUPS    (DI)(DX*1), Y12
+	VMOVUPS    32(DI)(DX*1), Y13
+	VMULPS     Y12, Y1, Y12
+	VMULPS     Y13, Y1, Y13
+	VMULPS     Y10, Y2, Y10
+	VMULPS     Y11, Y2, Y11
+	VADDPS     Y10, Y12, Y10
+	VADDPS     Y11, Y13, Y11
+	VADDPS     Y3, Y10, Y12
+	VADDPS     Y3, Y11, Y13
+	VSQRTPS    Y12, Y12
+	VSQRTPS    Y13, Y13
+	VADDPS     Y4, Y12, Y12
+	VADDPS     Y4, Y13, Y13
+	VDIVPS     Y12, Y8, Y8
+	VDIVPS     Y13, Y9, Y9
+	VMULPS     Y8, Y5, Y8
+	VMULPS     Y9, Y5, Y9
+	VSUBPS     Y8, Y6, Y6
+	VSUBPS     Y9, Y7, Y7
+	VMOVUPS    Y10, (DI)(DX*1)
+	VMOVUPS    Y6, (R8)(DX*1)
+	VMOVUPS    Y11, 32(DI)(DX*1)
+	VMOVUPS    Y7, 32(R8)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y6
+	VMOVUPS    (SI)(DX*1), Y7
+	VMULPS     Y6, Y0, Y8
+	VADDPS     Y8, Y7, Y7
+	VMULPS     Y7, Y7, Y8
+	VMOVUPS    (DI)(DX*1), Y9
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y8, Y2, Y8
+	VADDPS     Y8, Y9, Y8
+	VADDPS     Y3, Y8, Y9
+	VSQRTPS    Y9, Y9
+	VADDPS     Y4, Y9, Y9
+	VDIVPS     Y9, Y7, Y7
+	VMULPS     Y7, Y5, Y7
+	VSUBPS     Y7, Y6, Y6
+	VMOVUPS    Y8, (DI)(DX*1)
+	VMOVUPS    Y6, (R8)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000008, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y6
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y6, Y7
+	VMASKMOVPS (SI)(DX*1), Y6, Y8
+	VMULPS     Y7, Y0, Y0
+	VADDPS     Y0, Y8, Y0
+	VMULPS     Y0, Y0, Y8
+	VMASKMOVPS (DI)(DX*1), Y6, Y9
+	VMULPS     Y9, Y1, Y1
+	VMULPS     Y8, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VADDPS     Y3, Y1, Y2
+	VSQRTPS    Y2, Y2
+	VADDPS     Y4, Y2, Y2
+	VDIVPS     Y2, Y0, Y0
+	VMULPS     Y0, Y5, Y0
+	VSUBPS     Y0, Y7, Y0
+	VMOVMSKPS  Y6, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part331Four
+	VMOVUPS    Y1, (CX)
+
+part331Four:
+	TESTL      $0x00000004, AX
+	JEQ        part331Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part331Two:
+	TESTL     $0x00000002, AX
+	JEQ       part331One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part331One:
+	TESTL  $0x00000001, AX
+	JEQ    part331None
+	VMOVSS X1, (CX)
+
+part331None:
+	VMOVMSKPS Y6, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part332Four
+	VMOVUPS   Y0, (CX)
+
+part332Four:
+	TESTL      $0x00000004, AX
+	JEQ        part332Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part332Two:
+	TESTL     $0x00000002, AX
+	JEQ       part332One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part332One:
+	TESTL  $0x00000001, AX
+	JEQ    part332None
+	VMOVSS X0, (CX)
+
+part332None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSPropM_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecRMSPropM_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 128(AX), Y3
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 136(AX), Y5
+	MOVQ         40(AX), R8
+	VBROADCASTSS 88(AX), Y6
+	MOVQ         56(AX), R9
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y7
+	VMOVUPS    (SI)(DX*1), Y8
+	VMULPS     Y7, Y0, Y9
+	VADDPS     Y9, Y8, Y8
+	VMULPS     Y8, Y8, Y9
+	VMOVUPS    (DI)(DX*1), Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VADDPS     Y3, Y9, Y10
+	VSQRTPS    Y10, Y10
+	VADDPS     Y4, Y10, Y10
+	VDIVPS     Y10, Y8, Y8
+	VMOVUPS    (R8)(DX*1), Y10
+	VMULPS     Y10, Y5, Y10
+	VADDPS     Y8, Y10, Y8
+	VMULPS     Y8, Y6, Y10
+	VSUBPS     Y10, Y7, Y7
+	VMOVUPS    Y9, (DI)(DX*1)
+	VMOVUPS    Y8, (R8)(DX*1)
+	VMOVUPS    Y7, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y7
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y7, Y8
+	VMASKMOVPS (SI)(DX*1), Y7, Y9
+	VMULPS     Y8, Y0, Y0
+	VADDPS     Y0, Y9, Y0
+	VMULPS     Y0, Y0, Y9
+	VMASKMOVPS (DI)(DX*1), Y7, Y10
+	VMULPS     Y10, Y1, Y1
+	VMULPS     Y9, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VADDPS     Y3, Y1, Y2
+	VSQRTPS    Y2, Y2
+	VADDPS     Y4, Y2, Y2
+	VDIVPS     Y2, Y0, Y0
+	VMASKMOVPS (R8)(DX*1), Y7, Y2
+	VMULPS     Y2, Y5, Y2
+	VADDPS     Y0, Y2, Y0
+	VMULPS     Y0, Y6, Y2
+	VSUBPS     Y2, Y8, Y2
+	VMOVMSKPS  Y7, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part333Four
+	VMOVUPS    Y1, (CX)
+
+part333Four:
+	TESTL      $0x00000004, AX
+	JEQ        part333Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part333Two:
+	TESTL     $0x00000002, AX
+	JEQ       part333One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part333One:
+	TESTL  $0x00000001, AX
+	JEQ    part333None
+	VMOVSS X1, (CX)
+
+part333None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part334Four
+	VMOVUPS   Y0, (CX)
+
+part334Four:
+	TESTL      $0x00000004, AX
+	JEQ        part334Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part334Two:
+	TESTL     $0x00000002, AX
+	JEQ       part334One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part334One:
+	TESTL  $0x00000001, AX
+	JEQ    part334None
+	VMOVSS X0, (CX)
+
+part334None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part335Four
+	VMOVUPS   Y0, (CX)
+
+part335Four:
+	TESTL      $0x00000004, AX
+	JEQ        part335Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part335Two:
+	TESTL     $0x00000002, AX
+	JEQ       part335One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part335One:
+	TESTL  $0x00000001, AX
+	JEQ    part335None
+	VMOVSS X0, (CX)
+
+part335None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSPropC_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecRMSPropC_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 128(AX), Y3
+	MOVQ         32(AX), R8
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 88(AX), Y5
+	MOVQ         56(AX), R9
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y6
+	VMOVUPS    (SI)(DX*1), Y7
+	VMULPS     Y6, Y0, Y8
+	VADDPS     Y8, Y7, Y7
+	VMULPS     Y7, Y7, Y8
+	VMOVUPS    (DI)(DX*1), Y9
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y8, Y2, Y8
+	VADDPS     Y8, Y9, Y8
+	VADDPS     Y3, Y8, Y9
+	VMOVUPS    (R8)(DX*1), Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y7, Y2, Y11
+	VADDPS     Y11, Y10, Y10
+	VMULPS     Y10, Y10, Y11
+	VSUBPS     Y11, Y9, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VMAXPS     Y9, Y11, Y9
+	VSQRTPS    Y9, Y9
+	VADDPS     Y4, Y9, Y9
+	VDIVPS     Y9, Y7, Y7
+	VMULPS     Y7, Y5, Y7
+	VSUBPS     Y7, Y6, Y6
+	VMOVUPS    Y8, (DI)(DX*1)
+	VMOVUPS    Y10, (R8)(DX*1)
+	VMOVUPS    Y6, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y6
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y6, Y7
+	VMASKMOVPS (SI)(DX*1), Y6, Y8
+	VMULPS     Y7, Y0, Y0
+	VADDPS     Y0, Y8, Y0
+	VMULPS     Y0, Y0, Y8
+	VMASKMOVPS (DI)(DX*1), Y6, Y9
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y8, Y2, Y8
+	VADDPS     Y8, Y9, Y8
+	VADDPS     Y3, Y8, Y3
+	VMASKMOVPS (R8)(DX*1), Y6, Y9
+	VMULPS     Y9, Y1, Y1
+	VMULPS     Y0, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y1, Y1, Y2
+	VSUBPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VSQRTPS    Y2, Y2
+	VADDPS     Y4, Y2, Y2
+	VDIVPS     Y2, Y0, Y0
+	VMULPS     Y0, Y5, Y0
+	VSUBPS     Y0, Y7, Y0
+	VMOVMSKPS  Y6, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y8, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part336Four
+	VMOVUPS    Y2, (CX)
+
+part336Four:
+	TESTL      $0x00000004, AX
+	JEQ        part336Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part336Two:
+	TESTL     $0x00000002, AX
+	JEQ       part336One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part336One:
+	TESTL  $0x00000001, AX
+	JEQ    part336None
+	VMOVSS X2, (CX)
+
+part336None:
+	VMOVMSKPS Y6, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part337Four
+	VMOVUPS   Y1, (CX)
+
+part337Four:
+	TESTL      $0x00000004, AX
+	JEQ        part337Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part337Two:
+	TESTL     $0x00000002, AX
+	JEQ       part337One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part337One:
+	TESTL  $0x00000001, AX
+	JEQ    part337None
+	VMOVSS X1, (CX)
+
+part337None:
+	VMOVMSKPS Y6, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part338Four
+	VMOVUPS   Y0, (CX)
+
+part338Four:
+	TESTL      $0x00000004, AX
+	JEQ        part338Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part338Two:
+	TESTL     $0x00000002, AX
+	JEQ       part338One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part338One:
+	TESTL  $0x00000001, AX
+	JEQ    part338None
+	VMOVSS X0, (CX)
+
+part338None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSPropCM_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecRMSPropCM_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 128(AX), Y3
+	MOVQ         32(AX), R8
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 136(AX), Y5
+	MOVQ         40(AX), R9
+	VBROADCASTSS 88(AX), Y6
+	MOVQ         56(AX), R10
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y7
+	VMOVUPS    (SI)(DX*1), Y8
+	VMULPS     Y7, Y0, Y9
+	VADDPS     Y9, Y8, Y8
+	VMULPS     Y8, Y8, Y9
+	VMOVUPS    (DI)(DX*1), Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VADDPS     Y3, Y9, Y10
+	VMOVUPS    (R8)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y8, Y2, Y12
+	VADDPS     Y12, Y11, Y11
+	VMULPS     Y11, Y11, Y12
+	VSUBPS     Y12, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VMAXPS     Y10, Y12, Y10
+	VSQRTPS    Y10, Y10
+	VADDPS     Y4, Y10, Y10
+	VDIVPS     Y10, Y8, Y8
+	VMOVUPS    (R9)(DX*1), Y10
+	VMULPS     Y10, Y5, Y10
+	VADDPS     Y8, Y10, Y8
+	VMULPS     Y8, Y6, Y10
+	VSUBPS     Y10, Y7, Y7
+	VMOVUPS    Y9, (DI)(DX*1)
+	VMOVUPS    Y11, (R8)(DX*1)
+	VMOVUPS    Y8, (R9)(DX*1)
+	VMOVUPS    Y7, (R10)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000008, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y7
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y7, Y8
+	VMASKMOVPS (SI)(DX*1), Y7, Y9
+	VMULPS     Y8, Y0, Y0
+	VADDPS     Y0, Y9, Y0
+	VMULPS     Y0, Y0, Y9
+	VMASKMOVPS (DI)(DX*1), Y7, Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VADDPS     Y3, Y9, Y3
+	VMASKMOVPS (R8)(DX*1), Y7, Y10
+	VMULPS     Y10, Y1, Y1
+	VMULPS     Y0, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y1, Y1, Y2
+	VSUBPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VSQRTPS    Y2, Y2
+	VADDPS     Y4, Y2, Y2
+	VDIVPS     Y2, Y0, Y0
+	VMASKMOVPS (R9)(DX*1), Y7, Y2
+	VMULPS     Y2, Y5, Y2
+	VADDPS     Y0, Y2, Y0
+	VMULPS     Y0, Y6, Y2
+	VSUBPS     Y2, Y8, Y2
+	VMOVMSKPS  Y7, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y9, Y3
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part339Four
+	VMOVUPS    Y3, (CX)
+
+part339Four:
+	TESTL      $0x00000004, AX
+	JEQ        part339Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part339Two:
+	TESTL     $0x00000002, AX
+	JEQ       part339One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part339One:
+	TESTL  $0x00000001, AX
+	JEQ    part339None
+	VMOVSS X3, (CX)
+
+part339None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part340Four
+	VMOVUPS   Y1, (CX)
+
+part340Four:
+	TESTL      $0x00000004, AX
+	JEQ        part340Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part340Two:
+	TESTL     $0x00000002, AX
+	JEQ       part340One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part340One:
+	TESTL  $0x00000001, AX
+	JEQ    part340None
+	VMOVSS X1, (CX)
+
+part340None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part341Four
+	VMOVUPS   Y0, (CX)
+
+part341Four:
+	TESTL      $0x00000004, AX
+	JEQ        part341Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part341Two:
+	TESTL     $0x00000002, AX
+	JEQ       part341One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part341One:
+	TESTL  $0x00000001, AX
+	JEQ    part341None
+	VMOVSS X0, (CX)
+
+part341None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part342Four
+	VMOVUPS   Y0, (CX)
+
+part342Four:
+	TESTL      $0x00000004, AX
+	JEQ        part342Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part342Two:
+	TESTL     $0x00000002, AX
+	JEQ       part342One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part342One:
+	TESTL  $0x00000001, AX
+	JEQ    part342None
+	VMOVSS X0, (CX)
+
+part342None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecAdadelta_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecAdadelta_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 112(AX), Y2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 120(AX), Y3
+	VBROADCASTSS 88(AX), Y4
+	MOVQ         56(AX), R9
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMULPS     Y5, Y0, Y7
+	VADDPS     Y7, Y6, Y6
+	VMULPS     Y6, Y6, Y7
+	VMOVUPS    (DI)(DX*1), Y8
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y7, Y2, Y7
+	VADDPS     Y7, Y8, Y7
+	VMOVUPS    (R8)(DX*1), Y8
+	VADDPS     Y3, Y8, Y9
+	VADDPS     Y3, Y7, Y10
+	VDIVPS     Y10, Y9, Y9
+	VSQRTPS    Y9, Y9
+	VMULPS     Y9, Y6, Y6
+	VMULPS     Y6, Y6, Y9
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y8, Y8
+	VMULPS     Y6, Y4, Y6
+	VSUBPS     Y6, Y5, Y5
+	VMOVUPS    Y7, (DI)(DX*1)
+	VMOVUPS    Y8, (R8)(DX*1)
+	VMOVUPS    Y5, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y5
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	VMASKMOVPS (SI)(DX*1), Y5, Y7
+	VMULPS     Y6, Y0, Y0
+	VADDPS     Y0, Y7, Y0
+	VMULPS     Y0, Y0, Y7
+	VMASKMOVPS (DI)(DX*1), Y5, Y8
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y7, Y2, Y7
+	VADDPS     Y7, Y8, Y7
+	VMASKMOVPS (R8)(DX*1), Y5, Y8
+	VADDPS     Y3, Y8, Y9
+	VADDPS     Y3, Y7, Y3
+	VDIVPS     Y3, Y9, Y3
+	VSQRTPS    Y3, Y3
+	VMULPS     Y3, Y0, Y0
+	VMULPS     Y0, Y0, Y3
+	VMULPS     Y8, Y1, Y1
+	VMULPS     Y3, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y0, Y4, Y0
+	VSUBPS     Y0, Y6, Y0
+	VMOVMSKPS  Y5, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y7, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part343Four
+	VMOVUPS    Y2, (CX)
+
+part343Four:
+	TESTL      $0x00000004, AX
+	JEQ        part343Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part343Two:
+	TESTL     $0x00000002, AX
+	JEQ       part343One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part343One:
+	TESTL  $0x00000001, AX
+	JEQ    part343None
+	VMOVSS X2, (CX)
+
+part343None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part344Four
+	VMOVUPS   Y1, (CX)
+
+part344Four:
+	TESTL      $0x00000004, AX
+	JEQ        part344Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part344Two:
+	TESTL     $0x00000002, AX
+	JEQ       part344One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part344One:
+	TESTL  $0x00000001, AX
+	JEQ    part344None
+	VMOVSS X1, (CX)
+
+part344None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part345Four
+	VMOVUPS   Y0, (CX)
+
+part345Four:
+	TESTL      $0x00000004, AX
+	JEQ        part345Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part345Two:
+	TESTL     $0x00000002, AX
+	JEQ       part345One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part345One:
+	TESTL  $0x00000001, AX
+	JEQ    part345None
+	VMOVSS X0, (CX)
+
+part345None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func sum64_avx2(p *vector)
 // Requires: AVX, MMX+
 TEXT ·sum64_avx2(SB), $0-8
@@ -16315,29 +17275,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part331Four
+	JEQ        part346Four
 	VMOVUPS    Y0, (CX)
 
-part331Four:
+part346Four:
 	TESTL      $0x00000004, AX
-	JEQ        part331Two
+	JEQ        part346Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part331Two:
+part346Two:
 	TESTL     $0x00000002, AX
-	JEQ       part331One
+	JEQ       part346One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part331One:
+part346One:
 	TESTL  $0x00000001, AX
-	JEQ    part331None
+	JEQ    part346None
 	VMOVSS X0, (CX)
 
-part331None:
+part346None:
 done:
 	VZEROUPPER
 	RET
@@ -16480,29 +17440,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part332Four
+	JEQ        part347Four
 	VMOVUPS    Y0, (CX)
 
-part332Four:
+part347Four:
 	TESTL      $0x00000004, AX
-	JEQ        part332Two
+	JEQ        part347Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part332Two:
+part347Two:
 	TESTL     $0x00000002, AX
-	JEQ       part332One
+	JEQ       part347One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part332One:
+part347One:
 	TESTL  $0x00000001, AX
-	JEQ    part332None
+	JEQ    part347None
 	VMOVSS X0, (CX)
 
-part332None:
+part347None:
 done:
 	VZEROUPPER
 	RET

@@ -335,6 +335,21 @@ func vecScaleSums_avx512(p *vector)
 func vecQuantizeSums_avx512(p *vector)
 
 //go:noescape
+func vecRMSProp_avx512(p *vector)
+
+//go:noescape
+func vecRMSPropM_avx512(p *vector)
+
+//go:noescape
+func vecRMSPropC_avx512(p *vector)
+
+//go:noescape
+func vecRMSPropCM_avx512(p *vector)
+
+//go:noescape
+func vecAdadelta_avx512(p *vector)
+
+//go:noescape
 func sum64_avx512(p *vector)
 
 //go:noescape
@@ -459,5 +474,10 @@ func vectors_avx512() vectors {
 		opBytesOfColumns:  vecBytesOfColumns_avx512,
 		opScaleSums:       vecScaleSums_avx512,
 		opQuantizeSums:    vecQuantizeSums_avx512,
+		opRMSProp:         vecRMSProp_avx512,
+		opRMSPropM:        vecRMSPropM_avx512,
+		opRMSPropC:        vecRMSPropC_avx512,
+		opRMSPropCM:       vecRMSPropCM_avx512,
+		opAdadelta:        vecAdadelta_avx512,
 	}
 }

@@ -334,6 +334,21 @@ func vecScaleSums_neon(p *vector)
 //go:noescape
 func vecQuantizeSums_neon(p *vector)
 
+//go:noescape
+func vecRMSProp_neon(p *vector)
+
+//go:noescape
+func vecRMSPropM_neon(p *vector)
+
+//go:noescape
+func vecRMSPropC_neon(p *vector)
+
+//go:noescape
+func vecRMSPropCM_neon(p *vector)
+
+//go:noescape
+func vecAdadelta_neon(p *vector)
+
 // vectors_neon lists the kernels.
 func vectors_neon() vectors {
 	return vectors{
@@ -447,5 +462,10 @@ func vectors_neon() vectors {
 		opBytesOfColumns:  vecBytesOfColumns_neon,
 		opScaleSums:       vecScaleSums_neon,
 		opQuantizeSums:    vecQuantizeSums_neon,
+		opRMSProp:         vecRMSProp_neon,
+		opRMSPropM:        vecRMSPropM_neon,
+		opRMSPropC:        vecRMSPropC_neon,
+		opRMSPropCM:       vecRMSPropCM_neon,
+		opAdadelta:        vecAdadelta_neon,
 	}
 }

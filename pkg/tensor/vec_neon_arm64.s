@@ -17988,6 +17988,902 @@ one:
 done:
 	RET
 
+// func vecRMSProp_neon(p *vector)
+TEXT ·vecRMSProp_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 128(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 120(R0), F4
+	VDUP V4.S[0], V4.S4
+	FMOVS 88(R0), F5
+	VDUP V5.S[0], V5.S4
+	MOVD 56(R0), R7
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F6
+	FMOVQ 16(R4), F7
+	FMOVQ 32(R4), F8
+	FMOVQ 48(R4), F9
+	FMOVQ 0(R5), F10
+	FMOVQ 16(R5), F11
+	FMOVQ 32(R5), F12
+	FMOVQ 48(R5), F13
+	WORD $0x6e26dc0e // fmul v14.4s, v0.4s, v6.4s
+	WORD $0x6e27dc0f // fmul v15.4s, v0.4s, v7.4s
+	WORD $0x6e28dc10 // fmul v16.4s, v0.4s, v8.4s
+	WORD $0x6e29dc11 // fmul v17.4s, v0.4s, v9.4s
+	WORD $0x4e2ed54e // fadd v14.4s, v10.4s, v14.4s
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x6e2eddcd // fmul v13.4s, v14.4s, v14.4s
+	WORD $0x6e2fddec // fmul v12.4s, v15.4s, v15.4s
+	WORD $0x6e30de0b // fmul v11.4s, v16.4s, v16.4s
+	WORD $0x6e31de2a // fmul v10.4s, v17.4s, v17.4s
+	FMOVQ 0(R6), F18
+	FMOVQ 16(R6), F19
+	FMOVQ 32(R6), F20
+	FMOVQ 48(R6), F21
+	WORD $0x6e32dc32 // fmul v18.4s, v1.4s, v18.4s
+	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
+	WORD $0x6e34dc34 // fmul v20.4s, v1.4s, v20.4s
+	WORD $0x6e35dc35 // fmul v21.4s, v1.4s, v21.4s
+	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
+	WORD $0x6e2cdc4c // fmul v12.4s, v2.4s, v12.4s
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2dd64d // fadd v13.4s, v18.4s, v13.4s
+	WORD $0x4e2cd66c // fadd v12.4s, v19.4s, v12.4s
+	WORD $0x4e2bd68b // fadd v11.4s, v20.4s, v11.4s
+	WORD $0x4e2ad6aa // fadd v10.4s, v21.4s, v10.4s
+	WORD $0x4e23d5b5 // fadd v21.4s, v13.4s, v3.4s
+	WORD $0x4e23d594 // fadd v20.4s, v12.4s, v3.4s
+	WORD $0x4e23d573 // fadd v19.4s, v11.4s, v3.4s
+	WORD $0x4e23d552 // fadd v18.4s, v10.4s, v3.4s
+	WORD $0x6ea1fab5 // fsqrt v21.4s, v21.4s
+	WORD $0x6ea1fa94 // fsqrt v20.4s, v20.4s
+	WORD $0x6ea1fa73 // fsqrt v19.4s, v19.4s
+	WORD $0x6ea1fa52 // fsqrt v18.4s, v18.4s
+	WORD $0x4e24d6b5 // fadd v21.4s, v21.4s, v4.4s
+	WORD $0x4e24d694 // fadd v20.4s, v20.4s, v4.4s
+	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
+	WORD $0x4e24d652 // fadd v18.4s, v18.4s, v4.4s
+	WORD $0x6e35fdd5 // fdiv v21.4s, v14.4s, v21.4s
+	WORD $0x6e34fdf4 // fdiv v20.4s, v15.4s, v20.4s
+	WORD $0x6e33fe13 // fdiv v19.4s, v16.4s, v19.4s
+	WORD $0x6e32fe32 // fdiv v18.4s, v17.4s, v18.4s
+	WORD $0x6e35dcb5 // fmul v21.4s, v5.4s, v21.4s
+	WORD $0x6e34dcb4 // fmul v20.4s, v5.4s, v20.4s
+	WORD $0x6e33dcb3 // fmul v19.4s, v5.4s, v19.4s
+	WORD $0x6e32dcb2 // fmul v18.4s, v5.4s, v18.4s
+	WORD $0x4eb5d4d5 // fsub v21.4s, v6.4s, v21.4s
+	WORD $0x4eb4d4f4 // fsub v20.4s, v7.4s, v20.4s
+	WORD $0x4eb3d513 // fsub v19.4s, v8.4s, v19.4s
+	WORD $0x4eb2d532 // fsub v18.4s, v9.4s, v18.4s
+	FMOVQ F13, 0(R6)
+	FMOVQ F21, 0(R7)
+	FMOVQ F12, 16(R6)
+	FMOVQ F20, 16(R7)
+	FMOVQ F11, 32(R6)
+	FMOVQ F19, 32(R7)
+	FMOVQ F10, 48(R6)
+	FMOVQ F18, 48(R7)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F18
+	FMOVQ 0(R5), F10
+	WORD $0x6e32dc13 // fmul v19.4s, v0.4s, v18.4s
+	WORD $0x4e33d553 // fadd v19.4s, v10.4s, v19.4s
+	WORD $0x6e33de6a // fmul v10.4s, v19.4s, v19.4s
+	FMOVQ 0(R6), F11
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2ad56a // fadd v10.4s, v11.4s, v10.4s
+	WORD $0x4e23d54b // fadd v11.4s, v10.4s, v3.4s
+	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
+	WORD $0x4e24d56b // fadd v11.4s, v11.4s, v4.4s
+	WORD $0x6e2bfe6b // fdiv v11.4s, v19.4s, v11.4s
+	WORD $0x6e2bdcab // fmul v11.4s, v5.4s, v11.4s
+	WORD $0x4eabd64b // fsub v11.4s, v18.4s, v11.4s
+	FMOVQ F10, 0(R6)
+	FMOVQ F11, 0(R7)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F11
+	FMOVS 0(R5), F10
+	WORD $0x6e2bdc12 // fmul v18.4s, v0.4s, v11.4s
+	WORD $0x4e32d552 // fadd v18.4s, v10.4s, v18.4s
+	WORD $0x6e32de4a // fmul v10.4s, v18.4s, v18.4s
+	FMOVS 0(R6), F19
+	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2ad66a // fadd v10.4s, v19.4s, v10.4s
+	WORD $0x4e23d553 // fadd v19.4s, v10.4s, v3.4s
+	WORD $0x6ea1fa73 // fsqrt v19.4s, v19.4s
+	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
+	WORD $0x6e33fe53 // fdiv v19.4s, v18.4s, v19.4s
+	WORD $0x6e33dcb3 // fmul v19.4s, v5.4s, v19.4s
+	WORD $0x4eb3d573 // fsub v19.4s, v11.4s, v19.4s
+	FMOVS F10, 0(R6)
+	FMOVS F19, 0(R7)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRMSPropM_neon(p *vector)
+TEXT ·vecRMSPropM_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 128(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 120(R0), F4
+	VDUP V4.S[0], V4.S4
+	FMOVS 136(R0), F5
+	VDUP V5.S[0], V5.S4
+	MOVD 40(R0), R7
+	FMOVS 88(R0), F6
+	VDUP V6.S[0], V6.S4
+	MOVD 56(R0), R8
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F7
+	FMOVQ 16(R4), F8
+	FMOVQ 32(R4), F9
+	FMOVQ 48(R4), F10
+	FMOVQ 0(R5), F11
+	FMOVQ 16(R5), F12
+	FMOVQ 32(R5), F13
+	FMOVQ 48(R5), F14
+	WORD $0x6e27dc0f // fmul v15.4s, v0.4s, v7.4s
+	WORD $0x6e28dc10 // fmul v16.4s, v0.4s, v8.4s
+	WORD $0x6e29dc11 // fmul v17.4s, v0.4s, v9.4s
+	WORD $0x6e2adc12 // fmul v18.4s, v0.4s, v10.4s
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x4e32d5d2 // fadd v18.4s, v14.4s, v18.4s
+	WORD $0x6e2fddee // fmul v14.4s, v15.4s, v15.4s
+	WORD $0x6e30de0d // fmul v13.4s, v16.4s, v16.4s
+	WORD $0x6e31de2c // fmul v12.4s, v17.4s, v17.4s
+	WORD $0x6e32de4b // fmul v11.4s, v18.4s, v18.4s
+	FMOVQ 0(R6), F19
+	FMOVQ 16(R6), F20
+	FMOVQ 32(R6), F21
+	FMOVQ 48(R6), F22
+	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
+	WORD $0x6e34dc34 // fmul v20.4s, v1.4s, v20.4s
+	WORD $0x6e35dc35 // fmul v21.4s, v1.4s, v21.4s
+	WORD $0x6e36dc36 // fmul v22.4s, v1.4s, v22.4s
+	WORD $0x6e2edc4e // fmul v14.4s, v2.4s, v14.4s
+	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
+	WORD $0x6e2cdc4c // fmul v12.4s, v2.4s, v12.4s
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
+	WORD $0x4e2ed66e // fadd v14.4s, v19.4s, v14.4s
+	WORD $0x4e2dd68d // fadd v13.4s, v20.4s, v13.4s
+	WORD $0x4e2cd6ac // fadd v12.4s, v21.4s, v12.4s
+	WORD $0x4e2bd6cb // fadd v11.4s, v22.4s, v11.4s
+	WORD $0x4e23d5d6 // fadd v22.4s, v14.4s, v3.4s
+	WORD $0x4e23d5b5 // fadd v21.4s, v13.4s, v3.4s
+	WORD $0x4e23d594 // fadd v20.4s, v12.4s, v3.4s
+	WORD $0x4e23d573 // fadd v19.4s, v11.4s, v3.4s
+	WORD $0x6ea1fad6 // fsqrt v22.4s, v22.4s
+	WORD $0x6ea1fab5 // fsqrt v21.4s, v21.4s
+	WORD $0x6ea1fa94 // fsqrt v20.4s, v20.4s
+	WORD $0x6ea1fa73 // fsqrt v19.4s, v19.4s
+	WORD $0x4e24d6d6 // fadd v22.4s, v22.4s, v4.4s
+	WORD $0x4e24d6b5 // fadd v21.4s, v21.4s, v4.4s
+	WORD $0x4e24d694 // fadd v20.4s, v20.4s, v4.4s
+	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
+	WORD $0x6e36fdf6 // fdiv v22.4s, v15.4s, v22.4s
+	WORD $0x6e35fe15 // fdiv v21.4s, v16.4s, v21.4s
+	WORD $0x6e34fe34 // fdiv v20.4s, v17.4s, v20.4s
+	WORD $0x6e33fe53 // fdiv v19.4s, v18.4s, v19.4s
+	FMOVQ 0(R7), F18
+	FMOVQ 16(R7), F17
+	FMOVQ 32(R7), F16
+	FMOVQ 48(R7), F15
+	WORD $0x6e32dcb2 // fmul v18.4s, v5.4s, v18.4s
+	WORD $0x6e31dcb1 // fmul v17.4s, v5.4s, v17.4s
+	WORD $0x6e30dcb0 // fmul v16.4s, v5.4s, v16.4s
+	WORD $0x6e2fdcaf // fmul v15.4s, v5.4s, v15.4s
+	WORD $0x4e36d656 // fadd v22.4s, v18.4s, v22.4s
+	WORD $0x4e35d635 // fadd v21.4s, v17.4s, v21.4s
+	WORD $0x4e34d614 // fadd v20.4s, v16.4s, v20.4s
+	WORD $0x4e33d5f3 // fadd v19.4s, v15.4s, v19.4s
+	WORD $0x6e36dccf // fmul v15.4s, v6.4s, v22.4s
+	WORD $0x6e35dcd0 // fmul v16.4s, v6.4s, v21.4s
+	WORD $0x6e34dcd1 // fmul v17.4s, v6.4s, v20.4s
+	WORD $0x6e33dcd2 // fmul v18.4s, v6.4s, v19.4s
+	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
+	WORD $0x4eb0d510 // fsub v16.4s, v8.4s, v16.4s
+	WORD $0x4eb1d531 // fsub v17.4s, v9.4s, v17.4s
+	WORD $0x4eb2d552 // fsub v18.4s, v10.4s, v18.4s
+	FMOVQ F14, 0(R6)
+	FMOVQ F22, 0(R7)
+	FMOVQ F15, 0(R8)
+	FMOVQ F13, 16(R6)
+	FMOVQ F21, 16(R7)
+	FMOVQ F16, 16(R8)
+	FMOVQ F12, 32(R6)
+	FMOVQ F20, 32(R7)
+	FMOVQ F17, 32(R8)
+	FMOVQ F11, 48(R6)
+	FMOVQ F19, 48(R7)
+	FMOVQ F18, 48(R8)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $64, R8
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F18
+	FMOVQ 0(R5), F19
+	WORD $0x6e32dc0b // fmul v11.4s, v0.4s, v18.4s
+	WORD $0x4e2bd66b // fadd v11.4s, v19.4s, v11.4s
+	WORD $0x6e2bdd73 // fmul v19.4s, v11.4s, v11.4s
+	FMOVQ 0(R6), F17
+	WORD $0x6e31dc31 // fmul v17.4s, v1.4s, v17.4s
+	WORD $0x6e33dc53 // fmul v19.4s, v2.4s, v19.4s
+	WORD $0x4e33d633 // fadd v19.4s, v17.4s, v19.4s
+	WORD $0x4e23d671 // fadd v17.4s, v19.4s, v3.4s
+	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
+	WORD $0x4e24d631 // fadd v17.4s, v17.4s, v4.4s
+	WORD $0x6e31fd71 // fdiv v17.4s, v11.4s, v17.4s
+	FMOVQ 0(R7), F11
+	WORD $0x6e2bdcab // fmul v11.4s, v5.4s, v11.4s
+	WORD $0x4e31d571 // fadd v17.4s, v11.4s, v17.4s
+	WORD $0x6e31dccb // fmul v11.4s, v6.4s, v17.4s
+	WORD $0x4eabd64b // fsub v11.4s, v18.4s, v11.4s
+	FMOVQ F19, 0(R6)
+	FMOVQ F17, 0(R7)
+	FMOVQ F11, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F11
+	FMOVS 0(R5), F17
+	WORD $0x6e2bdc13 // fmul v19.4s, v0.4s, v11.4s
+	WORD $0x4e33d633 // fadd v19.4s, v17.4s, v19.4s
+	WORD $0x6e33de71 // fmul v17.4s, v19.4s, v19.4s
+	FMOVS 0(R6), F18
+	WORD $0x6e32dc32 // fmul v18.4s, v1.4s, v18.4s
+	WORD $0x6e31dc51 // fmul v17.4s, v2.4s, v17.4s
+	WORD $0x4e31d651 // fadd v17.4s, v18.4s, v17.4s
+	WORD $0x4e23d632 // fadd v18.4s, v17.4s, v3.4s
+	WORD $0x6ea1fa52 // fsqrt v18.4s, v18.4s
+	WORD $0x4e24d652 // fadd v18.4s, v18.4s, v4.4s
+	WORD $0x6e32fe72 // fdiv v18.4s, v19.4s, v18.4s
+	FMOVS 0(R7), F19
+	WORD $0x6e33dcb3 // fmul v19.4s, v5.4s, v19.4s
+	WORD $0x4e32d672 // fadd v18.4s, v19.4s, v18.4s
+	WORD $0x6e32dcd3 // fmul v19.4s, v6.4s, v18.4s
+	WORD $0x4eb3d573 // fsub v19.4s, v11.4s, v19.4s
+	FMOVS F17, 0(R6)
+	FMOVS F18, 0(R7)
+	FMOVS F19, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRMSPropC_neon(p *vector)
+TEXT ·vecRMSPropC_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 128(R0), F3
+	VDUP V3.S[0], V3.S4
+	MOVD 32(R0), R7
+	FMOVS 120(R0), F4
+	VDUP V4.S[0], V4.S4
+	FMOVS 88(R0), F5
+	VDUP V5.S[0], V5.S4
+	MOVD 56(R0), R8
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F6
+	FMOVQ 16(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	WORD $0x6e26dc0a // fmul v10.4s, v0.4s, v6.4s
+	WORD $0x6e27dc0b // fmul v11.4s, v0.4s, v7.4s
+	WORD $0x4e2ad50a // fadd v10.4s, v8.4s, v10.4s
+	WORD $0x4e2bd52b // fadd v11.4s, v9.4s, v11.4s
+	WORD $0x6e2add49 // fmul v9.4s, v10.4s, v10.4s
+	WORD $0x6e2bdd68 // fmul v8.4s, v11.4s, v11.4s
+	FMOVQ 0(R6), F12
+	FMOVQ 16(R6), F13
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
+	WORD $0x4e29d589 // fadd v9.4s, v12.4s, v9.4s
+	WORD $0x4e28d5a8 // fadd v8.4s, v13.4s, v8.4s
+	WORD $0x4e23d52d // fadd v13.4s, v9.4s, v3.4s
+	WORD $0x4e23d50c // fadd v12.4s, v8.4s, v3.4s
+	FMOVQ 0(R7), F14
+	FMOVQ 16(R7), F15
+	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e2adc50 // fmul v16.4s, v2.4s, v10.4s
+	WORD $0x6e2bdc51 // fmul v17.4s, v2.4s, v11.4s
+	WORD $0x4e30d5d0 // fadd v16.4s, v14.4s, v16.4s
+	WORD $0x4e31d5f1 // fadd v17.4s, v15.4s, v17.4s
+	WORD $0x6e30de0f // fmul v15.4s, v16.4s, v16.4s
+	WORD $0x6e31de2e // fmul v14.4s, v17.4s, v17.4s
+	WORD $0x4eafd5af // fsub v15.4s, v13.4s, v15.4s
+	WORD $0x4eaed58e // fsub v14.4s, v12.4s, v14.4s
+	FMOVQ 432(R3), F12
+	WORD $0x6eafe58d // fcmgt v13.4s, v12.4s, v15.4s
+	VBSL V15.B16, V12.B16, V13.B16
+	WORD $0x6eaee58f // fcmgt v15.4s, v12.4s, v14.4s
+	VBSL V14.B16, V12.B16, V15.B16
+	WORD $0x6ea1f9ad // fsqrt v13.4s, v13.4s
+	WORD $0x6ea1f9ef // fsqrt v15.4s, v15.4s
+	WORD $0x4e24d5ad // fadd v13.4s, v13.4s, v4.4s
+	WORD $0x4e24d5ef // fadd v15.4s, v15.4s, v4.4s
+	WORD $0x6e2dfd4d // fdiv v13.4s, v10.4s, v13.4s
+	WORD $0x6e2ffd6f // fdiv v15.4s, v11.4s, v15.4s
+	WORD $0x6e2ddcad // fmul v13.4s, v5.4s, v13.4s
+	WORD $0x6e2fdcaf // fmul v15.4s, v5.4s, v15.4s
+	WORD $0x4eadd4cd // fsub v13.4s, v6.4s, v13.4s
+	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
+	FMOVQ F9, 0(R6)
+	FMOVQ F16, 0(R7)
+	FMOVQ F13, 0(R8)
+	FMOVQ F8, 16(R6)
+	FMOVQ F17, 16(R7)
+	FMOVQ F15, 16(R8)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F15
+	FMOVQ 0(R5), F17
+	WORD $0x6e2fdc08 // fmul v8.4s, v0.4s, v15.4s
+	WORD $0x4e28d628 // fadd v8.4s, v17.4s, v8.4s
+	WORD $0x6e28dd11 // fmul v17.4s, v8.4s, v8.4s
+	FMOVQ 0(R6), F13
+	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
+	WORD $0x6e31dc51 // fmul v17.4s, v2.4s, v17.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x4e23d62d // fadd v13.4s, v17.4s, v3.4s
+	FMOVQ 0(R7), F16
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e28dc49 // fmul v9.4s, v2.4s, v8.4s
+	WORD $0x4e29d609 // fadd v9.4s, v16.4s, v9.4s
+	WORD $0x6e29dd30 // fmul v16.4s, v9.4s, v9.4s
+	WORD $0x4eb0d5b0 // fsub v16.4s, v13.4s, v16.4s
+	FMOVQ 432(R3), F13
+	WORD $0x6eb0e5a7 // fcmgt v7.4s, v13.4s, v16.4s
+	VBSL V16.B16, V13.B16, V7.B16
+	WORD $0x6ea1f8e7 // fsqrt v7.4s, v7.4s
+	WORD $0x4e24d4e7 // fadd v7.4s, v7.4s, v4.4s
+	WORD $0x6e27fd07 // fdiv v7.4s, v8.4s, v7.4s
+	WORD $0x6e27dca7 // fmul v7.4s, v5.4s, v7.4s
+	WORD $0x4ea7d5e7 // fsub v7.4s, v15.4s, v7.4s
+	FMOVQ F17, 0(R6)
+	FMOVQ F9, 0(R7)
+	FMOVQ F7, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F7
+	FMOVS 0(R5), F9
+	WORD $0x6e27dc11 // fmul v17.4s, v0.4s, v7.4s
+	WORD $0x4e31d531 // fadd v17.4s, v9.4s, v17.4s
+	WORD $0x6e31de29 // fmul v9.4s, v17.4s, v17.4s
+	FMOVS 0(R6), F15
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x4e29d5e9 // fadd v9.4s, v15.4s, v9.4s
+	WORD $0x4e23d52f // fadd v15.4s, v9.4s, v3.4s
+	FMOVS 0(R7), F8
+	WORD $0x6e28dc28 // fmul v8.4s, v1.4s, v8.4s
+	WORD $0x6e31dc4d // fmul v13.4s, v2.4s, v17.4s
+	WORD $0x4e2dd50d // fadd v13.4s, v8.4s, v13.4s
+	WORD $0x6e2ddda8 // fmul v8.4s, v13.4s, v13.4s
+	WORD $0x4ea8d5e8 // fsub v8.4s, v15.4s, v8.4s
+	FMOVQ 432(R3), F15
+	WORD $0x6ea8e5f0 // fcmgt v16.4s, v15.4s, v8.4s
+	VBSL V8.B16, V15.B16, V16.B16
+	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
+	WORD $0x4e24d610 // fadd v16.4s, v16.4s, v4.4s
+	WORD $0x6e30fe30 // fdiv v16.4s, v17.4s, v16.4s
+	WORD $0x6e30dcb0 // fmul v16.4s, v5.4s, v16.4s
+	WORD $0x4eb0d4f0 // fsub v16.4s, v7.4s, v16.4s
+	FMOVS F9, 0(R6)
+	FMOVS F13, 0(R7)
+	FMOVS F16, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRMSPropCM_neon(p *vector)
+TEXT ·vecRMSPropCM_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 128(R0), F3
+	VDUP V3.S[0], V3.S4
+	MOVD 32(R0), R7
+	FMOVS 120(R0), F4
+	VDUP V4.S[0], V4.S4
+	FMOVS 136(R0), F5
+	VDUP V5.S[0], V5.S4
+	MOVD 40(R0), R8
+	FMOVS 88(R0), F6
+	VDUP V6.S[0], V6.S4
+	MOVD 56(R0), R9
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F7
+	FMOVQ 16(R4), F8
+	FMOVQ 0(R5), F9
+	FMOVQ 16(R5), F10
+	WORD $0x6e27dc0b // fmul v11.4s, v0.4s, v7.4s
+	WORD $0x6e28dc0c // fmul v12.4s, v0.4s, v8.4s
+	WORD $0x4e2bd52b // fadd v11.4s, v9.4s, v11.4s
+	WORD $0x4e2cd54c // fadd v12.4s, v10.4s, v12.4s
+	WORD $0x6e2bdd6a // fmul v10.4s, v11.4s, v11.4s
+	WORD $0x6e2cdd89 // fmul v9.4s, v12.4s, v12.4s
+	FMOVQ 0(R6), F13
+	FMOVQ 16(R6), F14
+	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
+	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x4e2ad5aa // fadd v10.4s, v13.4s, v10.4s
+	WORD $0x4e29d5c9 // fadd v9.4s, v14.4s, v9.4s
+	WORD $0x4e23d54e // fadd v14.4s, v10.4s, v3.4s
+	WORD $0x4e23d52d // fadd v13.4s, v9.4s, v3.4s
+	FMOVQ 0(R7), F15
+	FMOVQ 16(R7), F16
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e2bdc51 // fmul v17.4s, v2.4s, v11.4s
+	WORD $0x6e2cdc52 // fmul v18.4s, v2.4s, v12.4s
+	WORD $0x4e31d5f1 // fadd v17.4s, v15.4s, v17.4s
+	WORD $0x4e32d612 // fadd v18.4s, v16.4s, v18.4s
+	WORD $0x6e31de30 // fmul v16.4s, v17.4s, v17.4s
+	WORD $0x6e32de4f // fmul v15.4s, v18.4s, v18.4s
+	WORD $0x4eb0d5d0 // fsub v16.4s, v14.4s, v16.4s
+	WORD $0x4eafd5af // fsub v15.4s, v13.4s, v15.4s
+	FMOVQ 432(R3), F13
+	WORD $0x6eb0e5ae // fcmgt v14.4s, v13.4s, v16.4s
+	VBSL V16.B16, V13.B16, V14.B16
+	WORD $0x6eafe5b0 // fcmgt v16.4s, v13.4s, v15.4s
+	VBSL V15.B16, V13.B16, V16.B16
+	WORD $0x6ea1f9ce // fsqrt v14.4s, v14.4s
+	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
+	WORD $0x4e24d5ce // fadd v14.4s, v14.4s, v4.4s
+	WORD $0x4e24d610 // fadd v16.4s, v16.4s, v4.4s
+	WORD $0x6e2efd6e // fdiv v14.4s, v11.4s, v14.4s
+	WORD $0x6e30fd90 // fdiv v16.4s, v12.4s, v16.4s
+	FMOVQ 0(R8), F12
+	FMOVQ 16(R8), F11
+	WORD $0x6e2cdcac // fmul v12.4s, v5.4s, v12.4s
+	WORD $0x6e2bdcab // fmul v11.4s, v5.4s, v11.4s
+	WORD $0x4e2ed58e // fadd v14.4s, v12.4s, v14.4s
+	WORD $0x4e30d570 // fadd v16.4s, v11.4s, v16.4s
+	WORD $0x6e2edccb // fmul v11.4s, v6.4s, v14.4s
+	WORD $0x6e30dccc // fmul v12.4s, v6.4s, v16.4s
+	WORD $0x4eabd4eb // fsub v11.4s, v7.4s, v11.4s
+	WORD $0x4eacd50c // fsub v12.4s, v8.4s, v12.4s
+	FMOVQ F10, 0(R6)
+	FMOVQ F17, 0(R7)
+	FMOVQ F14, 0(R8)
+	FMOVQ F11, 0(R9)
+	FMOVQ F9, 16(R6)
+	FMOVQ F18, 16(R7)
+	FMOVQ F16, 16(R8)
+	FMOVQ F12, 16(R9)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $32, R9
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F12
+	FMOVQ 0(R5), F16
+	WORD $0x6e2cdc12 // fmul v18.4s, v0.4s, v12.4s
+	WORD $0x4e32d612 // fadd v18.4s, v16.4s, v18.4s
+	WORD $0x6e32de50 // fmul v16.4s, v18.4s, v18.4s
+	FMOVQ 0(R6), F9
+	WORD $0x6e29dc29 // fmul v9.4s, v1.4s, v9.4s
+	WORD $0x6e30dc50 // fmul v16.4s, v2.4s, v16.4s
+	WORD $0x4e30d530 // fadd v16.4s, v9.4s, v16.4s
+	WORD $0x4e23d609 // fadd v9.4s, v16.4s, v3.4s
+	FMOVQ 0(R7), F11
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e32dc4e // fmul v14.4s, v2.4s, v18.4s
+	WORD $0x4e2ed56e // fadd v14.4s, v11.4s, v14.4s
+	WORD $0x6e2eddcb // fmul v11.4s, v14.4s, v14.4s
+	WORD $0x4eabd52b // fsub v11.4s, v9.4s, v11.4s
+	FMOVQ 432(R3), F9
+	WORD $0x6eabe531 // fcmgt v17.4s, v9.4s, v11.4s
+	VBSL V11.B16, V9.B16, V17.B16
+	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
+	WORD $0x4e24d631 // fadd v17.4s, v17.4s, v4.4s
+	WORD $0x6e31fe51 // fdiv v17.4s, v18.4s, v17.4s
+	FMOVQ 0(R8), F18
+	WORD $0x6e32dcb2 // fmul v18.4s, v5.4s, v18.4s
+	WORD $0x4e31d651 // fadd v17.4s, v18.4s, v17.4s
+	WORD $0x6e31dcd2 // fmul v18.4s, v6.4s, v17.4s
+	WORD $0x4eb2d592 // fsub v18.4s, v12.4s, v18.4s
+	FMOVQ F16, 0(R6)
+	FMOVQ F14, 0(R7)
+	FMOVQ F17, 0(R8)
+	FMOVQ F18, 0(R9)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $16, R9
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F18
+	FMOVS 0(R5), F17
+	WORD $0x6e32dc0e // fmul v14.4s, v0.4s, v18.4s
+	WORD $0x4e2ed62e // fadd v14.4s, v17.4s, v14.4s
+	WORD $0x6e2eddd1 // fmul v17.4s, v14.4s, v14.4s
+	FMOVS 0(R6), F16
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e31dc51 // fmul v17.4s, v2.4s, v17.4s
+	WORD $0x4e31d611 // fadd v17.4s, v16.4s, v17.4s
+	WORD $0x4e23d630 // fadd v16.4s, v17.4s, v3.4s
+	FMOVS 0(R7), F12
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e2edc49 // fmul v9.4s, v2.4s, v14.4s
+	WORD $0x4e29d589 // fadd v9.4s, v12.4s, v9.4s
+	WORD $0x6e29dd2c // fmul v12.4s, v9.4s, v9.4s
+	WORD $0x4eacd60c // fsub v12.4s, v16.4s, v12.4s
+	FMOVQ 432(R3), F16
+	WORD $0x6eace60b // fcmgt v11.4s, v16.4s, v12.4s
+	VBSL V12.B16, V16.B16, V11.B16
+	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
+	WORD $0x4e24d56b // fadd v11.4s, v11.4s, v4.4s
+	WORD $0x6e2bfdcb // fdiv v11.4s, v14.4s, v11.4s
+	FMOVS 0(R8), F14
+	WORD $0x6e2edcae // fmul v14.4s, v5.4s, v14.4s
+	WORD $0x4e2bd5cb // fadd v11.4s, v14.4s, v11.4s
+	WORD $0x6e2bdcce // fmul v14.4s, v6.4s, v11.4s
+	WORD $0x4eaed64e // fsub v14.4s, v18.4s, v14.4s
+	FMOVS F17, 0(R6)
+	FMOVS F9, 0(R7)
+	FMOVS F11, 0(R8)
+	FMOVS F14, 0(R9)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $4, R9
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecAdadelta_neon(p *vector)
+TEXT ·vecAdadelta_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 32(R0), R7
+	FMOVS 120(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 88(R0), F4
+	VDUP V4.S[0], V4.S4
+	MOVD 56(R0), R8
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F5
+	FMOVQ 16(R4), F6
+	FMOVQ 0(R5), F7
+	FMOVQ 16(R5), F8
+	WORD $0x6e25dc09 // fmul v9.4s, v0.4s, v5.4s
+	WORD $0x6e26dc0a // fmul v10.4s, v0.4s, v6.4s
+	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
+	WORD $0x4e2ad50a // fadd v10.4s, v8.4s, v10.4s
+	WORD $0x6e29dd28 // fmul v8.4s, v9.4s, v9.4s
+	WORD $0x6e2add47 // fmul v7.4s, v10.4s, v10.4s
+	FMOVQ 0(R6), F11
+	FMOVQ 16(R6), F12
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
+	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
+	WORD $0x4e28d568 // fadd v8.4s, v11.4s, v8.4s
+	WORD $0x4e27d587 // fadd v7.4s, v12.4s, v7.4s
+	FMOVQ 0(R7), F12
+	FMOVQ 16(R7), F11
+	WORD $0x4e23d58d // fadd v13.4s, v12.4s, v3.4s
+	WORD $0x4e23d56e // fadd v14.4s, v11.4s, v3.4s
+	WORD $0x4e23d50f // fadd v15.4s, v8.4s, v3.4s
+	WORD $0x4e23d4f0 // fadd v16.4s, v7.4s, v3.4s
+	WORD $0x6e2ffdaf // fdiv v15.4s, v13.4s, v15.4s
+	WORD $0x6e30fdd0 // fdiv v16.4s, v14.4s, v16.4s
+	WORD $0x6ea1f9ef // fsqrt v15.4s, v15.4s
+	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
+	WORD $0x6e2fdd2f // fmul v15.4s, v9.4s, v15.4s
+	WORD $0x6e30dd50 // fmul v16.4s, v10.4s, v16.4s
+	WORD $0x6e2fddea // fmul v10.4s, v15.4s, v15.4s
+	WORD $0x6e30de09 // fmul v9.4s, v16.4s, v16.4s
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x4e2ad58a // fadd v10.4s, v12.4s, v10.4s
+	WORD $0x4e29d569 // fadd v9.4s, v11.4s, v9.4s
+	WORD $0x6e2fdc8f // fmul v15.4s, v4.4s, v15.4s
+	WORD $0x6e30dc90 // fmul v16.4s, v4.4s, v16.4s
+	WORD $0x4eafd4af // fsub v15.4s, v5.4s, v15.4s
+	WORD $0x4eb0d4d0 // fsub v16.4s, v6.4s, v16.4s
+	FMOVQ F8, 0(R6)
+	FMOVQ F10, 0(R7)
+	FMOVQ F15, 0(R8)
+	FMOVQ F7, 16(R6)
+	FMOVQ F9, 16(R7)
+	FMOVQ F16, 16(R8)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F16
+	FMOVQ 0(R5), F9
+	WORD $0x6e30dc07 // fmul v7.4s, v0.4s, v16.4s
+	WORD $0x4e27d527 // fadd v7.4s, v9.4s, v7.4s
+	WORD $0x6e27dce9 // fmul v9.4s, v7.4s, v7.4s
+	FMOVQ 0(R6), F15
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x4e29d5e9 // fadd v9.4s, v15.4s, v9.4s
+	FMOVQ 0(R7), F15
+	WORD $0x4e23d5ea // fadd v10.4s, v15.4s, v3.4s
+	WORD $0x4e23d528 // fadd v8.4s, v9.4s, v3.4s
+	WORD $0x6e28fd48 // fdiv v8.4s, v10.4s, v8.4s
+	WORD $0x6ea1f908 // fsqrt v8.4s, v8.4s
+	WORD $0x6e28dce8 // fmul v8.4s, v7.4s, v8.4s
+	WORD $0x6e28dd07 // fmul v7.4s, v8.4s, v8.4s
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
+	WORD $0x4e27d5e7 // fadd v7.4s, v15.4s, v7.4s
+	WORD $0x6e28dc88 // fmul v8.4s, v4.4s, v8.4s
+	WORD $0x4ea8d608 // fsub v8.4s, v16.4s, v8.4s
+	FMOVQ F9, 0(R6)
+	FMOVQ F7, 0(R7)
+	FMOVQ F8, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F8
+	FMOVS 0(R5), F7
+	WORD $0x6e28dc09 // fmul v9.4s, v0.4s, v8.4s
+	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
+	WORD $0x6e29dd27 // fmul v7.4s, v9.4s, v9.4s
+	FMOVS 0(R6), F16
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
+	WORD $0x4e27d607 // fadd v7.4s, v16.4s, v7.4s
+	FMOVS 0(R7), F16
+	WORD $0x4e23d60f // fadd v15.4s, v16.4s, v3.4s
+	WORD $0x4e23d4ea // fadd v10.4s, v7.4s, v3.4s
+	WORD $0x6e2afdea // fdiv v10.4s, v15.4s, v10.4s
+	WORD $0x6ea1f94a // fsqrt v10.4s, v10.4s
+	WORD $0x6e2add2a // fmul v10.4s, v9.4s, v10.4s
+	WORD $0x6e2add49 // fmul v9.4s, v10.4s, v10.4s
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x4e29d609 // fadd v9.4s, v16.4s, v9.4s
+	WORD $0x6e2adc8a // fmul v10.4s, v4.4s, v10.4s
+	WORD $0x4eaad50a // fsub v10.4s, v8.4s, v10.4s
+	FMOVS F7, 0(R6)
+	FMOVS F9, 0(R7)
+	FMOVS F10, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 DATA constants_vec<>+0(SB)/8, $0x42b2000042b20000
 DATA constants_vec<>+8(SB)/8, $0x42b2000042b20000
 DATA constants_vec<>+16(SB)/8, $0xc2d00000c2d00000

@@ -57,3 +57,74 @@ func (e *Engine) Adam(w, m, v, g []float32, s AdamStep) {
 	a.s5, a.s6, a.s7, a.s8 = bits(s.Shrink), bits(s.Step), bits(s.Root), bits(s.Epsilon)
 	e.each(e.k.opAdam)
 }
+
+// RMSPropStep holds the factors of an update of RMSprop, or of Adagrad if Rho and Rest are 1:
+//
+//	g += Decay*w
+//	v    = Rho*v + Rest*g²
+//	mean = Rho*mean + Rest*g        if Centred, otherwise 0
+//	m    = Momentum*m + g / (sqrt(max(v + Initial - mean², 0)) + Epsilon)
+//	w -= LR*m
+type RMSPropStep struct {
+	LR, Decay, Rho, Rest, Epsilon, Initial, Momentum float32
+	Centred                                          bool
+}
+
+// RMSProp updates w and v, mean if the step is centred, and m if its momentum is positive. It leaves g as it is.
+func (e *Engine) RMSProp(w, v, mean, m, g []float32, s RMSPropStep) {
+	need2("RMSProp", len(w), len(v), len(g))
+	mean = optionalSlot("RMSProp", "mean", mean, len(w), s.Centred)
+	m = optionalSlot("RMSProp", "m", m, len(w), s.Momentum > 0)
+	separate("RMSProp", w, v[:len(w)], mean, m, g)
+
+	a := e.args(w, w, g, v, mean)
+	a.a = start(m)
+	a.s0, a.s1 = bits(s.LR), bits(s.Decay)
+	a.s2, a.s3 = bits(s.Rho), bits(s.Rest)
+	a.s4, a.s5 = bits(s.Epsilon), bits(s.Initial)
+	a.s6 = bits(s.Momentum)
+
+	switch {
+	case s.Centred && s.Momentum > 0:
+		e.each(e.k.opRMSPropCM)
+	case s.Centred:
+		e.each(e.k.opRMSPropC)
+	case s.Momentum > 0:
+		e.each(e.k.opRMSPropM)
+	default:
+		e.each(e.k.opRMSProp)
+	}
+}
+
+// optionalSlot returns the first n elements of an optimizer's state, or nil if the step does not use it.
+func optionalSlot(op, name string, slot []float32, n int, used bool) []float32 {
+	if !used {
+		return nil
+	}
+	need(op, name, len(slot), n)
+	return slot[:n]
+}
+
+// AdadeltaStep holds the factors of an update of Adadelta:
+//
+//	g += Decay*w
+//	v  = Rho*v + Rest*g²
+//	d  = g * sqrt((u + Epsilon) / (v + Epsilon))
+//	u  = Rho*u + Rest*d²
+//	w -= LR*d
+type AdadeltaStep struct {
+	LR, Decay, Rho, Rest, Epsilon float32
+}
+
+// Adadelta updates w, v and u, and leaves g as it is.
+func (e *Engine) Adadelta(w, v, u, g []float32, s AdadeltaStep) {
+	need2("Adadelta", len(w), len(v), len(u))
+	need("Adadelta", "g", len(g), len(w))
+	separate("Adadelta", w, v[:len(w)], u[:len(w)], g)
+
+	a := e.args(w, w, g, v, u)
+	a.s0, a.s1 = bits(s.LR), bits(s.Decay)
+	a.s2, a.s3 = bits(s.Rho), bits(s.Rest)
+	a.s4 = bits(s.Epsilon)
+	e.each(e.k.opAdadelta)
+}

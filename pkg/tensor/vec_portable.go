@@ -3361,6 +3361,208 @@ func vecQuantizeSums(v *vector) {
 	}
 }
 
+// vecRMSProp is g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4)).
+func vecRMSProp(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	s5 := math.Float32frombits(uint32(v.s5))
+	s4 := math.Float32frombits(uint32(v.s4))
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v3 := float32(s1 * v0)
+		v4 := v1 + v3
+		v5 := float32(v4 * v4)
+		v7 := z[i]
+		v8 := float32(s2 * v7)
+		v10 := float32(s3 * v5)
+		v11 := v8 + v10
+		v13 := v11 + s5
+		v14 := sqrt32(v13)
+		v16 := v14 + s4
+		v17 := v4 / v16
+		v19 := float32(s0 * v17)
+		v20 := v0 - v19
+		z[i] = v11
+		p[i] = v20
+	}
+}
+
+// vecRMSPropM is vecRMSProp with momentum s6 in a.
+func vecRMSPropM(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	s5 := math.Float32frombits(uint32(v.s5))
+	s4 := math.Float32frombits(uint32(v.s4))
+	s6 := math.Float32frombits(uint32(v.s6))
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v3 := float32(s1 * v0)
+		v4 := v1 + v3
+		v5 := float32(v4 * v4)
+		v7 := z[i]
+		v8 := float32(s2 * v7)
+		v10 := float32(s3 * v5)
+		v11 := v8 + v10
+		v13 := v11 + s5
+		v14 := sqrt32(v13)
+		v16 := v14 + s4
+		v17 := v4 / v16
+		v19 := a[i]
+		v20 := float32(s6 * v19)
+		v21 := v20 + v17
+		v23 := float32(s0 * v21)
+		v24 := v0 - v23
+		z[i] = v11
+		a[i] = v21
+		p[i] = v24
+	}
+}
+
+// vecRMSPropC is vecRMSProp centred by the mean in u.
+func vecRMSPropC(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	s5 := math.Float32frombits(uint32(v.s5))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s4 := math.Float32frombits(uint32(v.s4))
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v3 := float32(s1 * v0)
+		v4 := v1 + v3
+		v5 := float32(v4 * v4)
+		v7 := z[i]
+		v8 := float32(s2 * v7)
+		v10 := float32(s3 * v5)
+		v11 := v8 + v10
+		v13 := v11 + s5
+		v14 := u[i]
+		v15 := float32(s2 * v14)
+		v16 := float32(s3 * v4)
+		v17 := v15 + v16
+		v19 := float32(v17 * v17)
+		v20 := v13 - v19
+		v21 := max32(0, v20)
+		v22 := sqrt32(v21)
+		v24 := v22 + s4
+		v25 := v4 / v24
+		v27 := float32(s0 * v25)
+		v28 := v0 - v27
+		z[i] = v11
+		u[i] = v17
+		p[i] = v28
+	}
+}
+
+// vecRMSPropCM is vecRMSPropC with momentum s6 in a.
+func vecRMSPropCM(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	s5 := math.Float32frombits(uint32(v.s5))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s4 := math.Float32frombits(uint32(v.s4))
+	s6 := math.Float32frombits(uint32(v.s6))
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v3 := float32(s1 * v0)
+		v4 := v1 + v3
+		v5 := float32(v4 * v4)
+		v7 := z[i]
+		v8 := float32(s2 * v7)
+		v10 := float32(s3 * v5)
+		v11 := v8 + v10
+		v13 := v11 + s5
+		v14 := u[i]
+		v15 := float32(s2 * v14)
+		v16 := float32(s3 * v4)
+		v17 := v15 + v16
+		v19 := float32(v17 * v17)
+		v20 := v13 - v19
+		v21 := max32(0, v20)
+		v22 := sqrt32(v21)
+		v24 := v22 + s4
+		v25 := v4 / v24
+		v27 := a[i]
+		v28 := float32(s6 * v27)
+		v29 := v28 + v25
+		v31 := float32(s0 * v29)
+		v32 := v0 - v31
+		z[i] = v11
+		u[i] = v17
+		a[i] = v29
+		p[i] = v32
+	}
+}
+
+// vecAdadelta is g and z as in vecRMSProp; d = g*sqrt((u + s4)/(z + s4)); u = s2*u + s3*d²; p = x - s0*d.
+func vecAdadelta(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s4 := math.Float32frombits(uint32(v.s4))
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v3 := float32(s1 * v0)
+		v4 := v1 + v3
+		v5 := float32(v4 * v4)
+		v7 := z[i]
+		v8 := float32(s2 * v7)
+		v10 := float32(s3 * v5)
+		v11 := v8 + v10
+		v12 := u[i]
+		v14 := v12 + s4
+		v15 := v11 + s4
+		v16 := v14 / v15
+		v17 := sqrt32(v16)
+		v18 := float32(v4 * v17)
+		v19 := float32(v18 * v18)
+		v20 := float32(s2 * v12)
+		v21 := float32(s3 * v19)
+		v22 := v20 + v21
+		v24 := float32(s0 * v18)
+		v25 := v0 - v24
+		z[i] = v11
+		u[i] = v22
+		p[i] = v25
+	}
+}
+
 // exp32 is p = exp(x).
 func exp32(v0 float32) float32 {
 	v3 := min32(89, v0)
@@ -3644,6 +3846,11 @@ type vectors struct {
 	opBytesOfColumns  func(v *vector) // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
 	opScaleSums       func(v *vector) // p = float32(x + s0)*y * s1 + z of integers x and s0
 	opQuantizeSums    func(v *vector) // p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|
+	opRMSProp         func(v *vector) // g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4))
+	opRMSPropM        func(v *vector) // vecRMSProp with momentum s6 in a
+	opRMSPropC        func(v *vector) // vecRMSProp centred by the mean in u
+	opRMSPropCM       func(v *vector) // vecRMSPropC with momentum s6 in a
+	opAdadelta        func(v *vector) // g and z as in vecRMSProp; d = g*sqrt((u + s4)/(z + s4)); u = s2*u + s3*d²; p = x - s0*d
 }
 
 // vectors_portable lists the kernels.
@@ -3759,5 +3966,10 @@ func vectors_portable() vectors {
 		opBytesOfColumns:  vecBytesOfColumns,
 		opScaleSums:       vecScaleSums,
 		opQuantizeSums:    vecQuantizeSums,
+		opRMSProp:         vecRMSProp,
+		opRMSPropM:        vecRMSPropM,
+		opRMSPropC:        vecRMSPropC,
+		opRMSPropCM:       vecRMSPropCM,
+		opAdadelta:        vecAdadelta,
 	}
 }

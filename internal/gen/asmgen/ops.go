@@ -21,6 +21,7 @@ func programs(scalef bool) []*prog {
 	cells(def)
 	few(def)
 	mixed(def)
+	adaptive(def)
 	return all
 }
 

@@ -1,6 +1,6 @@
 package optim
 
-import "math"
+import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
 // Adadelta updates parameters as follows:
 //
@@ -21,12 +21,6 @@ func (Adadelta) Moments() Moments { return Moments{First: -1, Second: 0} }
 
 // Update implements Rule.
 func (o Adadelta) Update(u *Update) {
-	v, moved, decay := u.Slots[0][:len(u.W)], u.Slots[1][:len(u.W)], u.decay(o.Decay)
-	for i, w := range u.W {
-		g := u.G[i] + float32(decay*w)
-		v[i] = float32(o.Rho*v[i]) + float32(o.Rest*float32(g*g))
-		d := g * float32(math.Sqrt(float64((moved[i]+o.Epsilon)/(v[i]+o.Epsilon))))
-		moved[i] = float32(o.Rho*moved[i]) + float32(o.Rest*float32(d*d))
-		u.W[i] = w - float32(u.LR*d)
-	}
+	step := tensor.AdadeltaStep{LR: u.LR, Decay: u.decay(o.Decay), Rho: o.Rho, Rest: o.Rest, Epsilon: o.Epsilon}
+	u.Engine.Adadelta(u.W, u.Slots[0], u.Slots[1], u.G, step)
 }

@@ -2,7 +2,8 @@ package optim
 
 import (
 	"cmp"
-	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // RMSProp updates parameters as follows:
@@ -51,24 +52,23 @@ func (o RMSProp) Moments() Moments {
 
 // Update implements Rule.
 func (o RMSProp) Update(u *Update) {
-	o.Momentum = cmp.Or(float32(u.Momentum), o.Momentum)
-	v, decay := u.Slots[0][:len(u.W)], u.decay(o.Decay)
-	lr := u.LR / (1 + float32(o.LRDecay*float32(u.T-1)))
-	for i, w := range u.W {
-		g := u.G[i] + float32(decay*w)
-		v[i] = float32(o.Rho*v[i]) + float32(o.Rest*float32(g*g))
-		square := v[i] + o.Initial
-		if o.Centred {
-			a := u.Slots[1]
-			a[i] = float32(o.Rho*a[i]) + float32(o.Rest*g)
-			square = max(square-float32(a[i]*a[i]), 0) // rounding may make it negative
-		}
-		d := g / (float32(math.Sqrt(float64(square))) + o.Epsilon)
-		if o.Momentum > 0 {
-			m := u.Slots[o.momentumSlot()]
-			m[i] = float32(o.Momentum*m[i]) + d
-			d = m[i]
-		}
-		u.W[i] = w - float32(lr*d)
+	step := tensor.RMSPropStep{
+		LR:       u.LR / (1 + float32(o.LRDecay*float32(u.T-1))),
+		Decay:    u.decay(o.Decay),
+		Rho:      o.Rho,
+		Rest:     o.Rest,
+		Epsilon:  o.Epsilon,
+		Initial:  o.Initial,
+		Momentum: cmp.Or(float32(u.Momentum), o.Momentum),
+		Centred:  o.Centred,
 	}
+
+	var mean, m []float32
+	if step.Centred {
+		mean = u.Slots[1]
+	}
+	if step.Momentum > 0 {
+		m = u.Slots[o.momentumSlot()]
+	}
+	u.Engine.RMSProp(u.W, u.Slots[0], mean, m, u.G, step)
 }
