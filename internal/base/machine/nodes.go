@@ -9,33 +9,51 @@ import (
 type Node []int64
 
 // Spread returns the memory node of each of a number of threads. Neighbors share a node, and nodes get threads in
-// proportion to their CPUs. It returns nil if one node has a core for each thread: the system then places them better,
-// because it knows the other programs.
+// proportion to their cores.
+//
+// It returns nil if one node has a core for each thread, or if the threads take at most half of all cores, as those of
+// several local workers do. The system then places them better, because it knows the other programs.
 func Spread(threads int) []Node { return spreadBelow("/", threads) }
 
 // spreadBelow implements Spread with the files of Linux below root.
 func spreadBelow(root string, threads int) []Node {
-	const dir = "sys/devices/system/node"
-	online := cpuList(read(root, dir, "online"))
-	if len(online) < 2 {
-		return nil
-	}
-	var owners []Node // of each usable CPU
-	usable, nodes := usableCPUs(root), 0
-	for _, id := range online {
-		node := Node(slices.DeleteFunc(cpuList(read(root, dir, "node"+strconv.FormatInt(id, 10), "cpulist")),
-			func(cpu int64) bool { return !slices.Contains(usable, cpu) }))
-		if len(speedsOf(root, node)) >= threads {
+	var owners []Node // of each usable core
+	for _, node := range nodesBelow(root) {
+		cores := len(speedsOf(root, node))
+		if cores == 0 || cores >= threads {
 			return nil
 		}
-		owners, nodes = append(owners, slices.Repeat([]Node{node}, len(node))...), nodes+min(len(node), 1)
+		owners = append(owners, slices.Repeat([]Node{node}, cores)...)
 	}
-	if nodes < 2 {
+	if len(owners) == 0 || 2*threads <= len(owners) {
 		return nil
 	}
+
 	spread := make([]Node, threads)
 	for i := range spread {
 		spread[i] = owners[(2*i+1)*len(owners)/(2*threads)]
 	}
 	return spread
+}
+
+// nodesBelow returns the nodes on which the process may run, or nil unless there are several.
+func nodesBelow(root string) (nodes []Node) {
+	const dir = "sys/devices/system/node"
+	online := cpuList(read(root, dir, "online"))
+	if len(online) < 2 {
+		return nil
+	}
+
+	usable := usableCPUs(root)
+	for _, id := range online {
+		cpus := cpuList(read(root, dir, "node"+strconv.FormatInt(id, 10), "cpulist"))
+		cpus = slices.DeleteFunc(cpus, func(cpu int64) bool { return !slices.Contains(usable, cpu) })
+		if len(cpus) > 0 {
+			nodes = append(nodes, cpus)
+		}
+	}
+	if len(nodes) < 2 {
+		return nil
+	}
+	return nodes
 }

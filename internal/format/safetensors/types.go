@@ -85,6 +85,7 @@ func weights[T uint16 | float32](n int) []T {
 	s := make([]T, 0, n)
 	if n >= largeTensor {
 		machine.PreferLargePages(s)
+		machine.Interleave(s)
 	}
 	return s
 }
