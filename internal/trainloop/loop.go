@@ -17,6 +17,7 @@ type Learner interface {
 // Trainer is the part of nn.Trainer that a Loop drives.
 type Trainer interface {
 	Learner
+	KeepAwake(on bool)
 	Probing() bool
 	Finite() bool
 	Settle() (nn.Outcome, error)

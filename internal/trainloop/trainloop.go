@@ -33,7 +33,10 @@ func (l *Loop) Update(steps int) (nn.Outcome, error) {
 // Attempt computes an update, and commits it unless the outcome asks to repeat it. If it is verified, each rank also
 // does the work of its neighbor. The numbers follow "The life of a step" in ARCHITECTURE.md.
 func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
+	l.trainer.KeepAwake(true)
+	defer l.trainer.KeepAwake(false)
 	defer l.discard()
+
 	lanesOf := func(offset int) error { return l.recompute(&l.Neighbors[offset-1], steps) }
 	if err := l.verifier.Begin(verified, lanesOf); err != nil {
 		return o, err

@@ -14,9 +14,17 @@ type recorder struct {
 	Trainer
 	calls   []string
 	repeats int
+	awake   bool
 }
 
-func (r *recorder) note(call ...any) { r.calls = append(r.calls, fmt.Sprint(call...)) }
+func (r *recorder) KeepAwake(on bool) { r.awake = on }
+
+func (r *recorder) note(call ...any) {
+	if !r.awake {
+		r.calls = append(r.calls, "(not kept awake)")
+	}
+	r.calls = append(r.calls, fmt.Sprint(call...))
+}
 
 func (r *recorder) Gradient(b *nn.Batch, _ func(int)) error {
 	r.note("gradient", b.Lanes)
@@ -87,6 +95,9 @@ func TestOrderOfCalls(t *testing.T) {
 		outcome, err := l.Update(c.steps)
 		if got := strings.Join(r.calls, " "); got != c.want || outcome.Repeat || !errors.Is(err, c.err) {
 			t.Errorf("%s: calls %q, %+v, %v; want %q and %v", name, got, outcome, err, c.want, c.err)
+		}
+		if r.awake {
+			t.Errorf("%s: the threads are still kept awake", name)
 		}
 	}
 }

@@ -21,7 +21,8 @@ type Config struct {
 // message that names the operation.
 type Engine struct {
 	k       *kernels
-	threads int
+	threads int // that operations are cut for; a performance core beside efficiency cores counts several times
+	extra   int // what that adds to threads
 	pool    *pool
 
 	// The state of the current operation, kept here so that no operation allocates.
@@ -89,7 +90,16 @@ func New(c Config) (*Engine, error) {
 		}
 	}
 	amxOf(k.name).install(k.int8)
-	return newEngine(k, c.Threads), nil
+
+	e := newEngine(k, c.Threads)
+	e.cutFor(machine.Parts(e.threads))
+	return e, nil
+}
+
+// cutFor makes the engine cut operations into that many parts, without changing its Threads.
+func (e *Engine) cutFor(parts int) {
+	e.extra = parts - e.Threads()
+	e.threads = parts
 }
 
 func newEngine(k *kernels, threads int) *Engine {
@@ -114,14 +124,18 @@ func (e *Engine) Release() {
 	for _, w := range e.pool.workers {
 		*w = worker{k: w.k, thread: w.thread}
 	}
-	*e = Engine{plans: map[Conv]*convPlan{}, k: e.k, threads: e.threads, pool: e.pool}
+	*e = Engine{plans: map[Conv]*convPlan{}, k: e.k, threads: e.threads, extra: e.extra, pool: e.pool}
 }
+
+// KeepAwake marks the beginning and the end of a series of operations, such as a training step. Within it, idle
+// threads spin through longer gaps, because waking many of them takes milliseconds. Results do not change.
+func (e *Engine) KeepAwake(on bool) { e.pool.threads.KeepAwake(on) }
 
 // ISA returns the name of the instruction set in use.
 func (e *Engine) ISA() string { return e.k.name }
 
 // Threads returns the number of threads that operations are cut for. No more goroutines work on one.
-func (e *Engine) Threads() int { return e.threads }
+func (e *Engine) Threads() int { return e.threads - e.extra }
 
 // Progress returns a function that counts the parts of operations that the engine has finished. Any
 // goroutine may call that function, to tell a long operation from one that hangs.

@@ -6,6 +6,7 @@ package tensor
 // speed of more cores than it has. Results do not change.
 func (e *Engine) Serialize(run func(n int, part func(i int))) {
 	e.pool.serial = run
+	e.cutFor(e.Threads()) // the simulated cores are equal
 	for len(e.pool.workers) < e.threads {
 		e.pool.workers = append(e.pool.workers, &worker{k: e.k})
 	}

@@ -58,3 +58,16 @@ func TestWideGradientsKeepNoLaneSums(t *testing.T) {
 		}
 	}
 }
+
+// Workers report Threads and reserve memory by it, so the further parts for performance cores must not count.
+func TestUnequalCoresGetMorePartsThanThreads(t *testing.T) {
+	e := fullEngine(t, "", 3)
+	e.cutFor(5)
+	e.Release()
+
+	before := e.Progress()()
+	e.Scale(make([]float32, 80*e.k.eachPart), 2)
+	if parts := e.Progress()() - before; parts != 5 || e.Threads() != 3 {
+		t.Errorf("%d parts on %d threads, want 5 on 3", parts, e.Threads())
+	}
+}

@@ -24,7 +24,7 @@ func sweeps() []sweep {
 }
 
 // notSwept are the methods of Engine that compute nothing themselves.
-var notSwept = []string{"Close", "Release", "ISA", "AMX", "Threads", "Progress", "Spin", "Parallel", "Scratch", "Serialize", "Traffic"}
+var notSwept = []string{"Close", "Release", "KeepAwake", "ISA", "AMX", "Threads", "Progress", "Spin", "Parallel", "Scratch", "Serialize", "Traffic"}
 
 // TestEveryOperationIsSwept compares the sweeps with the methods of Engine.
 func TestEveryOperationIsSwept(t *testing.T) {

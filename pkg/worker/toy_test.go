@@ -120,6 +120,8 @@ func (t *toy) Stats() []int32 { return t.stats }
 
 func (*toy) Probing() bool { return false }
 
+func (*toy) KeepAwake(bool) {}
+
 func (*toy) Directions(int) []nn.Directions { return nil }
 
 func (t *toy) Settle() (nn.Outcome, error) {

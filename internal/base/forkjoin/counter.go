@@ -7,12 +7,14 @@ import (
 )
 
 const (
-	// A poll reads a counter that many times, which takes about pollTime. Patience is counted in polls, since
-	// the clock stands still under testing/synctest.
-	looks    = 10000
+	// A poll reads a counter for about pollTime, and the clock after that many looks: a pause takes from 1 to 160 cycles,
+	// depending on the CPU. Patience is counted in polls, since the clock stands still under testing/synctest.
+	looks    = 64
 	pollTime = 5 * time.Microsecond
-	// A helper sleeps after helperPolls for each thread of the pool, and the caller after callerPolls. The caller's CPU
-	// may be what a helper with the last part is waiting for.
+	// A helper sleeps after idlePolls, however large the pool is.
+	idlePolls = 80
+	// A helper that is kept awake sleeps after helperPolls for each thread of the pool. The caller always does after
+	// callerPolls for each: its CPU may be what a helper with the last part is waiting for.
 	helperPolls, callerPolls = 40, 10
 	// If a poll takes longer than displaced, the helper has lost its CPU for a while. It then sleeps after sharedPolls.
 	displaced, sharedPolls = 100 * time.Microsecond, 20
@@ -41,14 +43,21 @@ func (c *counter) set(n int) {
 	}
 }
 
-// poll reports whether the number becomes positive within pollTime.
+// poll reports whether the number becomes positive within pollTime. It gives up sooner if the clock stands still.
 func (c *counter) poll() bool {
-	for range looks {
-		if c.Load() > 0 {
-			return true
+	began := time.Now()
+	for {
+		for range looks {
+			if c.Load() > 0 {
+				return true
+			}
+			pause()
+		}
+
+		if elapsed := time.Since(began); elapsed == 0 || elapsed >= pollTime {
+			return false
 		}
 	}
-	return false
 }
 
 // sleep blocks until the number has been positive, or quit is closed. It may return sooner.

@@ -13,8 +13,9 @@
 //
 // # Waiting
 //
-// Go wakes threads one after the other, about 20 µs each, so a helper polls for ten times as long as waking all would
-// take. That bridges the gaps within a step. A helper that shares its CPU gives up sooner, and an idle pool sleeps.
+// An idle helper polls for 0.4 ms and then sleeps. But Go wakes threads one after the other, about 20 µs each. So within
+// a training step, which [Pool.KeepAwake] marks, a helper polls for ten times as long as waking all would take. A helper
+// that shares its CPU gives up sooner.
 //
 // # Cost
 //
@@ -38,6 +39,7 @@ type Pool struct {
 	groups  []group
 	crowded bool // the threads may occupy all of Go's processors
 	fault   atomic.Pointer[error]
+	awake   atomic.Bool // see KeepAwake
 	closed  atomic.Bool
 	quit    chan struct{}
 	alive   sync.WaitGroup
@@ -67,7 +69,7 @@ type group struct {
 	_     padding
 }
 
-// New returns a pool whose jobs call part. If it needs the cores of several memory nodes, each helper stays on one.
+// New returns a pool whose jobs call part. If it takes most cores of several memory nodes, each helper stays on one.
 func New(threads int, part func(thread, i int)) *Pool {
 	p := newIdle(threads, part)
 	var nodes []machine.Node
@@ -106,6 +108,9 @@ func (p *Pool) Close() {
 	}
 	p.alive.Wait()
 }
+
+// KeepAwake says whether more jobs are about to follow, so that helpers should poll through longer gaps.
+func (p *Pool) KeepAwake(on bool) { p.awake.Store(on) }
 
 // Ended returns the number of parts that have ended. Any goroutine may call it.
 func (p *Pool) Ended() (parts uint64) {
@@ -185,24 +190,17 @@ func (p *Pool) help(thread int) {
 // await returns when the helper's group may have a part, or the pool is closed. Meanwhile it offers its CPU to other
 // threads. On a busy machine it then waits for its turn without a part, and delays no job.
 func (p *Pool) await(thread int) {
-	parts, patience, jobs := &p.groups[thread/groupSize].unclaimed, helperPolls*p.threads, p.jobs.Load()
-	var last time.Time
-	for polls := 0; polls < patience; polls++ {
-		if parts.poll() || p.closed.Load() {
+	parts := &p.groups[thread/groupSize].unclaimed
+	wait := patience{threads: p.threads, jobs: p.jobs.Load()}
+	for !parts.poll() && !p.closed.Load() {
+		p.share(wait.polls)
+		machine.Yield()
+
+		if wait.exhausted(time.Now(), p.jobs.Load(), p.awake.Load()) {
+			parts.sleep(thread%groupSize, p.quit)
 			return
 		}
-		p.share(polls)
-		machine.Yield()
-		now := time.Now()
-		if !last.IsZero() && now.Sub(last) > displaced {
-			patience = sharedPolls
-		}
-		last = now
-		if n := p.jobs.Load(); n != jobs { // the step goes on, with jobs that are too small for this group
-			jobs, polls = n, 0
-		}
 	}
-	parts.sleep(thread%groupSize, p.quit)
 }
 
 // join waits for the parts that helpers have. It does not yield: another program would keep the CPU for longer

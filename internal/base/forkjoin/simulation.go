@@ -12,7 +12,7 @@ type Latencies struct {
 	Futex float64 // what waking it costs the caller
 }
 
-// Simulation follows the rules of Pool on a machine where each thread has a core. Times are seconds.
+// Simulation follows the rules of a Pool that is kept awake, on a machine where each thread has a core. Times are seconds.
 // A cache line serves one writer at a time, and reaches n readers after log2(n) moves.
 type Simulation struct {
 	Latencies

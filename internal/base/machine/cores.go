@@ -35,22 +35,53 @@ func Running(threads int) int {
 }
 
 // threadsFor returns the threads for procs processors of Go, a quota in cores (0 if none), and cores of these
-// speeds (none if unknown). Operations are cut into equal parts, so k threads are k times as fast as the slowest
-// of their cores. A single core keeps its SMT sibling.
+// speeds (none if unknown). A single core keeps its SMT sibling.
+//
+// With one part each, k threads are k times as fast as the slowest of their cores. More parts for the faster cores
+// must gain over a half, because small operations cannot be cut finer and then wait for a slow core.
 func threadsFor(procs int, quota int64, speeds []int64) int {
 	limit := int(least(int64(procs), quota))
 	if len(speeds) == 0 {
 		return limit
 	}
-	slices.Sort(speeds)
-	slices.Reverse(speeds)
-	best := 1
-	for k := 2; k <= min(len(speeds), limit); k++ {
-		if int64(k)*speeds[k-1] > int64(best)*speeds[best-1] {
-			best = k
+
+	best, bestSpeed := 0, int64(0)
+	for k := 1; k <= min(len(speeds), limit); k++ {
+		slowest := fastest(k, speeds)[0]
+		speed := max(int64(k)*slowest, int64(partsFor(k, speeds))*slowest*2/3)
+		if speed > bestSpeed {
+			best, bestSpeed = k, speed
 		}
 	}
 	return min(max(best, 2), limit)
+}
+
+// Parts returns the number of equal parts that keeps some threads busy until an operation ends. On equal cores that is one
+// per thread. If the threads need efficiency cores, each faster core claims as many as it finishes while those compute one.
+func Parts(threads int) int {
+	if threads == 1 {
+		return 1
+	}
+	return partsFor(threads, coreSpeeds())
+}
+
+// partsFor implements Parts for cores of these speeds. The system is expected to use the fastest ones first.
+func partsFor(threads int, speeds []int64) (parts int) {
+	if threads > len(speeds) {
+		return threads
+	}
+
+	used := fastest(threads, speeds)
+	for _, speed := range used {
+		parts += int(speed / used[0])
+	}
+	return parts
+}
+
+// fastest returns the k highest speeds, in ascending order. It sorts speeds.
+func fastest(k int, speeds []int64) []int64 {
+	slices.Sort(speeds)
+	return speeds[len(speeds)-k:]
 }
 
 // The speeds of cores, in the unit of Linux's cpu_capacity. That of an efficiency core is an estimate for

@@ -56,6 +56,7 @@ func TestDefaultThreads(t *testing.T) {
 		"quota of one core":           {topology("0-15", smt), quota(100000), 2, 1},
 		"quota above the cores":       {topology("0-15", smt), quota(1200000), 12, 8},
 		"few efficiency cores":        {topology("0-19", cores{6, 2, 1024}, cores{8, 1, 1024}), atoms("12-19"), 20, 6},
+		"8 and 16 efficiency cores":   {topology("0-31", smt, cores{16, 1, 0}), atoms("16-31"), 32, 24},
 		"many efficiency cores":       {topology("0-11", cores{2, 2, 0}, cores{8, 1, 0}), atoms("4-11"), 12, 10},
 		"many, but not within quota":  {topology("0-11", cores{2, 2, 0}, cores{8, 1, 0}), atoms("4-11"), 4, 2},
 		"only efficiency cores":       {topology("12-19", cores{6, 2, 0}, cores{8, 1, 0}), atoms("12-19"), 8, 8},
@@ -77,6 +78,27 @@ func TestThreadsKeepToTheLimit(t *testing.T) {
 		t.Setenv("GOMAXPROCS", variable)
 		if runtime.GOMAXPROCS(procs); Threads() != procs {
 			t.Errorf("GOMAXPROCS=%s: %d threads on %d processors", variable, Threads(), procs)
+		}
+	}
+}
+
+func TestFasterCoresGetMoreParts(t *testing.T) {
+	hybrid := topology("0-31", cores{8, 2, 0}, cores{16, 1, 0})
+	hybrid["sys/devices/cpu_atom/cpus"] = "16-31\n"
+	for name, c := range map[string]struct {
+		files map[string]string
+		parts map[int]int // by threads
+	}{
+		"no topology":   {nil, map[int]int{6: 6}},
+		"similar cores": {topology("0-7", cores{2, 1, 1024}, cores{6, 1, 980}), map[int]int{8: 8}},
+		"big.LITTLE":    {topology("0-7", cores{4, 1, 414}, cores{4, 1, 1024}), map[int]int{4: 4, 8: 12}},
+		"8 and 16":      {hybrid, map[int]int{8: 8, 12: 28, 24: 40, 64: 64}},
+	} {
+		speeds := speedsBelow(tree(t, c.files))
+		for threads, want := range c.parts {
+			if got := partsFor(threads, speeds); got != want {
+				t.Errorf("%s: %d parts for %d threads, want %d", name, got, threads, want)
+			}
 		}
 	}
 }
