@@ -105,7 +105,7 @@ func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 
 // hasLeader returns nil if the coordinators have a leader.
 func hasLeader(ctx context.Context, cluster *localcluster.Cluster, _ int) error {
-	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: cluster.Security()})
+	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: cluster.Security(), ReconnectTimeout: 10 * time.Second})
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func onCluster(ctx context.Context, conf localcluster.Config, do func(*localclus
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Stop()) }()
-	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: cluster.Security()})
+	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: cluster.Security(), ReconnectTimeout: 10 * time.Second})
 	if err != nil {
 		return err
 	}

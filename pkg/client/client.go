@@ -14,16 +14,19 @@
 // the first one that reaches a leader. If that fails, it looks for another, until the context ends or
 // nothing has worked for Config.Patience. Retrying is safe for every call: Submit
 // carries a request id, and the others may be repeated. Watch and Logs continue
-// where they broke off, and so does Download.
+// where they broke off, and so does Download. Once the cluster has answered, they wait for it
+// through an outage: see Config.ReconnectTimeout.
 //
 // For a client, an id keeps meaning the job or search that it has submitted or watched under it. If the cluster goes
 // back to a state without that one, calls fail with the code NotFound.
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -40,12 +43,13 @@ import (
 )
 
 const (
-	retryPause     = 100 * time.Millisecond
-	connectTimeout = 2 * time.Second
-	maxMessage     = 64 << 20 // bytes
+	defaultPatience = 10 * time.Second
+	retryPause      = 100 * time.Millisecond
+	connectTimeout  = 2 * time.Second
+	maxMessage      = 64 << 20 // bytes
 )
 
-// ErrUnreachable means that no coordinator answered for Config.Patience. Check
+// ErrUnreachable means that no coordinator answered for Config.Patience or Config.ReconnectTimeout. Check
 // the addresses, and that a quorum of the coordinators is running.
 var ErrUnreachable = errors.New("no coordinator answers")
 
@@ -60,6 +64,12 @@ type Config struct {
 	// Patience is how long a call is retried while no coordinator answers; 0 means
 	// 10s. It should be longer than an election, which takes about a second.
 	Patience time.Duration
+	// ReconnectTimeout replaces Patience in Watch, WatchSearch, Logs with follow and downloads, once the cluster has
+	// answered any call. A negative value means no limit. So does 0, unless Patience is set, which then applies.
+	ReconnectTimeout time.Duration
+	// OnOutage, if not nil, is called with the cause when calls have failed for a few seconds, and with nil when the
+	// cluster answers again. It must not block or call the client.
+	OnOutage func(cause error)
 }
 
 // Security names the files for mutual TLS, which `lockstep certs` creates: CA is the path
@@ -74,6 +84,10 @@ type Client struct {
 	conns     []*grpc.ClientConn // one for each address
 	patience  time.Duration
 	known     references
+	attended  references // the jobs that it has submitted with an attach key
+
+	reconnectTimeout time.Duration
+	contact          contact
 
 	mu     sync.Mutex // guards what follows
 	use    int        // index of the connection to try first
@@ -90,10 +104,18 @@ func New(conf Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{addresses: conf.Coordinators, patience: conf.Patience}
-	if c.patience == 0 {
-		c.patience = 10 * time.Second
+
+	c := &Client{
+		addresses:        conf.Coordinators,
+		patience:         cmp.Or(conf.Patience, defaultPatience),
+		reconnectTimeout: cmp.Or(conf.ReconnectTimeout, conf.Patience),
+		contact:          contact{onOutage: conf.OnOutage},
 	}
+	if conf.ReconnectTimeout < 0 || c.reconnectTimeout == 0 {
+		c.reconnectTimeout = math.MaxInt64
+	}
+
+	options = append(options, grpc.WithStatsHandler(&c.contact))
 	for _, a := range conf.Coordinators {
 		conn, err := dial(a, options)
 		if err != nil {

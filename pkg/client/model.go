@@ -41,10 +41,10 @@ func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Write
 	h, id := sha256.New(), r.JobId
 	r.JobId = c.known.of(id)
 	d := &download{request: r, to: io.MultiWriter(w, h)}
-	err := unmark(c.retry(ctx, d.attempt))
+	err := c.follow(ctx, id, d.attempt)
 	want := cmp.Or(r.BaseSha256, d.sha256)
 	if err == nil && want == "" {
-		want, err = c.modelHash(ctx, r.JobId)
+		want, err = c.modelHash(ctx, id)
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); err == nil && got != want {
 		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", id, got, want)
@@ -53,14 +53,22 @@ func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Write
 }
 
 // modelHash returns the hex SHA-256 of the model of a job, or of the winner of a search.
-func (c *Client) modelHash(ctx context.Context, id string) (string, error) {
-	job, err := c.Job(ctx, id)
-	if err != nil {
-		if search, err := c.Search(ctx, id); err == nil {
-			return search.GetBest().GetWeightsSha256(), nil
+func (c *Client) modelHash(ctx context.Context, id string) (hash string, err error) {
+	err = c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		job, err := pb.NewJobsClient(conn).Get(ctx, &pb.GetRequest{JobId: c.known.of(id)})
+		hash = job.GetJob().GetWeightsSha256()
+		if err == nil || unavailable(err) {
+			return false, err
 		}
-	}
-	return job.GetWeightsSha256(), err
+
+		search, searchErr := pb.NewSearchesClient(conn).Get(ctx, &pb.GetSearchRequest{SearchId: c.known.of(id)})
+		hash = search.GetSearch().GetBest().GetWeightsSha256()
+		if searchErr == nil || unavailable(searchErr) {
+			return false, searchErr
+		}
+		return false, err
+	})
+	return hash, err
 }
 
 // download is a model on its way.
@@ -72,12 +80,12 @@ type download struct {
 }
 
 // attempt receives the model, and writes what earlier attempts have not.
-func (d *download) attempt(ctx context.Context, jobs pb.JobsClient) (worked bool, err error) {
+func (d *download) attempt(ctx context.Context, conn *grpc.ClientConn) (worked bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idle := time.AfterFunc(idleTimeout, func() { cancel(status.Errorf(codes.Unavailable, "received nothing for %s", idleTimeout)) })
 	defer idle.Stop()
-	stream, err := jobs.Download(ctx, d.request)
+	stream, err := pb.NewJobsClient(conn).Download(ctx, d.request)
 	if err != nil {
 		return false, cmp.Or(context.Cause(ctx), err)
 	}

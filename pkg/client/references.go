@@ -34,3 +34,6 @@ func (r *references) of(id string) string {
 	defer r.mu.Unlock()
 	return cmp.Or(r.latest[id], r.older[id], id)
 }
+
+// has reports whether an id has a reference.
+func (r *references) has(id string) bool { return r.of(id) != id }

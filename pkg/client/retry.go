@@ -15,7 +15,9 @@ import (
 
 // call makes one call, and retries it at the other coordinators while they are unavailable.
 func (c *Client) call(ctx context.Context, do func(context.Context, pb.JobsClient) error) error {
-	return c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) { return false, do(ctx, jobs) })
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		return false, do(ctx, pb.NewJobsClient(conn))
+	})
 }
 
 // history is call for calls of History.
@@ -25,19 +27,27 @@ func (c *Client) history(ctx context.Context, do func(context.Context, pb.Histor
 	})
 }
 
-// retry is retryConn for calls of Jobs.
-func (c *Client) retry(ctx context.Context, do func(context.Context, pb.JobsClient) (worked bool, err error)) error {
-	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) { return do(ctx, pb.NewJobsClient(conn)) })
-}
-
 // retryConn calls do until it succeeds, fails for good, or nothing has worked for
 // Config.Patience. do reports whether it received anything before it failed. A call
 // that lasted longer than any attempt to connect also counts as working, because a
 // coordinator must have been busy with it, unless it only waited for a leader.
 func (c *Client) retryConn(ctx context.Context, do func(context.Context, *grpc.ClientConn) (worked bool, err error)) error {
-	deadline := time.Now().Add(c.patience)
+	return c.retryFor(ctx, c.patience, do)
+}
+
+// retryFor is retryConn with another limit for a cluster that has answered before.
+func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(context.Context, *grpc.ClientConn) (worked bool, err error)) error {
+	since, reported := time.Now(), false
+	var err error
 	for {
-		n, cached, err := c.choose(ctx, deadline)
+		probeFor := c.patienceAfter(err, limit) - time.Since(since)
+		if probeFor > defaultPatience { // a long wait must be reported
+			probeFor = outageAfter
+		}
+
+		var n int
+		var cached bool
+		n, cached, err = c.choose(ctx, time.Now().Add(probeFor))
 		began, worked := time.Now(), false
 		if err == nil {
 			worked, err = do(ctx, c.conns[n])
@@ -48,16 +58,34 @@ func (c *Client) retryConn(ctx context.Context, do func(context.Context, *grpc.C
 		case err == nil || !unavailable(err):
 			return plain(err)
 		}
+
 		c.next(n)
-		now := time.Now()
-		if worked || now.Sub(began) > max(c.patience, 2*connectTimeout) && !leaderless(err) {
-			deadline = now.Add(c.patience)
+		patience := c.patienceAfter(err, limit)
+		if worked || time.Since(began) > max(patience, 2*connectTimeout) && !leaderless(err) {
+			since, reported = time.Now(), false
 		}
-		if now.After(deadline) && !cached {
-			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), c.patience, plain(err))
+		switch silence := time.Since(since); {
+		case cached:
+		case silence > patience:
+			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, plain(err))
+		case silence >= outageAfter && !reported:
+			c.contact.report(plain(err))
+			reported = true
 		}
+
 		if err := ctxtime.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}
+}
+
+// patienceAfter returns how long to retry a call that has a limit. failure is nil before the first attempt.
+func (c *Client) patienceAfter(failure error, limit time.Duration) time.Duration {
+	if !c.contact.reached.Load() {
+		limit = c.patience
+	}
+	if failure != nil && refusesCertificate(failure) {
+		return min(limit, defaultPatience)
+	}
+	return limit
 }

@@ -58,7 +58,7 @@ func (c *Client) CancelSearch(ctx context.Context, id string) (search *pb.Search
 // WatchSearch calls f with the search at once and after each change, until it has ended. Then it
 // returns nil. It survives the loss of coordinators. If f returns an error, WatchSearch returns that.
 func (c *Client) WatchSearch(ctx context.Context, id string, f func(*pb.Search) error) error {
-	return unmark(c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := pb.NewSearchesClient(conn).Watch(ctx, &pb.WatchSearchRequest{SearchId: c.known.of(id)})
@@ -69,7 +69,7 @@ func (c *Client) WatchSearch(ctx context.Context, id string, f func(*pb.Search) 
 			c.known.put(id, m.GetSearch().GetReference())
 			return f(m.GetSearch())
 		})
-	}))
+	})
 }
 
 // searches is call for the Searches service.

@@ -51,10 +51,10 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 	var step int64
 	var rollbacks int
 	reference := c.known.of(id)
-	return unmark(c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) {
+	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := jobs.Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks)})
+		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks), Attends: c.attended.has(id)})
 		if err != nil {
 			return false, err
 		}
@@ -71,7 +71,7 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 			}
 			return f(m)
 		})
-	}))
+	})
 }
 
 // Logs calls f with the stored events of a job, oldest first. If follow is set, it
@@ -79,10 +79,10 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 // returns that.
 func (c *Client) Logs(ctx context.Context, id string, follow bool, f func(*pb.Event) error) error {
 	var seen []*pb.Event // events passed to f, in all streams so far
-	return unmark(c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) {
+	attempt := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := jobs.Logs(ctx, &pb.LogsRequest{JobId: c.known.of(id), Follow: follow})
+		stream, err := pb.NewJobsClient(conn).Logs(ctx, &pb.LogsRequest{JobId: c.known.of(id), Follow: follow})
 		if err != nil {
 			return false, err
 		}
@@ -99,7 +99,12 @@ func (c *Client) Logs(ctx context.Context, id string, follow bool, f func(*pb.Ev
 			}
 			return nil
 		})
-	}))
+	}
+
+	if follow {
+		return c.follow(ctx, id, attempt)
+	}
+	return unmark(c.retryConn(ctx, attempt))
 }
 
 // maxSeen must be at least the number of events that a coordinator keeps per job.

@@ -26,6 +26,9 @@ const generatedID = "lockstep-generated:"
 // Submit fills in r.RequestId if that is empty, or if Submit generated it for other content.
 // Submitting r again therefore returns the same job, and submitting it after a change queues a new
 // one. The cluster refuses a known request id whose job or data differ, with InvalidArgument.
+//
+// With r.AttachKey, a program that is started again gets its unfinished job back. Call Watch right after Submit:
+// while that runs, no other request attaches to the job.
 func (c *Client) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
 	return c.SubmitWithProgress(ctx, r, nil)
 }
@@ -49,6 +52,9 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 		return err
 	})
 	c.known.put(answer.GetJobId(), answer.GetReference())
+	if r.AttachKey != "" {
+		c.attended.put(answer.GetJobId(), answer.GetReference())
+	}
 	return answer, err
 }
 

@@ -17,6 +17,10 @@ import (
 // its owner, job file or data differ.
 type Submit struct {
 	RequestID string `json:"request_id,omitempty"`
+	// AttachKey is as in Job.
+	AttachKey string `json:"attach_key,omitzero" log:"5"`
+	// Resumes, if not nil, names a cancelled job with the same input that continues in place of a new one.
+	Resumes *Resume `json:"resumes,omitzero" log:"5"`
 	// Owner is the user who submits the job; empty if unknown.
 	Owner string `json:"owner,omitempty"`
 	// Token is a few random letters that make the job's key unique. The first token of a
@@ -112,6 +116,9 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 			return o.repeat(j)
 		}
 	}
+	if o.Resumes != nil {
+		return o.resumeTwin(s, c)
+	}
 	return o.queue(s, c)
 }
 
@@ -131,7 +138,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	}
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
-		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised,
+		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,

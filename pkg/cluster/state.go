@@ -55,6 +55,8 @@ type Job struct {
 	Priority int    `json:"priority"`
 	// RequestID is chosen by the client: a request that is sent again queues no second job.
 	RequestID string `json:"request_id,omitempty"`
+	// AttachKey is not empty if a later request of the owner with the same key may take the job over.
+	AttachKey string `json:"attach_key,omitzero" log:"5"`
 	// Owner is the user who submitted it; empty if unknown.
 	Owner string `json:"owner,omitempty"`
 	// Search is the id of the search that the job is a trial of, if any.

@@ -30,6 +30,8 @@ type jobs struct {
 	pb.UnimplementedHistoryServer
 	c    *Coordinator
 	page int // bytes after which a page of the list of jobs ends
+
+	attendance attendance
 }
 
 // leader returns the leader's part of this node, after a quorum has confirmed that
@@ -96,10 +98,21 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if l := s.c.leading.Load(); l != nil {
 		advice = append(advice, l.idleWarning(op)...)
 	}
+	notes := slices.Concat(op.Notes, advice)
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
+		return &pb.SubmitResponse{Notes: notes}, nil
 	}
+
 	op.RequestID, op.Supervised, op.Settings = r.RequestId, r.Supervised, pathscope.RedactAll(op.Settings)
+	op.Owner = userOf(ctx).name
+	orphan, err := s.attach(ctx, r, op)
+	if err != nil {
+		return nil, err
+	}
+	if orphan != nil {
+		return s.attached(ctx, orphan.ID, notes), nil
+	}
+
 	if err := s.c.files.EnsureRoom(op); err != nil {
 		return nil, s.c.toStatus(err)
 	}
@@ -113,8 +126,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, err
 	}
 	defer release()
-	notes := slices.Concat(op.Notes, advice)
-	if op.Owner = userOf(ctx).name; op.Owner != "" {
+	if op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
 	}
 	id, err := s.c.files.Propose(ctx, op)
@@ -122,6 +134,9 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, s.c.toStatus(err)
 	}
 	s.wake()
+	if op.Resumes != nil && op.Resumes.Job == id {
+		return s.attached(ctx, id, notes), nil
+	}
 	return &pb.SubmitResponse{JobId: id, Reference: s.c.fsm.reference(id), Notes: notes}, nil
 }
 

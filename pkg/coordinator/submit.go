@@ -15,7 +15,7 @@ import (
 // admits returns an error if the limits of its user keep a job out, before its data are read.
 func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
 	user := userOf(ctx).name
-	if r.ValidateOnly || c.fsm.admits(user, r.RequestId, math.MaxInt) == nil {
+	if r.ValidateOnly || c.fsm.admits(user, r.RequestId, math.MaxInt) == nil || c.mayAttach(user, r) {
 		return nil
 	}
 	head, _ := c.intake.Read(ctx, intake.Request{Job: r}) // receive reports an error

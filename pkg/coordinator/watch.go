@@ -45,6 +45,11 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	if err != nil {
 		return err
 	}
+	if r.Attends && s.checkOwner(stream.Context(), r.JobId) == nil {
+		s.attendance.add(r.JobId, 1)
+		defer s.attendance.add(r.JobId, -1)
+	}
+
 	var before *pb.Job
 	step, known := r.AfterStep, max(int(r.Rollbacks), 0)
 	var last jobVersion

@@ -158,9 +158,14 @@ type SubmitRequest struct {
 	// asks which ones the job needs: if there are any, the request is refused with DataMissing.
 	Upload *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
 	// If true, the job waits after each epoch for its owner: see the service Supervision.
-	Supervised    bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	// If not empty, the request attaches to an unfinished job instead of queueing another, if that has the same owner,
+	// attach_key, resolved job, data and value of supervised, and has lost its client: see WatchRequest.attends.
+	AttachKey string `protobuf:"bytes,31,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
+	// With attach_key: if the newest such job was cancelled, it continues from its checkpoint, supervised as this request says.
+	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -256,6 +261,20 @@ func (x *SubmitRequest) GetSupervised() bool {
 	return false
 }
 
+func (x *SubmitRequest) GetAttachKey() string {
+	if x != nil {
+		return x.AttachKey
+	}
+	return ""
+}
+
+func (x *SubmitRequest) GetResumeCancelled() bool {
+	if x != nil {
+		return x.ResumeCancelled
+	}
+	return false
+}
+
 type SubmitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if validate_only was set.
@@ -264,7 +283,9 @@ type SubmitResponse struct {
 	// tensors start from a file.
 	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	// See Job.reference.
-	Reference     string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
+	Reference string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
+	// True if the job was queued by an earlier request: see SubmitRequest.attach_key.
+	Attached      bool `protobuf:"varint,4,opt,name=attached,proto3" json:"attached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +339,13 @@ func (x *SubmitResponse) GetReference() string {
 		return x.Reference
 	}
 	return ""
+}
+
+func (x *SubmitResponse) GetAttached() bool {
+	if x != nil {
+		return x.Attached
+	}
+	return false
 }
 
 type ListRequest struct {
@@ -807,7 +835,9 @@ type WatchRequest struct {
 	// The number of Job.rollbacks that after_step takes into account.
 	Rollbacks int32 `protobuf:"varint,3,opt,name=rollbacks,proto3" json:"rollbacks,omitempty"`
 	// If true, Job.spec_yaml is left out.
-	WithoutSpec   bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
+	WithoutSpec bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
+	// True if the caller has submitted the job. No request attaches to it until 5 seconds after this stream has ended.
+	Attends       bool `protobuf:"varint,31,opt,name=attends,proto3" json:"attends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -866,6 +896,13 @@ func (x *WatchRequest) GetRollbacks() int32 {
 func (x *WatchRequest) GetWithoutSpec() bool {
 	if x != nil {
 		return x.WithoutSpec
+	}
+	return false
+}
+
+func (x *WatchRequest) GetAttends() bool {
+	if x != nil {
+		return x.Attends
 	}
 	return false
 }
@@ -2064,7 +2101,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xa3\x03\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xed\x03\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2077,14 +2114,18 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x06upload\x18\b \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x1e \x01(\bR\n" +
-	"supervised\x1a>\n" +
+	"supervised\x12\x1d\n" +
+	"\n" +
+	"attach_key\x18\x1f \x01(\tR\tattachKey\x12)\n" +
+	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12\x1c\n" +
-	"\treference\x18\x03 \x01(\tR\treference\"t\n" +
+	"\treference\x18\x03 \x01(\tR\treference\x12\x1a\n" +
+	"\battached\x18\x04 \x01(\bR\battached\"t\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +
@@ -2109,13 +2150,14 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"&\n" +
 	"\rDeleteRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x10\n" +
-	"\x0eDeleteResponse\"\x85\x01\n" +
+	"\x0eDeleteResponse\"\x9f\x01\n" +
 	"\fWatchRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
 	"after_step\x18\x02 \x01(\x03R\tafterStep\x12\x1c\n" +
 	"\trollbacks\x18\x03 \x01(\x05R\trollbacks\x12!\n" +
-	"\fwithout_spec\x18\x04 \x01(\bR\vwithoutSpec\"c\n" +
+	"\fwithout_spec\x18\x04 \x01(\bR\vwithoutSpec\x12\x18\n" +
+	"\aattends\x18\x1f \x01(\bR\aattends\"c\n" +
 	"\rWatchResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\x12.\n" +
 	"\x06points\x18\x02 \x03(\v2\x16.lockstep.v1.StepPointR\x06points\"<\n" +

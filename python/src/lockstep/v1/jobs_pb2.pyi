@@ -277,7 +277,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "supervised", "upload", "validate_only"]
+    __slots__ = ["attach_key", "data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "resume_cancelled", "supervised", "upload", "validate_only"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -285,47 +285,55 @@ class SubmitRequest(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ATTACH_KEY_FIELD_NUMBER: _ClassVar[int]
     DATA_ROOT_FIELD_NUMBER: _ClassVar[int]
     FILE_DIGESTS_FIELD_NUMBER: _ClassVar[int]
     FILE_NAME_FIELD_NUMBER: _ClassVar[int]
     JOB_YAML_FIELD_NUMBER: _ClassVar[int]
     OVERRIDES_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    RESUME_CANCELLED_FIELD_NUMBER: _ClassVar[int]
     SUPERVISED_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_FIELD_NUMBER: _ClassVar[int]
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    attach_key: str
     data_root: str
     file_digests: _containers.ScalarMap[str, str]
     file_name: str
     job_yaml: bytes
     overrides: _containers.RepeatedScalarFieldContainer[str]
     request_id: str
+    resume_cancelled: bool
     supervised: bool
     upload: _files_pb2.Upload
     validate_only: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ["job_id", "notes", "reference"]
+    __slots__ = ["attached", "job_id", "notes", "reference"]
+    ATTACHED_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
+    attached: bool
     job_id: str
     notes: _containers.RepeatedScalarFieldContainer[str]
     reference: str
-    def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., attached: bool = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ["after_step", "job_id", "rollbacks", "without_spec"]
+    __slots__ = ["after_step", "attends", "job_id", "rollbacks", "without_spec"]
     AFTER_STEP_FIELD_NUMBER: _ClassVar[int]
+    ATTENDS_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     ROLLBACKS_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_SPEC_FIELD_NUMBER: _ClassVar[int]
     after_step: int
+    attends: bool
     job_id: str
     rollbacks: int
     without_spec: bool
-    def __init__(self, job_id: _Optional[str] = ..., after_step: _Optional[int] = ..., rollbacks: _Optional[int] = ..., without_spec: bool = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., after_step: _Optional[int] = ..., rollbacks: _Optional[int] = ..., without_spec: bool = ..., attends: bool = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ["job", "points"]
