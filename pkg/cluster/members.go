@@ -16,6 +16,9 @@ import (
 // worker was suspended lately, one attempt is enough.
 const soleAccuserAttempts = 3
 
+// enoughWorkers begins the reason of a generation that starts because workers are free.
+const enoughWorkers = "ready: "
+
 // choose picks the members of the next generation from the candidates. If that is
 // impossible, it returns nil and what the job waits for.
 func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string) {
@@ -53,7 +56,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 		o.Spare = p.contenders(j)
 	}
 	chosen = p.lookup(p.priced(j).Choose(o))
-	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need)
+	return chosen, fmt.Sprintf("%s%d free, %d needed", enoughWorkers, len(chosen), need)
 }
 
 // tooFew says what j waits for if the workers that are free for it are not enough.

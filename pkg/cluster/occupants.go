@@ -43,7 +43,12 @@ func firstOf(all []string, separator string) string {
 }
 
 // WithOccupants returns the reason of a job. If it waits for the workers of other jobs, that includes the result of occupants.
+// It leaves out how many workers were free when a running job started, which is soon untrue.
 func (j *Job) WithOccupants(occupants func() string) string {
+	if j.Phase == Running && strings.HasPrefix(j.Reason, enoughWorkers) {
+		return string(Running)
+	}
+
 	before, after, waits := strings.Cut(j.Reason, othersWork)
 	if !waits || j.Phase.Ended() || occupants() == "" {
 		return j.Reason

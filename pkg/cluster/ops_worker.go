@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
 )
@@ -27,6 +28,8 @@ type Progress struct {
 	Cursor     Cursor `json:"cursor"`
 	// History holds the epochs that were finished since the last report, or earlier ones too.
 	History []EpochResult `json:"history,omitempty"`
+	// Waited is how long the generation has waited for its client since the last report.
+	Waited time.Duration `json:"waited,omitzero" log:"5"`
 }
 
 func (*Progress) kind() string { return "progress" }
@@ -36,6 +39,7 @@ func (o *Progress) apply(s *State, c Command) (string, error) {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
+		j.skip(c.At, o.Waited)
 		if t := &j.Turn; !t.Began.IsZero() && t.Trains.IsZero() && o.Cursor.Compare(j.Cursor) > 0 {
 			t.Trains = c.At
 		}

@@ -64,6 +64,8 @@ type View struct {
 	KeepFor time.Duration
 	// TimeSlice is the length of a turn; 0 means DefaultTimeSlice.
 	TimeSlice time.Duration
+	// Clients has the jobs that wait for their clients, by id.
+	Clients map[string]ClientWait
 }
 
 // Decision is an operation that the leader should propose, and why.
@@ -101,6 +103,7 @@ func (d Decision) String() string {
 //  4. A running job gets other lanes, another order or fewer members if its measurements say that this pays (see review).
 //
 // An intact generation changes only after it has made progress (see rested). A job that kills its workers fails (see Crashes).
+// A job that waits for its client yields its workers (see idle).
 //
 // Jobs and searches that have ended are archived or deleted (see retain), by the time that leaders counted (see Pass).
 //
@@ -125,6 +128,8 @@ func Plan(s *State, v View) []Decision {
 		case j.Turn.Saving:
 			p.saving[j.ID] = true
 			p.vacate(j)
+		case p.shedsWorkers(j):
+			p.holdForClient(j)
 		case j.Phase == Running && p.reclaims(j): // before another job gets the worker
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
@@ -137,7 +142,7 @@ func Plan(s *State, v View) []Decision {
 			others = append(others, j)
 		}
 	}
-	p.waiting = slices.DeleteFunc(slices.Clone(p.occupants), func(j *Job) bool { return j.Phase != Waiting || j.Turn.Saving })
+	p.waiting = slices.DeleteFunc(slices.Clone(p.occupants), func(j *Job) bool { return j.Phase != Waiting || p.saving[j.ID] })
 	p.donors = slices.Clone(p.intact)
 	for _, j := range p.intact {
 		p.evict(j)
@@ -149,7 +154,7 @@ func Plan(s *State, v View) []Decision {
 	p.placeAll(others)
 	p.growAll(false)
 	for _, j := range p.intact {
-		if !p.saving[j.ID] {
+		if !p.saving[j.ID] && !p.waitsForClient(j) {
 			p.join(j)
 			p.review(j)
 		}
@@ -185,7 +190,7 @@ func (p *planner) growAll(fair bool) {
 	poorest := slices.Clone(p.intact)
 	slices.SortStableFunc(poorest, func(a, b *Job) int { return cmp.Or(p.byPriority(a, b), cmp.Compare(p.busy[a.Owner], p.busy[b.Owner])) })
 	for _, j := range poorest {
-		if p.started[j.ID] != nil || p.saving[j.ID] {
+		if p.started[j.ID] != nil || p.saving[j.ID] || p.waitsForClient(j) {
 			continue
 		}
 		if p.grow(j, fair); fair {
@@ -207,6 +212,8 @@ type planner struct {
 	refused     string            // see incompatibleNote
 	faulty      []string          // quarantined workers, which do not count as alive
 	clusterLink float64           // see highestLink
+
+	clients map[string]ClientWait // see View
 
 	largest         []int                // the ranks of the workers, by memory
 	smallest, ample Worker               // can hold no more, and no fewer, lanes than any worker
@@ -240,6 +247,7 @@ func newPlanner(s *State, v View) *planner {
 		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{}, promised: map[string]int{},
 		welcomed: map[requirements]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},
+		clients: v.Clients,
 	}
 	workers := make([]Worker, 0, len(v.Workers))
 	for _, w := range v.Workers {

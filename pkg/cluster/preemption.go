@@ -92,6 +92,8 @@ func (p *planner) victims(j *Job) (all []*Job) {
 func (p *planner) inFavourOf(j, victim *Job) string {
 	a, b := p.standings[j], p.standings[victim]
 	switch {
+	case p.waitsForClient(victim):
+		return fmt.Sprintf("for %s, while %s", j.ID, p.clients[victim.ID].Reason())
 	case !b.feasible:
 		return fmt.Sprintf("for %s, because it cannot run now", j.ID)
 	case a.overdue:

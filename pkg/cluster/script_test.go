@@ -42,6 +42,7 @@ import (
 //	stopped W        its process has announced its stop
 //	show JOB         prints the job's phase and reason after planning
 //	unused JOB       prints why workers stay free      why  prints why jobs are slow
+//	callback JOB [silent]   the job begins to wait for its client      returns JOB   the wait ends
 //	drain W…         undrain W…
 type script struct {
 	t        *testing.T
@@ -56,6 +57,7 @@ type script struct {
 	show     []string
 	unused   []string
 	manual   map[string]bool // workers and jobs
+	clients  map[string]ClientWait
 	out      strings.Builder
 }
 
@@ -86,7 +88,7 @@ func TestPlanScenarios(t *testing.T) {
 }
 
 func newScript(t *testing.T) *script {
-	return &script{t: t, state: NewState(), now: time.Unix(1_000_000, 0).UTC(), workers: map[string]Worker{}, settled: true, manual: map[string]bool{}}
+	return &script{t: t, state: NewState(), now: time.Unix(1_000_000, 0).UTC(), workers: map[string]Worker{}, settled: true, manual: map[string]bool{}, clients: map[string]ClientWait{}}
 }
 
 // run executes a scenario and returns its text with the actual decisions.
@@ -144,7 +146,7 @@ func (s *script) plan() {
 }
 
 func (s *script) view() View {
-	v := View{Now: s.now, Settled: s.settled, KeepFor: s.keep, Draining: s.draining, Stopped: s.stopped, Edition: s.edition}
+	v := View{Now: s.now, Settled: s.settled, KeepFor: s.keep, Draining: s.draining, Stopped: s.stopped, Edition: s.edition, Clients: s.clients}
 	for _, w := range s.workers {
 		v.Workers = append(v.Workers, w)
 	}
@@ -187,6 +189,13 @@ func (s *script) do(f []string) {
 		fraction, _ := strconv.ParseFloat(f[2], 64)
 		w.Network.Waiting = time.Duration(fraction * float64(w.Network.Time))
 		s.workers[f[1]] = w
+	case "callback":
+		s.clients[f[1]] = ClientWait{}
+		if arg(2) == "silent" {
+			s.clients[f[1]] = ClientWait{Silent: time.Second}
+		}
+	case "returns":
+		delete(s.clients, f[1])
 	case "why":
 		fmt.Fprintln(&s.out, "# slow:", Slow(s.state, s.view()))
 	case "up":
@@ -220,6 +229,7 @@ func (s *script) do(f []string) {
 		}
 		if f[0] == "wait" {
 			s.firstSteps()
+			s.awaitClients(d)
 		}
 		s.now = s.now.Add(d)
 		for ; f[0] == "wait" && d > 0; d -= MaxPass {

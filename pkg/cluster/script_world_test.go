@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
@@ -60,11 +61,29 @@ func (s *script) answer(prepared func(worker string) bool) {
 func (s *script) firstSteps() {
 	p := newPlanner(s.state, s.view())
 	for _, j := range s.state.Jobs() {
-		if j.Phase != Running || j.Attempts == 0 || s.manual[j.ID] || p.fault(j) != "" {
+		if j.Phase != Running || j.Attempts == 0 || s.manual[j.ID] || p.waitsForClient(j) || p.fault(j) != "" {
 			continue
 		}
 		if _, err := s.apply(&Progress{Job: j.ID, Generation: j.Generation, Cursor: Cursor{j.Reached.Epoch, j.Reached.Step + 1}}); err != nil {
 			s.t.Fatal(err)
+		}
+	}
+}
+
+// awaitClients lets time pass for the jobs that wait for their clients, and reports it as the leader does.
+func (s *script) awaitClients(d time.Duration) {
+	for id, w := range s.clients {
+		w.For += d
+		if w.Silent > 0 {
+			w.Silent += d
+		}
+		s.clients[id] = w
+
+		if j := s.state.jobs[id]; j.Phase == Running {
+			op := &Progress{Job: id, Generation: j.Generation, Cursor: j.Reached, Waited: d}
+			if _, err := s.state.Apply(Command{At: s.now.Add(d), Op: op}); err != nil {
+				s.t.Fatal(err)
+			}
 		}
 	}
 }

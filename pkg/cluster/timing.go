@@ -145,8 +145,12 @@ func (p *planner) due(j *Job) bool {
 }
 
 // rested reports whether an intact generation may be changed voluntarily: it has an age, and has made progress.
-// If it began with a voluntary change, it has also trained for as long as that change took.
+// If it began with a voluntary change, it has also trained for as long as that change took. A job that waits for
+// its client can do none of that, so it counts as rested.
 func (p *planner) rested(j *Job, age time.Duration) bool {
+	if p.waitsForClient(j) {
+		return p.started[j.ID] == nil
+	}
 	if j.Orderly {
 		age = max(age, j.Timing.Startup+min(j.Timing.Startup, maxRest))
 	}

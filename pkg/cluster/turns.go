@@ -68,7 +68,7 @@ const (
 func (p *planner) inTurn(j *Job) bool {
 	t := j.Turn
 	switch {
-	case t.Began.IsZero() || !j.Phase.Holds():
+	case t.Began.IsZero() || !j.Phase.Holds() || p.idle(j):
 		return false
 	case t.Trains.IsZero(): // starting may take any time, unless it fails
 		return since(p.now, t.Began) < p.slice || j.Phase == Running && j.Attempts <= soleAccuserAttempts
@@ -199,7 +199,7 @@ func latest(a, b time.Time) time.Time {
 
 // feasible reports whether j could run if there were no other jobs.
 func (p *planner) feasible(j *Job) bool {
-	if p.need(j) > min(p.suitable(j), p.quota(j.Owner)) {
+	if p.idle(j) || p.need(j) > min(p.suitable(j), p.quota(j.Owner)) {
 		return false
 	}
 	may := func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) }

@@ -27,6 +27,8 @@ func Unused(s *State, v View, id string) string {
 func (p *planner) unused(j *Job) string {
 	own := p.workersOf(j)
 	switch {
+	case p.waitsForClient(j):
+		return "the job is " + awaitsClient
 	case len(own) >= j.Lanes:
 		return fmt.Sprintf("the job has %s, and each worker needs one; more lanes change the result", count(j.Lanes, "lane"))
 	case len(own) >= j.MaxWorkers:

@@ -43,6 +43,7 @@ type leader struct {
 	memos    *memos
 	places   lastPlaces
 	texts    assignedTexts
+	clients  clientWaits
 	paced    atomic.Pointer[pacing]
 
 	mu       sync.Mutex // guards what follows
@@ -80,6 +81,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l := newLeader(ctx, c)
 				l.running.Go(func() { l.models().Adopt(l.ctx) })
 				l.running.Go(func() { l.searches.Run(l.ctx) })
+				l.running.Go(l.probeEpochs)
 				l.running.Go(l.renewMemo)
 				l.running.Go(l.awaitUpgrade)
 				l.running.Go(l.loop)

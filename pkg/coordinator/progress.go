@@ -25,6 +25,8 @@ type live struct {
 	flushed    time.Time // when its progress was last given to Raft
 	dirty      bool      // there is newer progress
 	reports    int       // counts reports of progress
+
+	waited time.Duration // for the job's client, since flushed
 }
 
 // liveLocked returns the live part of j's current generation.
@@ -86,8 +88,10 @@ func (l *leader) forget() {
 
 // takeLocked returns the command that commits the progress, and marks it as committed.
 func (p *live) takeLocked(j *cluster.Job, now time.Time) cluster.Op {
+	op := &cluster.Progress{Job: j.ID, Generation: p.generation, Cursor: p.cursor, History: cluster.Since(p.history, cluster.Epochs(j.History)), Waited: p.waited}
 	p.dirty, p.flushed = false, now
-	return &cluster.Progress{Job: j.ID, Generation: p.generation, Cursor: p.cursor, History: cluster.Since(p.history, cluster.Epochs(j.History))}
+	p.waited = 0
+	return op
 }
 
 // report records a worker's report about its job.
@@ -116,6 +120,9 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	p.reports++
 	p.dirty = p.dirty || cursor != p.cursor || cluster.Epochs(history) > cluster.Epochs(p.history)
 	p.cursor, p.rate, p.fraction, p.history = cursor, m.RecordsPerSecond, m.StepFraction, history
+	if _, waits := l.clients.of(j, p.reported); waits {
+		p.rate = 0 // workers repeat the rate of their last step
+	}
 	// Ranks differ by at most one step, so every member has at least the state of the
 	// step before this one.
 	for _, member := range j.Members {

@@ -33,34 +33,46 @@ type supervision struct {
 	logged time.Time
 }
 
-// firstRank returns the key of a supervised job and the connection to its rank 0, or nil if there is none now.
-func (s *supervision) firstRank(ctx context.Context, id string) (key string, _ grpc.ClientConnInterface, _ error) {
+// job returns a supervised job of the caller.
+func (s *supervision) job(ctx context.Context, id string) (*leader, *cluster.Job, error) {
 	l, err := s.jobs.leader()
 	if err == nil {
 		err = s.jobs.checkOwner(ctx, id)
 	}
 	if err != nil {
-		return "", nil, err
+		return nil, nil, err
 	}
+
 	j, err := l.c.fsm.job(id)
 	switch {
 	case err != nil:
-		return "", nil, l.c.toStatus(err)
+		return nil, nil, l.c.toStatus(err)
 	case !j.Supervised:
-		return "", nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
-	case j.Phase != cluster.Running || len(j.Members) == 0:
-		return "", nil, nil
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
+	}
+	return l, j, nil
+}
+
+// firstRank returns the connection to rank 0 of a job, or nil if there is none now.
+func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
+	if j.Phase != cluster.Running || len(j.Members) == 0 {
+		return nil, nil
 	}
 	address := l.addressOf(j.Members[0].Worker)
 	if address == "" {
-		return "", nil, nil
+		return nil, nil
 	}
-	conn, err := l.c.connTo(j.Members[0].Worker, address)
+	return l.c.connTo(j.Members[0].Worker, address)
+}
+
+// connect is like firstRank, but logs the error.
+func (s *supervision) connect(l *leader, j *cluster.Job) grpc.ClientConnInterface {
+	conn, err := l.firstRank(j)
 	if err != nil {
-		s.logFailure(id, err)
-		return "", nil, nil
+		s.logFailure(j.ID, err)
+		return nil
 	}
-	return j.Key, conn, nil
+	return conn
 }
 
 // logFailure logs why rank 0 cannot be reached, at most once in supervisionTimeout.
@@ -75,14 +87,22 @@ func (s *supervision) logFailure(id string, err error) {
 
 // Poll passes a decision on, and returns the epoch that waits for the next one.
 func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
-	key, conn, err := s.firstRank(ctx, r.JobId)
+	l, j, err := s.job(ctx, r.JobId)
 	if err != nil {
 		return nil, err
 	}
-	if conn == nil {
-		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, supervisionRetry)
+	l.clients.polled(j, r.Decided, time.Now())
+
+	answer := &pb.PollEpochResponse{}
+	if conn := s.connect(l, j); conn != nil {
+		answer, err = s.pollWorker(ctx, conn, j.Key, r)
+	} else {
+		err = ctxtime.Sleep(ctx, supervisionRetry)
 	}
-	return s.pollWorker(ctx, conn, key, r)
+	if err == nil && answer.Epoch == nil {
+		l.clients.polledInVain(j, time.Now())
+	}
+	return answer, err
 }
 
 // pollWorker passes a poll on to rank 0. The loss of that worker is not an error, because another will take its place.
@@ -106,21 +126,24 @@ func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterf
 func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_WeightsServer) error {
 	ctx, cancel := context.WithCancel(to.Context())
 	defer cancel()
-	key, conn, err := s.firstRank(ctx, r.JobId)
+	l, j, err := s.job(ctx, r.JobId)
 	if err != nil {
 		return err
-	} else if conn == nil {
+	}
+	conn := s.connect(l, j)
+	if conn == nil {
 		return status.Errorf(codes.Aborted, "%s has no workers now", r.JobId)
 	}
 	idle := time.AfterFunc(supervisionTimeout, cancel)
 	defer idle.Stop()
-	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: key, Cursor: &pb.Cursor{Epoch: r.Epoch}})
+	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: j.Key, Cursor: &pb.Cursor{Epoch: r.Epoch}})
 	for err == nil {
 		var chunk *pb.StateChunk
 		if chunk, err = from.Recv(); errors.Is(err, io.EOF) {
 			return nil
 		} else if err == nil {
 			idle.Stop()
+			l.clients.fetched(j, time.Now())
 			err = to.Send(&pb.StateChunk{Data: chunk.Data})
 			idle.Reset(supervisionTimeout)
 		}

@@ -22,13 +22,14 @@ import (
 // The replica has not ended the epoch by then, so a later generation simply arrives at the same point. Only the
 // client remembers its decisions, and repeats the last in every poll.
 
-// maxClientSilence is how long a job waits for a client that does not poll.
+// maxClientSilence is how long a job waits without a poll while rank 0 has a leader. Leaders poll by themselves
+// since 0.8, and suspend a job whose client is away.
 const maxClientSilence = 10 * time.Minute
 
 // What a rank says while the job waits.
 const (
 	undecided   = iota
-	clientLives // undecided, but it has polled
+	clientLives // undecided, but it has polled, or there is no leader to pass a poll on
 	goOn
 	halt
 	rankLeaves
@@ -37,6 +38,7 @@ const (
 // supervision connects the polls of a client with the generation that waits for it.
 type supervision struct {
 	pb.UnimplementedSupervisionServer
+	hasLeader func() bool
 
 	mu      sync.Mutex           // guards what follows
 	last    *pb.PollEpochRequest // may be nil
@@ -46,7 +48,9 @@ type supervision struct {
 	changed chan struct{}   // closed and replaced by change
 }
 
-func newSupervision() *supervision { return &supervision{changed: make(chan struct{})} }
+func newSupervision(hasLeader func() bool) *supervision {
+	return &supervision{hasLeader: hasLeader, changed: make(chan struct{})}
+}
 
 func (s *supervision) change(do func()) {
 	s.mu.Lock()
@@ -105,6 +109,9 @@ func (s *supervision) decision(ctx context.Context) (word uint64) {
 		}
 		return word > clientLives
 	})
+	if word == undecided && !s.hasLeader() {
+		return clientLives
+	}
 	return word
 }
 

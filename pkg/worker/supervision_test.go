@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,8 @@ type supervisedPair struct {
 	t     *testing.T
 	ranks []*simProcess
 	gates []*supervision
+
+	leaderless atomic.Bool
 }
 
 func withSupervisedPair(t *testing.T, f func(*supervisedPair)) {
@@ -25,7 +28,7 @@ func withSupervisedPair(t *testing.T, f func(*supervisedPair)) {
 		for _, w := range newSimulation(t, 2).workers {
 			p, ctx := w.newProcess()
 			a := p.agent()
-			a.supervision = newSupervision()
+			a.supervision = newSupervision(func() bool { return !s.leaderless.Load() })
 			p.run(ctx, a)
 			defer func() { p.kill(); <-p.stopped }()
 			s.ranks, s.gates = append(s.ranks, p), append(s.gates, a.supervision)
@@ -101,6 +104,19 @@ func TestSupervisedJobFailsWithoutItsClient(t *testing.T) {
 		}
 		if s.assign(2, false); s.done().GetWeightsSha256() != want {
 			s.t.Errorf("resumed: %v, want the model %s", s.done(), want)
+		}
+	})
+}
+
+func TestSupervisedJobOutlastsItsCoordinators(t *testing.T) {
+	withSupervisedPair(t, func(s *supervisedPair) {
+		s.leaderless.Store(true)
+		s.assign(1, true)
+		time.Sleep(2 * maxClientSilence)
+
+		s.leaderless.Store(false)
+		if s.poll(0, 0, false) == nil {
+			s.t.Errorf("no epoch waits: %v", said(s.ranks[1], (*pb.ConnectRequest).GetJobFailed))
 		}
 	})
 }
