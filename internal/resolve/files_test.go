@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -119,9 +121,9 @@ func writeImages(t *testing.T, root string) {
 	}
 }
 
-// writeModel writes the untrained model of one of ownJobs to NAME.safetensors.
+// writeModel writes the untrained model of one of ownJobs to NAME.safetensors, with the defaults of the recorded jobs.
 func writeModel(t *testing.T, root, name string) {
-	j, err := prepare.New(t.Context(), decode(t, ownJobs()[name]), root)
+	j, err := prepare.New(t.Context(), resolve.WithVersion(decode(t, ownJobs()[name]), defaults.Release07), root)
 	noError(t, err)
 
 	engine, err := tensor.New(tensor.Config{Threads: 1})
