@@ -24,6 +24,8 @@ const (
 	maxClientSilence = 10 * time.Minute
 	// awaitsClient is part of the reason of every job that waits for its client.
 	awaitsClient = "waiting for its client"
+	// awaitsLostClient takes its place if the client is silent.
+	awaitsLostClient = awaitsClient + ", which is not connected"
 )
 
 // ClientWait describes a supervised job that cannot go on without its client.
@@ -41,13 +43,20 @@ func (w ClientWait) Reason() string {
 	if w.Silent == 0 {
 		return fmt.Sprintf("%s: the callback after epoch %d has not returned", awaitsClient, w.Epoch+1)
 	}
-	return fmt.Sprintf("%s, which is not connected, after epoch %d: repeat the call that started the job, or cancel and resume it to go on without the callback",
-		awaitsClient, w.Epoch+1)
+	return fmt.Sprintf("%s, after epoch %d: repeat the call that started the job to attach to it, or cancel the job", awaitsLostClient, w.Epoch+1)
 }
 
 // SuspendedForClient reports whether the job gave up its workers while it waited for its client, and still waits.
 func (j *Job) SuspendedForClient() bool {
 	return j.Phase == Waiting && strings.Contains(j.Reason, awaitsClient)
+}
+
+// dropLostClient lets a job go on without its callback if it is suspended for a client that is not connected.
+func (j *Job) dropLostClient(c Command) {
+	if j.Supervised && strings.Contains(j.Reason, awaitsLostClient) {
+		j.Supervised = false
+		j.log(c.At, c.Node, "resumed without its callback")
+	}
 }
 
 // skip takes a wait for the client out of the measured times of the job's start and steps. Those determine how

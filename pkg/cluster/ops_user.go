@@ -234,6 +234,9 @@ func (o *Resume) apply(s *State, c Command) (string, error) {
 			return nil
 		case Queued, Waiting:
 			j.forget(c, o)
+			if s.Writes(5) {
+				j.dropLostClient(c)
+			}
 		default:
 			if err := s.admits(j.Owner, j.MinWorkers); err != nil {
 				return err

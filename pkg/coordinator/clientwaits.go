@@ -95,9 +95,13 @@ func (w *clientWaits) polledInVain(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *jobClient) { c.emptyAnswer = now })
 }
 
-// fetched records that the client has taken a chunk of the weights. A transfer that advances is not a wait.
-func (w *clientWaits) fetched(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *jobClient) { c.heard, c.since = now, time.Time{} })
+// fetched records that the client has taken a chunk of an epoch's weights. The wait begins anew, because a transfer
+// that advances is work.
+func (w *clientWaits) fetched(j *cluster.Job, epoch int32, now time.Time) {
+	w.with(j, now, func(c *jobClient) {
+		c.heard, c.since = now, now
+		c.epoch, c.generation = epoch, j.Generation
+	})
 }
 
 // of returns the wait of a job, if it has lasted longer than a quick callback.

@@ -143,7 +143,7 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 			return nil
 		} else if err == nil {
 			idle.Stop()
-			l.clients.fetched(j, time.Now())
+			l.clients.fetched(j, r.Epoch, time.Now())
 			err = to.Send(&pb.StateChunk{Data: chunk.Data})
 			idle.Reset(supervisionTimeout)
 		}

@@ -31,8 +31,8 @@ const (
 // the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
 type SupervisionClient interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
-	// store decisions, so repeat the call until the job ends, also while you decide. A job that has
-	// waited ten minutes for a call fails, and Jobs.Resume continues it without supervision.
+	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
+	// otherwise at once. A job that waits may be suspended; a decision or a call repeated at once wakes it.
 	Poll(ctx context.Context, in *PollEpochRequest, opts ...grpc.CallOption) (*PollEpochResponse, error)
 	// Weights sends the trained parameters and the buffers after the epoch that waits, as safetensors.
 	// After ABORTED, poll again.
@@ -84,8 +84,8 @@ type Supervision_WeightsClient = grpc.ServerStreamingClient[StateChunk]
 // the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
 type SupervisionServer interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
-	// store decisions, so repeat the call until the job ends, also while you decide. A job that has
-	// waited ten minutes for a call fails, and Jobs.Resume continues it without supervision.
+	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
+	// otherwise at once. A job that waits may be suspended; a decision or a call repeated at once wakes it.
 	Poll(context.Context, *PollEpochRequest) (*PollEpochResponse, error)
 	// Weights sends the trained parameters and the buffers after the epoch that waits, as safetensors.
 	// After ABORTED, poll again.

@@ -32,7 +32,7 @@ const (
 	JobState_JOB_STATE_QUEUED JobState = 1
 	// A generation of workers trains it.
 	JobState_JOB_STATE_RUNNING JobState = 2
-	// Started, but now has too few workers. It continues when there are enough.
+	// Started, but now has too few workers, or waits for its client. The reason says which.
 	JobState_JOB_STATE_WAITING   JobState = 3
 	JobState_JOB_STATE_SUCCEEDED JobState = 4
 	JobState_JOB_STATE_FAILED    JobState = 5

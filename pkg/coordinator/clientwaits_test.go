@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+func TestSlowTransferOfWeightsIsNotAWait(t *testing.T) {
+	var w clientWaits
+	j, now := &cluster.Job{Supervised: true, Phase: cluster.Running}, time.Unix(1, 0)
+	for second := range 600 {
+		w.offered(j, 1, now)
+		w.fetched(j, 1, now)
+		now = now.Add(time.Second)
+		if wait, waits := w.of(j, now); waits {
+			t.Fatalf("after %d s: %+v", second, wait)
+		}
+	}
+
+	if _, waits := w.of(j, now.Add(quickCallback)); !waits {
+		t.Error("a transfer that has stalled is not a wait")
+	}
+}
+
+func TestPollsThatWakeASuspendedJob(t *testing.T) {
+	j := &cluster.Job{Supervised: true, Phase: cluster.Waiting, Cursor: cluster.Cursor{Epoch: 1}, Reason: cluster.ClientWait{Epoch: 1}.Reason()}
+	for name, c := range map[string]struct {
+		pause   time.Duration
+		decided int32
+		wakes   bool
+	}{
+		"a heartbeat":            {10 * time.Second, 1, false},
+		"a decision":             {10 * time.Second, 2, true},
+		"a repeated poll":        {time.Millisecond, 0, true},
+		"a return after silence": {time.Hour, 0, true},
+	} {
+		var w clientWaits
+		now := time.Unix(1, 0)
+		w.polledInVain(j, now)
+
+		now = now.Add(c.pause)
+		w.polled(j, c.decided, now)
+		if _, waits := w.of(j, now); waits == c.wakes {
+			t.Errorf("after %s, the job waits: %t", name, waits)
+		}
+	}
+}
