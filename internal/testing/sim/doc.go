@@ -39,6 +39,16 @@
 // working majority. Clients wait across each return. No id may name another job, no revocation and no model may be lost,
 // and no finished job may be trained again. It has the same flag.
 //
+// # Clients
+//
+// TestClients draws what the client of a job with a callback does at the end of each epoch: it answers, sleeps, loses its
+// network, or is killed and started again. Meanwhile jobs of all priorities arrive, workers restart, and the leader or all
+// coordinators are lost. The client must outlast that, and a new process must attach to the same job. The job must say that
+// it waits, and yield its workers. Each callback and the model must have the weights of a calm run:
+//
+//	go test ./internal/testing/sim -run TestClients -clients 100
+//	go test ./internal/testing/sim -run 'TestClients/seed=37$' -clients 100 -v
+//
 // # A year
 //
 // TestYear runs three coordinators and four workers with TLS for 372 days: bursts of jobs and searches of four users, with
