@@ -212,3 +212,26 @@ func TestBrowserSubmitsAgainWithTheOldData(t *testing.T) {
 	c.answers <- nil
 	b.wait(`document.querySelector('.result').textContent === 'Submitted: b'`)
 }
+
+func TestBrowserShowsOnlyTheCurrentReason(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	b := open(t, Config{Runs: s, Cluster: cluster{nil}})
+	r, err := s.Begin(runs.Run{ID: "a"})
+	b.check(err)
+	defer r.Close(nil, "")
+
+	for _, c := range []struct {
+		state              pb.JobState
+		reason, row, title string
+	}{
+		{pb.JobState_JOB_STATE_QUEUED, "waiting for workers", "waiting for workers", "aqueuedwaiting for workers"},
+		{pb.JobState_JOB_STATE_RUNNING, "ready: 2 free, 1 needed", "–", "arunning 0 %"},
+		{pb.JobState_JOB_STATE_RUNNING, "waits for its client", "waits for its client", "arunning 0 %waits for its client"},
+	} {
+		b.check(r.Update(&pb.Job{Id: "a", State: c.state, Reason: c.reason}, nil))
+		b.run(`location.hash = '#/cluster'`)
+		b.wait(`document.querySelector('.reason').textContent === '` + c.row + `'`)
+		b.run(`location.hash = '#/run/a'`)
+		b.wait(`document.querySelector('.title').textContent === '` + c.title + `'`)
+	}
+}

@@ -3,7 +3,8 @@
 import { h, number, short } from './dom.js';
 import { extent, logTicks, nearest, smooth, ticks } from './scale.js';
 
-const room = { left: 46, right: 10, top: 8, bottom: 20 };
+const room = { left: 46, right: 10, top: 8, bottom: 20 }; // long labels widen the left
+const gap = 6; // pixels between the y axis and its labels
 const far = 1e5; // pixels; a canvas drops lines to points that are much further
 
 // Group is what charts share: options, the part of the x axis that is shown, and the cursor.
@@ -28,6 +29,8 @@ export class Chart {
   curves = [];
 
   unit = 'step'; // of the x axis
+
+  left = room.left; // pixels before the y axis
 
   constructor(title, group) {
     this.group = group;
@@ -90,12 +93,12 @@ export class Chart {
 
   toX(px) {
     const [a, b] = this.ends?.x ?? [0, 1];
-    const width = this.canvas.clientWidth - room.left - room.right;
-    return a + ((b - a) * Math.min(width, Math.max(0, px - room.left))) / width;
+    const width = this.canvas.clientWidth - this.left - room.right;
+    return a + ((b - a) * Math.min(width, Math.max(0, px - this.left))) / width;
   }
 
   // scales finds the ends of both axes and returns functions from values to pixels.
-  scales(width, height, drawn) {
+  scales(pen, width, height, drawn) {
     const g = this.group;
     const x = g.range ?? extent(this.curves.map((c) => c.x)) ?? [0, 1];
     const fitted = drawn.some((c) => !c.outlier) ? drawn.filter((c) => !c.outlier) : drawn;
@@ -106,12 +109,15 @@ export class Chart {
     else if (!log) y = [y[0] - (y[1] - y[0]) / 30, y[1] + (y[1] - y[0]) / 30];
     this.ends = { x, y };
     const turn = log ? Math.log : (v) => v;
-    const [w, t] = [width - room.left - room.right, height - room.top - room.bottom];
+    const t = height - room.top - room.bottom;
+    const yTicks = log ? logTicks(y[0], y[1]) : ticks(y[0], y[1], Math.max(2, t / 38));
+    this.left = Math.max(room.left, ...yTicks.map((v) => Math.ceil(pen.measureText(short(v)).width) + gap + 1));
+    const w = width - this.left - room.right;
     return {
-      x: (v) => room.left + (w * (v - x[0])) / (x[1] - x[0] || 1),
+      x: (v) => this.left + (w * (v - x[0])) / (x[1] - x[0] || 1),
       y: (v) => room.top + t - (t * (turn(v) - turn(y[0]))) / (turn(y[1]) - turn(y[0])),
       xTicks: ticks(x[0], x[1], Math.max(4, w / 60)),
-      yTicks: log ? logTicks(y[0], y[1]) : ticks(y[0], y[1], Math.max(2, t / 38)),
+      yTicks,
       log,
     };
   }
@@ -137,12 +143,13 @@ export class Chart {
       this.smoothed = { weight, curves: this.curves.map((c) => ({ ...c, line: c.exact ? c.y : smooth(c.y, weight) })) };
     }
     const drawn = this.smoothed.curves;
-    const to = this.scales(width, height, drawn);
     const style = getComputedStyle(this.canvas);
+    pen.font = `11px ${style.fontFamily}`;
+    const to = this.scales(pen, width, height, drawn);
     this.axes(pen, to, width, height, style);
     pen.save();
     pen.beginPath();
-    pen.rect(room.left, 0, width - room.left - room.right + 4, height - room.bottom + 2);
+    pen.rect(this.left, 0, width - this.left - room.right + 4, height - room.bottom + 2);
     pen.clip();
     for (const c of drawn) {
       if (c.line !== c.y) this.curve(pen, to, c, c.y, 0.22, 1);
@@ -156,7 +163,6 @@ export class Chart {
   }
 
   axes(pen, to, width, height, style) {
-    pen.font = `11px ${style.fontFamily}`;
     pen.lineWidth = 1;
     pen.strokeStyle = style.getPropertyValue('--line');
     pen.fillStyle = style.getPropertyValue('--dim');
@@ -165,14 +171,14 @@ export class Chart {
     for (const v of to.yTicks) {
       const y = Math.round(to.y(v)) + 0.5;
       pen.beginPath();
-      pen.moveTo(room.left, y);
+      pen.moveTo(this.left, y);
       pen.lineTo(width - room.right, y);
       pen.stroke();
-      pen.fillText(short(v), room.left - 6, y);
+      pen.fillText(short(v), this.left - gap, y);
     }
     pen.textAlign = 'center';
     pen.textBaseline = 'alphabetic';
-    for (const v of to.xTicks) pen.fillText(short(v), Math.min(to.x(v), width - 14), height - 5);
+    for (const v of to.xTicks) pen.fillText(short(v), Math.min(to.x(v), width - pen.measureText(short(v)).width / 2 - 1), height - 5);
   }
 
   curve(pen, to, c, values, alpha, thick) {
