@@ -25,7 +25,7 @@ import (
 func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
 		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
-		DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
+		Files: webBackend{c}, DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
 	server.Handler = gate{c.identity, c.raft}.page(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
@@ -112,21 +112,64 @@ func (a webBackend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.Submit
 		return nil, err
 	}
 	answer, err := jobs.Submit(ctx, r)
-	if details := status.Convert(err).Details(); len(details) > 0 && blobstore.IsID(r.DataRoot) {
-		if _, missing := details[0].(*pb.DataMissing); missing { // a browser cannot send them
-			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user sent them: " +
-				"run `lockstep submit` on a machine that has the files, or use a named dataset or a folder of the cluster")
+	for _, detail := range status.Convert(err).Details() {
+		missing, ok := detail.(*pb.DataMissing)
+		switch {
+		case !ok:
+		case r.Upload != nil:
+			return nil, &web.MissingFiles{Message: plain(err).Error(), Paths: missing.Paths}
+		case blobstore.IsID(r.DataRoot):
+			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user sent them: " + chooseData)
+		default:
+			return nil, fmt.Errorf("%w\n%s", plain(err), chooseData)
 		}
 	}
 	return answer, plain(err)
+}
+
+// chooseData is the remedy for a job whose files the cluster lacks.
+const chooseData = "choose the files on your machine to upload them, or use a named dataset"
+
+// Missing implements web.Files.
+func (a webBackend) Missing(ctx context.Context, files []*pb.FilePart) ([]*pb.FilePart, error) {
+	ctx, conn, err := a.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	missing, err := pb.NewFilesClient(conn).Missing(ctx, &pb.MissingRequest{Files: files})
+	return missing.GetFiles(), plain(err)
+}
+
+// Send implements web.Files.
+func (a webBackend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) error {
+	ctx, conn, err := a.connect(ctx)
+	if err != nil {
+		return err
+	}
+	stream, err := pb.NewFilesClient(conn).Send(ctx)
+	if err != nil {
+		return plain(err)
+	}
+
+	for err == nil {
+		var chunk *pb.FileChunk
+		if chunk, err = next(); err == nil {
+			err = stream.Send(chunk)
+		}
+	}
+
+	_, refusal := stream.CloseAndRecv()
+	if errors.Is(err, io.EOF) { // the last chunk is sent, or the store has ended the stream
+		return plain(refusal)
+	}
+	return plain(err)
 }
 
 // dataRoot implements web.Config.DataRoot.
 func (a webBackend) dataRoot(job string) (string, error) {
 	j, err := a.c.fsm.job(job)
 	if err != nil || j.Abridged() {
-		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: "+
-			"use a folder instead, or run `lockstep submit` on a machine that has the files", job)
+		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: %s", job, chooseData)
 	}
 	return j.DataRoot, nil
 }

@@ -61,7 +61,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	upload := send("train.csv", []byte(flats))
 	uploaded, inFolder := submit("sue", upload, "data.name=null"), submit("ada", dir, "data.name=null")
 	again(sue, uploaded, "")
-	again(ben, uploaded, "another user sent them: run `lockstep submit`")
+	again(ben, uploaded, "another user sent them: choose the files on your machine")
 	again(ada, inFolder, "")
 	again(ben, inFolder, "may not read")
 
@@ -79,7 +79,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	if _, err := page.Submit(context.WithValue(g.ctx(), callerKey{}, sue), gone); err == nil || !strings.Contains(err.Error(), "no longer on the cluster") {
 		t.Errorf("an upload that is gone: %v", err)
 	}
-	if _, err := page.dataRoot("deleted-1"); err == nil || !strings.Contains(err.Error(), "use a folder instead") {
+	if _, err := page.dataRoot("deleted-1"); err == nil || !strings.Contains(err.Error(), "choose the files on your machine") {
 		t.Errorf("a job that is gone: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
@@ -122,6 +123,17 @@ func (p *Page) Wait(condition string) error {
 
 // Press types keys: characters, or constants of chromedp's package kb.
 func (p *Page) Press(keys string) error { return chromedp.Do(p.ctx, chromedp.KeyEvent(keys)) }
+
+// Choose picks files, or a folder, in the file input that a CSS selector names.
+func (p *Page) Choose(input string, paths ...string) error {
+	return chromedp.Do(p.ctx, chromedp.SetUploadFiles(input, paths))
+}
+
+// DownloadTo saves downloads in a folder. A file gets its name when it is complete.
+func (p *Page) DownloadTo(dir string) error {
+	_, err := chromedp.Call(p.ctx, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: browser.SetDownloadBehaviorBehaviorAllow, DownloadPath: dir})
+	return err
+}
 
 // Screenshot returns the viewport as an image in a format: png or webp.
 func (p *Page) Screenshot(format string) ([]byte, error) {

@@ -226,7 +226,7 @@ func TestBrowserShowsOnlyTheCurrentReason(t *testing.T) {
 	}{
 		{pb.JobState_JOB_STATE_QUEUED, "waiting for workers", "waiting for workers", "aqueuedwaiting for workers"},
 		{pb.JobState_JOB_STATE_RUNNING, "ready: 2 free, 1 needed", "–", "arunning 0 %"},
-		{pb.JobState_JOB_STATE_RUNNING, "waits for its client", "waits for its client", "arunning 0 %waits for its client"},
+		{pb.JobState_JOB_STATE_WAITING, "waiting for its client", "waiting for its client", "awaitingwaiting for its client"},
 	} {
 		b.check(r.Update(&pb.Job{Id: "a", State: c.state, Reason: c.reason}, nil))
 		b.run(`location.hash = '#/cluster'`)
@@ -234,4 +234,5 @@ func TestBrowserShowsOnlyTheCurrentReason(t *testing.T) {
 		b.run(`location.hash = '#/run/a'`)
 		b.wait(`document.querySelector('.title').textContent === '` + c.title + `'`)
 	}
+	b.wait(`!document.querySelector('.buttons').textContent.includes('Resume')`)
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -66,6 +67,8 @@ type submission struct {
 	Check    bool   `json:"check"`     // do not queue it
 	// DataOf is a job whose data root replaces DataRoot. The cluster checks the visitor's right to it.
 	DataOf string `json:"data_of"`
+	// Upload, unless it is nil, lists uploaded files that replace both.
+	Upload []blobstore.Entry `json:"upload"`
 	// RequestID lets the page ask for the progress.
 	RequestID string `json:"request_id"`
 }
@@ -73,10 +76,15 @@ type submission struct {
 // submit checks a job file and queues it.
 func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 	var job submission
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxJobFile)).Decode(&job); err != nil {
+	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&job); err != nil {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("read the job file: %w", err))
 		return
 	}
+	if len(job.File) > maxJobFile {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("the job file is larger than %d MiB; if it is a table, choose it as data", maxJobFile>>20))
+		return
+	}
+
 	if job.DataOf != "" && s.conf.DataRoot != nil {
 		var err error
 		if job.DataRoot, err = s.conf.DataRoot(job.DataOf); err != nil {
@@ -84,8 +92,14 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	made, err := s.conf.Cluster.Submit(r.Context(), &pb.SubmitRequest{RequestId: job.RequestID,
-		JobYaml: []byte(job.File), FileName: "job.yaml", DataRoot: cmp.Or(job.DataRoot, "/"), ValidateOnly: job.Check})
+	request := &pb.SubmitRequest{RequestId: job.RequestID, JobYaml: []byte(job.File), FileName: "job.yaml", ValidateOnly: job.Check}
+	if job.Upload != nil {
+		request.Upload = uploadOf(job.Upload)
+	} else {
+		request.DataRoot = cmp.Or(job.DataRoot, "/")
+	}
+
+	made, err := s.conf.Cluster.Submit(r.Context(), request)
 	if err != nil {
 		refuse(w, http.StatusUnprocessableEntity, err)
 		return

@@ -19,6 +19,8 @@
 //	GET  /api/nodes                coordinators, workers, and what each user takes of them
 //	GET  /api/data                 named datasets
 //	GET  /api/jobs/ID/model        the file with its trained model
+//	POST /api/files/missing        which of some files must be uploaded
+//	POST /api/files                takes their content (upload.go)
 //	POST /api/jobs                 checks or submits a job file
 //	POST /api/jobs/ID/cancel, /api/jobs/ID/resume
 //

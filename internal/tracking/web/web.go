@@ -4,6 +4,7 @@ import (
 	"context"
 	"embed"
 	"encoding/json"
+	"errors"
 	"io"
 	"io/fs"
 	"net/http"
@@ -31,6 +32,8 @@ type Config struct {
 	Metrics http.Handler
 	// Cluster trains the runs; nil if the web UI only shows them.
 	Cluster Cluster
+	// Files takes uploads for the cluster; nil if it takes none.
+	Files Files
 	// Model sends the model of a job of the cluster. It calls begin once, with the size in bytes.
 	Model func(ctx context.Context, job string, begin func(size int64) io.Writer) error
 	// Users lists what the jobs of each user take of the cluster, and may take; nil if nobody knows.
@@ -89,6 +92,10 @@ func Handler(conf Config) http.Handler {
 		if conf.Progress != nil {
 			mux.HandleFunc("GET /api/submissions/{id}", s.progress)
 		}
+		if conf.Files != nil {
+			mux.HandleFunc("POST /api/files/missing", s.missing)
+			mux.HandleFunc("POST /api/files", s.receive)
+		}
 		mux.HandleFunc("POST /api/jobs", s.submit)
 		mux.HandleFunc("POST /api/jobs/{id}/cancel", s.steer(false))
 		mux.HandleFunc("POST /api/jobs/{id}/resume", s.steer(true))
@@ -117,7 +124,12 @@ func answer(w http.ResponseWriter, v any) {
 
 // refuse writes an error for the user.
 func refuse(w http.ResponseWriter, code int, err error) {
-	text, _ := json.Marshal(map[string]string{"error": err.Error()}) // strings always encode
+	refusal := map[string]any{"error": err.Error()}
+	if missing, ok := errors.AsType[*MissingFiles](err); ok {
+		refusal["missing"] = append([]string{}, missing.Paths...)
+	}
+
+	text, _ := json.Marshal(refusal) // strings always encode
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_, _ = w.Write(text)

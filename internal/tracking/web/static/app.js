@@ -4,7 +4,7 @@ import { Runs } from './data.js';
 import { ClusterPage } from './cluster.js';
 import { CurvesPage } from './curves.js';
 import { RunPage } from './run.js';
-import { SubmitPage } from './submit.js';
+import { submitPage } from './submit.js';
 
 const runs = new Runs();
 const main = document.getElementById('main');
@@ -14,7 +14,7 @@ const status = document.getElementById('status');
 const pages = [
   { name: 'Runs', address: '#/', make: (query) => new CurvesPage(runs, query) },
   { name: 'Cluster', address: '#/cluster', make: () => new ClusterPage(runs), cluster: true },
-  { name: 'Submit', address: '#/submit', make: () => new SubmitPage(), cluster: true },
+  { name: 'Submit', address: '#/submit', make: submitPage, cluster: true },
 ];
 
 let page = null; // what is shown

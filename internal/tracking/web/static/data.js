@@ -5,14 +5,21 @@ const live = 1000; // milliseconds between two looks while a run goes on
 const idle = 4000;
 const first = 100; // runs that are shown at once, before the others arrive
 
+export const noAnswer = 'lockstep does not answer.';
+
 // ask sends a request and returns the answer, or throws an error with the server's words.
-export async function ask(path, body) {
+export async function ask(path, body, signal) {
   const options = body === undefined ? {} : { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
-  const answer = await fetch(path, options).catch(() => { throw new Error('lockstep does not answer.'); });
-  if (answer.status === 401) location.reload(); // shows the sign-in form
-  const value = await answer.json();
-  if (!answer.ok) throw new Error(value.error ?? answer.statusText);
-  return value;
+  const answer = await fetch(path, { ...options, signal }).catch(() => { throw new Error(noAnswer); });
+  return valueOf(answer.status, await answer.text());
+}
+
+// valueOf returns the value of a response. For a refusal, in JSON or plain text, it throws an error with its status and fields.
+export function valueOf(status, text) {
+  if (status === 200) return JSON.parse(text);
+  if (status === 401) location.reload(); // shows the sign-in form
+  const refusal = text.startsWith('{') ? JSON.parse(text) : { error: text.trim() };
+  throw Object.assign(new Error(refusal.error || `HTTP status ${status}`), refusal, { status });
 }
 
 const at = (id) => `api/runs/${encodeURIComponent(id)}`;

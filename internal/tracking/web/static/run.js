@@ -6,7 +6,7 @@ import { Events } from './events.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
 import { measures, metricText, trialText } from './results.js';
-import { edit } from './submit.js';
+import { edit, justSubmitted } from './submit.js';
 import { state } from './table.js';
 
 export class RunPage {
@@ -41,6 +41,11 @@ export class RunPage {
   }
 
   async update() {
+    if (justSubmitted(this.id) && !this.runs.known.has(this.id)) {
+      this.head.replaceChildren(h('p', { className: 'empty' }, `${this.id} was submitted…`));
+      return;
+    }
+
     try {
       const found = await this.runs.detail(this.id);
       if (found === this.shown) return;
@@ -48,7 +53,7 @@ export class RunPage {
       this.head.replaceChildren(...heading(found));
       this.panels.show([{ run: found, label: found.id }]);
       // What the user may have focused or selected is replaced only if it differs.
-      replace(this.buttons, `${found.summary.state} ${this.runs.cluster} ${found.steps.length > 0}`, () => steering(found, this.runs));
+      replace(this.buttons, `${found.summary.state} ${resumable(found.summary)} ${this.runs.cluster} ${found.steps.length > 0}`, () => steering(found, this.runs));
       replace(this.facts, `${found.run.events?.length} ${found.run.events?.at(-1)?.at} ${found.run.model} ${found.summary.workers}`, () => facts(found, this.events));
       await this.describe(ended(found.summary) ? found.summary.updated_at : 'goes on');
     } catch (error) {
@@ -63,6 +68,9 @@ function replace(element, key, make) {
   element.dataset.key = key;
   element.replaceChildren(...make());
 }
+
+// resumable reports whether to offer Resume. A job that waits for its client would gain nothing, or lose its callback.
+const resumable = (s) => ['cancelled', 'failed', 'waiting'].includes(s.state) && !reason(s).includes('waiting for its client');
 
 // steering returns the buttons for a run: those for jobs of a cluster, or one that deletes it.
 function steering({ id, summary: s, file, steps }, runs) {
@@ -84,7 +92,7 @@ function steering({ id, summary: s, file, steps }, runs) {
   const remove = order(`${run}/delete`, () => { runs.look(); location.hash = '#/'; });
   return [h('div', { className: 'buttons' },
     cluster && !ended(s) ? button('Cancel', order(`${job}/cancel`)) : null,
-    cluster && ['cancelled', 'failed', 'waiting'].includes(s.state) ? button('Resume', order(`${job}/resume`)) : null,
+    cluster && resumable(s) ? button('Resume', order(`${job}/resume`)) : null,
     cluster && s.state === 'succeeded' ? h('a', { className: 'button', href: `${job}/model`, download: `${id}.safetensors` }, 'Download the model') : null,
     steps.length ? h('a', { className: 'button', href: `${run}/steps.csv`, download: `${id}.csv` }, 'Steps as CSV') : null,
     cluster ? button('Edit and submit again', () => edit(file, id)) : null,

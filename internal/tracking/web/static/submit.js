@@ -1,7 +1,10 @@
 // The page that submits a job file. What is wrong with it is marked at its lines.
 import { ask } from './data.js';
 import { choice, refer } from './datasets.js';
-import { h } from './dom.js';
+import { bytes, h } from './dom.js';
+import { Source } from './source.js';
+import { describe, starter } from './starter.js';
+import { upload } from './upload.js';
 
 const example = `name: my-first-job
 data: {format: csv, train: data/train.csv, target: price}
@@ -15,42 +18,83 @@ global_batch: 64
 epochs: 10
 `;
 
-const draft = { file: null, dataOf: null }; // stays while the user looks at other pages
+const maxUploads = 3; // of one submission: the coordinator that took the files may be lost
+
+let page = null; // stays, with its upload, while the user looks at other pages
+
+// justSubmitted reports whether the page has submitted a job last. A coordinator records its run a moment later.
+export const justSubmitted = (id) => page?.submitted === id;
+
+// submitPage returns the page as the user has left it.
+export function submitPage() {
+  page ??= new SubmitPage();
+  page.offer();
+  return page;
+}
 
 // edit opens the page with the file of a job, and with its data.
 export function edit(file, job) {
-  draft.file = file;
-  draft.dataOf = job;
+  if (!page || page.inputs.disabled) page = new SubmitPage(); // a submission that is under way keeps its own
+  page.write(file);
+  page.source.use(job);
+  page.result.replaceChildren();
   location.hash = '#/submit';
 }
 
 // problems finds the places in an error: [{ line, column, text }].
 export const problems = (error) => [...error.matchAll(/^job\.yaml:(\d+):(\d+): (.*)$/gm)].map(([, line, column, text]) => ({ line: Number(line), column: Number(column), text }));
 
-export class SubmitPage {
+// remarks returns the rest of an error, without its places and the lines that it quotes.
+const remarks = (error) => error.replace(/^(job\.yaml:\d+:\d+: | *\d* \|).*\n?/gm, '').trim();
+
+class SubmitPage {
+  suggested = example; // a job file that the user has not written, so it may be replaced
+
   constructor() {
-    this.text = h('textarea', { value: draft.file ?? example, spellcheck: false, 'aria-label': 'Job file', wrap: 'off', oninput: () => { draft.file = this.text.value; this.mark([]); }, onscroll: () => { this.lines.scrollTop = this.text.scrollTop; }, onkeydown: (e) => this.key(e) });
+    this.text = h('textarea', { value: example, spellcheck: false, 'aria-label': 'Job file', wrap: 'off', oninput: () => this.edited(), onscroll: () => { this.lines.scrollTop = this.text.scrollTop; }, onkeydown: (e) => this.key(e) });
     this.lines = h('div', { className: 'lines', 'aria-hidden': 'true' });
-    this.root = h('input', { value: localStorage.getItem('root') ?? '', placeholder: '/', onchange: () => localStorage.setItem('root', this.root.value) });
+    this.source = new Source(() => this.suggest());
+    this.target = h('label', { hidden: true });
+    this.source.element.append(this.target);
+    this.data = h('div', { className: 'controls', hidden: true });
     this.result = h('div', { className: 'result', role: 'status' });
-    const open = h('input', { type: 'file', accept: '.yaml,.yml', className: 'hidden', onchange: async () => { if (open.files[0]) { draft.file = this.text.value = await open.files[0].text(); this.mark([]); } } });
-    this.buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), h('button', { type: 'button', className: 'main', onclick: () => this.send(false) }, 'Submit')];
-    this.element = h('article', { className: 'page stack' }, h('section', { className: 'card' },
-      h('div', { className: 'controls' }, h('h1', {}, 'Submit a job'), h('label', { className: 'button' }, 'Open file…', open), this.source = h('span'), ...this.buttons),
-      this.data = h('div', { className: 'controls', hidden: true }), h('div', { className: 'editor' }, this.lines, this.text), this.result));
+    const open = h('input', { type: 'file', accept: '.yaml,.yml', className: 'hidden', onclick: () => { open.value = ''; }, onchange: async () => { if (open.files[0]) this.write(await open.files[0].text()); } });
+    const buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), h('button', { type: 'button', className: 'main', onclick: () => this.send(false) }, 'Submit')];
+    this.inputs = h('fieldset', {},
+      h('div', { className: 'controls' }, h('h1', { className: 'grow' }, 'Submit a job'), h('label', { className: 'button' }, 'Open a job file…', open), ...buttons),
+      this.source.element, this.data, h('div', { className: 'editor' }, this.lines, this.text));
+    this.element = h('article', { className: 'page stack' }, h('section', { className: 'card' }, this.inputs, this.result));
     this.mark([]);
-    this.showSource();
-    this.offer();
   }
 
-  // showSource says where the job's files are: those of an earlier job, or in a folder.
-  showSource() {
-    const forget = () => { draft.dataOf = null; this.showSource(); };
-    const source = draft.dataOf
-      ? h('span', { className: 'grow source' }, 'Uses the data of ', h('a', { href: `#/run/${encodeURIComponent(draft.dataOf)}` }, draft.dataOf), ' ', h('button', { type: 'button', onclick: forget }, 'Use a folder instead'))
-      : h('label', { className: 'grow' }, 'Folder of the data on the cluster', this.root);
-    this.source.replaceWith(source);
-    this.source = source;
+  write(file) {
+    this.text.value = file;
+    this.edited();
+  }
+
+  edited() {
+    this.target.hidden ||= this.text.value !== this.suggested;
+    this.mark([]);
+  }
+
+  // suggest writes a job file for the chosen data, unless the user has written one.
+  async suggest() {
+    const { files } = this.source;
+    this.target.hidden = true;
+    if (!files.size) return;
+    const data = await describe(files);
+    if (this.text.value !== this.suggested || files !== this.source.files) return;
+
+    const columns = data.columns ?? [];
+    const select = h('select', {}, columns.map((name) => h('option', { value: name }, name)));
+    select.selectedIndex = columns.length - 1;
+    select.onchange = () => {
+      this.suggested = starter(data, data.columns && (select.value || 'COLUMN TO PREDICT'));
+      this.write(this.suggested);
+    };
+    select.onchange();
+    this.target.replaceChildren('Column to predict', select);
+    this.target.hidden = !columns.length;
   }
 
   // follow shows the progress of a submission until the function that it returns is called.
@@ -65,10 +109,7 @@ export class SubmitPage {
 
   // offer lists the datasets that a job file can name.
   async offer() {
-    const found = await choice((name) => {
-      draft.file = this.text.value = refer(this.text.value, name);
-      this.mark([]);
-    }).catch(() => []); // the file can be written without
+    const found = await choice((name) => this.write(refer(this.text.value, name))).catch(() => []); // the file can be written without
     this.data.hidden = !found.length;
     this.data.replaceChildren(...found);
   }
@@ -88,21 +129,67 @@ export class SubmitPage {
   }
 
   async send(check) {
-    for (const b of this.buttons) b.disabled = true;
-    this.result.replaceChildren(check ? 'Checking the file and its data…' : 'Submitting…');
-    const request = `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
-    const stop = this.follow(request);
+    const focused = document.activeElement;
+    this.inputs.disabled = true;
     try {
-      const { id, notes } = await ask('api/jobs', { file: this.text.value, data_root: this.root.value, data_of: draft.dataOf ?? '', request_id: request, check });
+      const { files, root, job } = this.source;
+      const { id, notes } = await (files.size ? this.postWithFiles(check) : this.post(check, { data_root: root.value, data_of: job ?? '' }));
+      this.submitted = id;
       this.mark([]);
       this.result.replaceChildren(h('p', { className: 'good' }, id ? 'Submitted: ' : 'Nothing is wrong with it.', id ? h('a', { href: `#/run/${encodeURIComponent(id)}` }, id) : ''), ...notes.map((n) => h('p', {}, n)));
     } catch (error) {
       const found = problems(error.message);
       this.mark(found);
-      this.result.replaceChildren(...(found.length ? found.map((p) => h('button', { type: 'button', className: 'problem', onclick: () => this.go(p) }, h('b', {}, `line ${p.line}`), p.text)) : [h('pre', { className: 'error' }, error.message)]));
+      this.result.replaceChildren(...found.map((p) => h('button', { type: 'button', className: 'problem', onclick: () => this.go(p) }, h('b', {}, `line ${p.line}`), p.text)));
+      const rest = found.length ? remarks(error.message) : error.message;
+      if (rest) this.result.append(h('pre', { className: 'error' }, rest));
     } finally {
-      stop();
-      for (const b of this.buttons) b.disabled = false;
+      this.inputs.disabled = false;
+      focused?.focus();
+    }
+  }
+
+  // post checks or submits the job file. data has the fields that say where its files are.
+  async post(check, data) {
+    this.result.replaceChildren(check ? 'Checking the file and its data…' : 'Submitting…');
+    const request = `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
+    const stop = this.follow(request);
+    return ask('api/jobs', { file: this.text.value, request_id: request, check, ...data }).finally(stop);
+  }
+
+  // postWithFiles first lists no files, so that a mistake in the job file, a quota or a role costs no upload.
+  async postWithFiles(check) {
+    let files = null;
+    let listed = [];
+    for (let uploads = 0; ; uploads++) {
+      try {
+        return await this.post(check, { upload: listed });
+      } catch (error) {
+        if (!error.missing || uploads === maxUploads) throw error;
+        files ??= this.source.filesFor(error.missing);
+      }
+      listed = await this.upload(files);
+    }
+  }
+
+  // upload sends files with a progress bar, and returns their list.
+  async upload(files) {
+    const running = new AbortController();
+    const bar = h('progress', { 'aria-label': 'Upload' });
+    const text = h('span', { 'aria-live': 'off' });
+    const show = (doing, done, total) => {
+      bar.value = total ? done / total : 1;
+      text.textContent = `${doing}: ${bytes(done)} of ${bytes(total)}`;
+    };
+    this.result.replaceChildren(h('div', { className: 'progress buttons' }, bar, h('button', { type: 'button', onclick: () => running.abort() }, 'Stop'), text));
+    window.addEventListener('beforeunload', (e) => e.preventDefault(), { signal: running.signal });
+
+    try {
+      return await upload(files, show, running.signal);
+    } catch (error) {
+      throw running.signal.aborted ? new Error('The upload was stopped. Submit again to continue it.') : error;
+    } finally {
+      running.abort();
     }
   }
 

@@ -1,0 +1,165 @@
+package web
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/browser"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// uploadCluster asks for a path, and passes on the upload of the job.
+type uploadCluster struct {
+	cluster
+	path    string
+	uploads chan *pb.Upload
+}
+
+func (c uploadCluster) Submit(_ context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	if len(r.Upload.GetFiles()) == 0 {
+		return nil, &MissingFiles{Message: "no files", Paths: []string{c.path}}
+	}
+	c.uploads <- r.Upload
+	return &pb.SubmitResponse{JobId: "a"}, nil
+}
+
+// openForm shows the form of a cluster whose jobs name a path.
+func openForm(t *testing.T, path string, store *memoryFiles) (*tab, chan *pb.Upload) {
+	store.content = map[string][]byte{}
+	c := uploadCluster{path: path, uploads: make(chan *pb.Upload, 1)}
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c, Files: store})
+	b.run(`location.hash = '#/submit'`)
+	b.wait(`document.querySelector('textarea')`)
+	return b, c.uploads
+}
+
+// choose writes files, and picks the file or folder with a name in the input "files" or "folder". It returns its path.
+func (b *tab) choose(input, name string, files map[string][]byte) string {
+	dir := b.t.TempDir()
+	for path, content := range files {
+		path = filepath.Join(dir, path)
+		b.check(errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)))
+	}
+	b.check(b.Choose("input[name="+input+"]", filepath.Join(dir, name)))
+	b.shows(".source", name)
+	return filepath.Join(dir, name)
+}
+
+// shows waits until an element has a text.
+func (b *tab) shows(selector, text string) {
+	b.t.Helper()
+	b.wait(fmt.Sprintf(`((e) => e.value ?? e.textContent)(document.querySelector(%q)).includes(%q)`, selector, text))
+}
+
+func (b *tab) submit(result string) {
+	b.t.Helper()
+	b.run(`document.querySelector('button.main').click()`)
+	b.shows(".result", result)
+}
+
+func TestBrowserUploadsAFolder(t *testing.T) {
+	for path, leftOut := range map[string]string{"pets/train": "", "train": "pets/"} {
+		store := &memoryFiles{}
+		b, uploads := openForm(t, path, store)
+		files := map[string][]byte{"pets/.git/config": []byte("hidden"), "pets/test/cat/größe 1.png": randomBytes(1)}
+		for i := range 510 { // more than a batch; one is empty, and one a copy
+			files[fmt.Sprintf("pets/train/cat/%d.png", i)] = randomBytes(i)
+		}
+		b.choose("folder", "pets", files)
+		b.shows("textarea", "  train: \"pets/train\"\n  test: \"pets/test\"\nmodel: auto")
+		b.submit("Submitted: a")
+
+		listed := (<-uploads).Files
+		if len(listed) != len(files)-1 || store.has([]byte("hidden")) {
+			t.Errorf("%d of %d files are listed, want all but the hidden one", len(listed), len(files))
+		}
+		for _, f := range listed {
+			content, ok := files[leftOut+f.Path]
+			if !ok || !store.has(content) || [32]byte(f.Sha256) != sha256.Sum256(content) {
+				t.Fatalf("%s is not one of the files", f.Path)
+			}
+		}
+	}
+}
+
+// A file of two batches meets an error, and is then stopped by the user.
+func TestBrowserContinuesAnUpload(t *testing.T) {
+	var chunks atomic.Int32
+	stalled, stopped := make(chan struct{}), make(chan struct{})
+	store := &memoryFiles{before: func(context.Context, *pb.FileChunk) error {
+		switch chunks.Add(1) {
+		case 3:
+			return errors.New("the coordinator restarts")
+		case 10:
+			close(stalled)
+			select {
+			case <-stopped:
+			case <-t.Context().Done():
+			}
+			return errors.New("stopped")
+		}
+		return nil
+	}}
+	b, _ := openForm(t, "large.tar", store)
+	content := randomBytes(40 << 20)
+	path := b.choose("files", "large.tar", map[string][]byte{"large.tar": content})
+	b.submit("Uploading: ")
+	select {
+	case <-stalled:
+	case <-b.ctx.Done():
+		t.Fatal("the upload has not continued after the error")
+	}
+
+	b.run(`location.hash = '#/'`)
+	b.wait(`!document.querySelector('textarea')`)
+	b.run(`location.hash = '#/submit'`)
+	b.shows(".result", " of 40 MiB")
+	b.wait(`document.querySelector('progress').value > 0 && document.querySelector('progress').value < 1`)
+	b.run(`document.querySelector('.result button').click()`)
+	b.shows(".result", "The upload was stopped")
+	close(stopped)
+
+	b.submit("Submitted: a")
+	if !store.has(content) {
+		t.Error("the file has not arrived")
+	}
+
+	b.check(os.WriteFile(path, []byte("changed"), 0o600))
+	b.submit("large.tar cannot be read, or has changed")
+}
+
+func TestBrowserSuggestsAJobFile(t *testing.T) {
+	b, _ := openForm(t, "hf://owner/model", &memoryFiles{})
+	b.choose("files", "My Flats.csv", map[string][]byte{"My Flats.csv": []byte("\ufeffrooms;\"area; net\";\"the \"\"rent\"\"\"\r\n1;2;3\r\n")})
+	b.shows("textarea", "name: \"my-flats\"\ndata:\n  train: \"My Flats.csv\"\n  target: \"the \\\"rent\\\"\"\n")
+	b.wait(`[...document.querySelectorAll('option')].map((e) => e.value).join('|') === 'rooms|area; net|the "rent"'`)
+
+	b.run(`const file = document.querySelector('textarea'); file.value = 'mine'; file.dispatchEvent(new Event('input'))`)
+	b.choose("files", "test.csv", map[string][]byte{"test.csv": []byte("a,b\n")})
+	b.submit("cannot fetch hf://owner/model")
+	b.wait(`file.value === 'mine' && !document.querySelector('select').checkVisibility()`)
+}
+
+// Pages without HTTPS have no crypto.subtle. The sizes surround those of a block, its padding and a slice.
+func TestBrowserHashesFiles(t *testing.T) {
+	b, _ := openForm(t, "", &memoryFiles{})
+	b.run(`Object.defineProperty(crypto, 'subtle', {})`)
+	for _, size := range []int{0, 1, 55, 56, 63, 64, 65, 2<<20 - 1, 2 << 20, 2<<20 + 1} {
+		content := make([]byte, size)
+		for i := range content {
+			content[i] = byte(i % 251)
+		}
+		got, err := browser.Evaluate[string](b.Page,
+			fmt.Sprintf(`import('/sha256.js').then((m) => m.sha256(new Blob([new Uint8Array(%d).map((_, i) => i %% 251)]), () => {}))`, size))
+		if want := fmt.Sprintf("%x", sha256.Sum256(content)); err != nil || got != want {
+			t.Errorf("%d bytes: %s, %v; want %s", size, got, err, want)
+		}
+	}
+}
