@@ -20,6 +20,7 @@ func withoutFlags(message string) string {
 		"--folds ", "folds ",
 		"--data-root:", "dataRoot:",
 		"--coordinators ", "Options.Cluster.Coordinators ",
+		"--reconnect-timeout ", "Options.Cluster.ReconnectTimeout ",
 		"--tls-ca, --tls-cert and --tls-key", "Options.Cluster.Security",
 		"--tls-ca ", "the CA ",
 		"--data-only", "`lockstep verify --data-only`",

@@ -46,6 +46,8 @@ func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.O
 		Local:         localcluster.Config{InProcess: true, Coordinators: 1, Workers: o.Workers, Threads: o.Threads, Log: log},
 		ChooseWorkers: o.Workers == 0,
 	}
+	on.Session.ReconnectTimeout, on.Session.OnOutage = o.Cluster.ReconnectTimeout, o.Cluster.OnOutage
+
 	cache := o.Cache
 	if cache != "" {
 		cache, err = filepath.Abs(cache)

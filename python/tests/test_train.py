@@ -255,3 +255,9 @@ def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:
         process.communicate(timeout=TIMEOUT)
     with plain_cluster.client() as client:
         assert client.jobs()[-1].state == "cancelled"
+
+        jobs = len(client.jobs())
+        with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b"attached to") as process:
+            os.killpg(process.pid, signal.SIGINT)
+            process.communicate(timeout=TIMEOUT)
+        assert len(client.jobs()) == jobs

@@ -31,6 +31,8 @@ const (
 	// enough for the election of a leader. Commands that follow a job are more patient once
 	// they are connected (see client.Config).
 	AnswerPatience = 3 * time.Second
+	// talkPatience is that time for commands that make many requests.
+	talkPatience = 10 * time.Second
 )
 
 // Session says how to reach a running cluster.
@@ -41,6 +43,10 @@ type Session struct {
 	Log          io.Writer     // for warnings; nil means standard error
 	Joined       *Joined       // nil ignores the cluster that the user has joined
 	warned       bool          // that the user's certificate ends
+
+	// ReconnectTimeout is client.Config.ReconnectTimeout for Follow. OnOutage, if not nil, replaces the lines in Log.
+	ReconnectTimeout time.Duration
+	OnOutage         func(error)
 
 	identity *join.Identity // set by Resolve if Security is the user's in that cluster
 }
@@ -53,6 +59,7 @@ func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *clien
 }
 
 // Follow runs do, which may take as long as a job. It first checks that a coordinator answers.
+// Calls that follow a job then wait for the cluster through an outage.
 func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	err := s.Ask(ctx, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Nodes(ctx)
@@ -61,7 +68,12 @@ func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *cl
 	if err != nil {
 		return err
 	}
-	return s.Talk(ctx, do)
+
+	conf := client.Config{Patience: s.Patience, ReconnectTimeout: s.ReconnectTimeout, OnOutage: s.OnOutage}
+	if conf.OnOutage == nil {
+		conf.OnOutage = s.reportOutage
+	}
+	return s.withConfig(ctx, conf, do)
 }
 
 // Talk runs do with a patient client and no deadline except that of ctx.
@@ -70,25 +82,38 @@ func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *clie
 }
 
 // With runs do with a client. Calls fail if no coordinator answers for the time patience; 0 selects
-// the default of client.Config.
+// talkPatience.
 func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx context.Context, c *client.Client) error) error {
+	return s.withConfig(ctx, client.Config{Patience: cmp.Or(patience, talkPatience)}, do)
+}
+
+func (s *Session) log() io.Writer { return cmp.Or[io.Writer](s.Log, os.Stderr) }
+
+// withConfig runs do with a client that has conf, and the addresses and certificates of s.
+func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ctx context.Context, c *client.Client) error) error {
 	to, err := s.Resolve()
 	if err != nil {
 		return err
 	}
-	c, err := client.New(client.Config{Coordinators: to.Coordinators, Security: to.Security, Patience: patience})
+	conf.Coordinators, conf.Security = to.Coordinators, to.Security
+	c, err := client.New(conf)
 	if err != nil {
 		return usererr.Usage(err)
 	}
 	defer c.Close()
 	if soon := secure.ExpiryWarning(to.Security.Ends(), time.Now()); soon != "" && !s.warned {
 		s.warned = true
-		fmt.Fprintf(cmp.Or[io.Writer](s.Log, os.Stderr), "lockstep: warning: your certificate %s %s: ask for a new one\n", to.Security.Cert, soon)
+		fmt.Fprintf(s.log(), "lockstep: warning: your certificate %s %s: ask for a new one\n", to.Security.Cert, soon)
 	}
 	finish := to.renew(ctx)
 	err = do(ctx, c)
 	unreachable := errors.Is(err, client.ErrUnreachable)
-	if finish(unreachable); unreachable && to.identity != nil {
+	finish(unreachable)
+
+	if hint := lostHint(err); hint != "" {
+		return usererr.Hint(err, hint)
+	}
+	if unreachable && to.identity != nil {
 		return usererr.Hint(err, joinedHint(err.Error()))
 	}
 	if unreachable {

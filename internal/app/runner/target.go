@@ -5,6 +5,7 @@ package runner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -32,6 +33,7 @@ type Target struct {
 	Remote  bool
 	Session connect.Session
 	Send    Upload
+	Attach  Attach
 
 	// Local describes the temporary cluster. With ChooseWorkers, Size sets its number of workers.
 	Local         localcluster.Config
@@ -45,6 +47,7 @@ type Target struct {
 func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	if t.Remote {
 		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
+			t.Attach.mark(r)
 			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
 		}
 	}
@@ -161,7 +164,13 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 		}
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
-	return c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
+
+	c.on.Attach.mark(request)
+	answer, err := c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
+	if answer.GetAttached() { // the Python package passes this line on by its first words
+		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the unfinished job of the same call\n", answer.GetJobId())
+	}
+	return answer, err
 }
 
 // Await follows a job until it ends. If ctx ends first, it cancels the job.
@@ -177,8 +186,12 @@ func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb
 	}
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerTimeout)
 	defer done()
-	if cancelled, err := c.Cancel(late, id); err == nil {
-		j = cancelled
+	cancelled, failure := c.Cancel(late, id)
+	if failure == nil {
+		return cancelled, err
+	}
+	if c.Local == nil && (late.Err() != nil || errors.Is(failure, client.ErrUnreachable)) {
+		fmt.Fprintf(c.on.Log, "lockstep: could not cancel %s, because the cluster does not answer; `lockstep cancel %[1]s` ends it later\n", id)
 	}
 	return j, err
 }

@@ -27,7 +27,7 @@ func TestFailedSupervisionNamesItsCause(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	_, err = new(Supervisor).beside(t.Context(), &runner.Conn{Client: c}, "job", func(ctx context.Context) (*pb.Job, error) {
+	_, err = new(Supervisor).beside(t.Context(), &runner.Conn{Client: c}, &pb.SubmitResponse{JobId: "job"}, func(ctx context.Context) (*pb.Job, error) {
 		if <-ctx.Done(); !errors.Is(context.Cause(ctx), errCallback) {
 			t.Error("the workers would not be drained")
 		}

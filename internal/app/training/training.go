@@ -66,6 +66,9 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 	if err := t.guard(ctx, t.Out, nil, ""); err != nil {
 		return nil, nil, err
 	}
+	if !t.Resume.Fresh {
+		t.On.Attach = runner.AttachCancelled
+	}
 	return t.On.ReadToTrain(ctx, &t.File)
 }
 
@@ -128,6 +131,9 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		r = nil
 	case t.On.Remote:
 		r.Baselines, err = baselines, runner.ClusterOutcome(j)
+		if t.Supervisor != nil && !t.Resume.Fresh && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
+			advice = "to continue it with its callback, repeat the call instead"
+		}
 	default:
 		r.Baselines, err = baselines, runner.Outcome(j)
 	}
@@ -205,7 +211,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return nil, err
 	}
 	k.Describe(ctx, c.Client, id)
-	j, err = t.Supervisor.beside(ctx, c, id, func(ctx context.Context) (j *pb.Job, err error) {
+	j, err = t.Supervisor.beside(ctx, c, answer, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
 			return c.Await(ctx, id, t.Observe, k.Update)
 		}

@@ -233,8 +233,12 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 		if ctx.Err() != nil && t.Attended && cancelSearch(ctx, c, id) == nil {
 			return nil, err
 		}
-		if ctx.Err() != nil || errors.Is(err, client.ErrUnreachable) {
-			fmt.Fprintf(t.On.Log, "the search continues: `lockstep tune --attach %s` follows it, `lockstep cancel %[1]s` ends it\n", id)
+		continues := fmt.Sprintf("the search continues: `lockstep tune --attach %s` follows it, `lockstep cancel %[1]s` ends it", id)
+		if errors.Is(err, client.ErrUnreachable) {
+			return nil, usererr.Hint(err, continues)
+		}
+		if ctx.Err() != nil {
+			fmt.Fprintln(t.On.Log, continues)
 		}
 		return nil, err
 	}

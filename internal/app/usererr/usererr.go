@@ -17,6 +17,9 @@ func (e inputError) Unwrap() error { return e.error }
 // Hint adds a line to err that says what to do.
 func Hint(err error, todo string) error { return hinted{err, todo} }
 
+// HasHint reports whether Hint has added a line to err, or to an error that it wraps.
+func HasHint(err error) bool { return errors.As(err, new(hinted)) }
+
 type hinted struct {
 	error
 	todo string

@@ -1,5 +1,6 @@
 """The client of a cluster: its jobs, searches and machines."""
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -16,6 +17,8 @@ from lockstep._submission import Submission
 from lockstep._warnings import warn
 from lockstep.v1 import jobs_pb2, searches_pb2
 
+_PATIENCE = 15  # seconds
+
 
 class Client:
     """A connection to a cluster. Threads may share it.
@@ -26,7 +29,9 @@ class Client:
         tls_ca, tls_cert, tls_key: the files for mutual TLS, from `lockstep certs`. The defaults are $LOCKSTEP_TLS_CA,
             $LOCKSTEP_TLS_CERT and $LOCKSTEP_TLS_KEY, or the files from `lockstep join`; without any, nothing is encrypted.
         timeout: seconds after which a call that has no timeout parameter raises DeadlineExceeded.
-        patience: seconds for which a call is retried while no coordinator answers, before it raises Unreachable.
+        patience: seconds for which a call is retried while no coordinator answers, before it raises Unreachable; by default 15.
+        reconnect_timeout: replaces patience in wait, watch and download, and limits the wait of lockstep.train for this cluster.
+            By default there is no limit, unless patience is given, which then applies to wait, watch and download.
     """
 
     def __init__(
@@ -37,10 +42,13 @@ class Client:
         tls_cert: StrPath | None = None,
         tls_key: StrPath | None = None,
         timeout: float = 60,
-        patience: float = 15,
+        patience: float | None = None,
+        reconnect_timeout: float | None = None,
     ) -> None:
         addresses, files = resolve(coordinators, (tls_ca, tls_cert, tls_key))
-        self._connection = Connection(addresses, credentials(*files), timeout, patience, remedy(addresses, files))
+        self._connection = Connection(addresses, credentials(*files), timeout, _PATIENCE if patience is None else patience, remedy(addresses, files))
+        self._connection.reconnect_timeout = next(limit for limit in (reconnect_timeout, patience, math.inf) if limit is not None)
+        self._reconnect_timeout = reconnect_timeout
         self._connection.certificates = files
         self._flags = dict(zip(("coordinators", "tls_ca", "tls_cert", "tls_key"), (addresses, *files), strict=True))  # for the program
 

@@ -12,12 +12,14 @@ import grpc
 from google.protobuf.message import Message
 
 from lockstep._errors import DeadlineExceeded, Unreachable, from_rpc
+from lockstep._progress import say
 
 StrPath = str | os.PathLike[str]
 T = TypeVar("T")
 M = TypeVar("M", bound=Message)
 
 _RETRY_PAUSE = 0.1  # seconds
+_OUTAGE_AFTER = 3  # seconds; an election is shorter
 
 # A broken connection gives UNAVAILABLE or, in the middle of a stream, one of the others.
 _RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.CANCELLED)
@@ -105,6 +107,7 @@ class Connection:
         self.addresses = tuple(addresses)
         self.timeout = timeout
         self.certificates: Sequence[StrPath | None] = ()  # the files that tls was read from
+        self.reconnect_timeout = patience  # replaces it in calls that follow a job or a search
         self._tls, self._patience, self._remedy = tls, patience, remedy
         self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
         self._current = 0
@@ -113,26 +116,30 @@ class Connection:
         for channel in self._channels:
             channel.close()
 
-    def call(self, method: str, request: Message, response: type[M], deadline: Deadline | None = None) -> M:
+    def call(self, method: str, request: Message, response: type[M], deadline: Deadline | None = None, follows: str = "") -> M:
         """Make a unary call that may be repeated."""
 
         def attempt(endpoint: Endpoint) -> Iterator[M]:
             yield endpoint.unary(method, request, response)
 
-        (answer,) = self.retry(attempt, deadline or Deadline(self.timeout))
+        (answer,) = self.retry(attempt, deadline or Deadline(self.timeout), follows)
         return answer
 
-    def retry(self, attempt: Callable[[Endpoint], Iterator[T]], deadline: Deadline) -> Generator[T, None, None]:
+    def retry(self, attempt: Callable[[Endpoint], Iterator[T]], deadline: Deadline, follows: str = "") -> Generator[T, None, None]:
         """Yield the items of attempts until one ends without an error.
 
-        It gives up once every coordinator has failed, and nothing was yielded for the time of patience.
+        It gives up once every coordinator has failed, and nothing was yielded for the time of patience. With follows, the id
+        of a job or a search, it waits for reconnect_timeout instead, and says so.
         """
         failures: dict[str, str] = {}  # by address, since the last item
-        failing_since = 0.0
+        failing_since, reported = 0.0, False
         while True:
             n = self._current
             try:
                 for item in attempt(Endpoint(self._channels[n], deadline)):
+                    if reported:
+                        say("lockstep: the cluster answers again")
+                        reported = False
                     failures.clear()
                     yield item
                 return
@@ -144,8 +151,16 @@ class Connection:
                     failing_since = time.monotonic()
                 failures[self.addresses[n]] = error.details() or error.code().name
             self._current = (n + 1) % len(self._channels)
-            if failures.keys() == set(self.addresses) and time.monotonic() - failing_since >= self._patience:
-                raise Unreachable(self._explain(failures))
+
+            if failures.keys() == set(self.addresses):
+                silence = time.monotonic() - failing_since
+                if not follows and silence >= self._patience:
+                    raise Unreachable(self._explain(failures))
+                if follows and silence >= self.reconnect_timeout:
+                    raise Unreachable(self._explain_loss(follows, failures))
+                if follows and silence >= _OUTAGE_AFTER and not reported:
+                    say(f"lockstep: waiting for the cluster to return, to follow {follows}: {failures[self.addresses[n]]}")
+                    reported = True
             time.sleep(_RETRY_PAUSE)
 
     def _explain(self, failures: dict[str, str]) -> str:
@@ -159,5 +174,14 @@ class Connection:
             remedy = "does the cluster use TLS, do the certificates belong to it, and are they valid for these addresses?"
         else:
             remedy = "are the addresses right? If the cluster uses TLS, give tls_ca, tls_cert and tls_key"
-        lines = "".join(f"\n  {address}: {text}" for address, text in failures.items())
-        return f"no coordinator answered for {self._patience:g} s; {remedy}{lines}"
+        return f"no coordinator answered for {self._patience:g} s; {remedy}{_lines(failures)}"
+
+    def _explain_loss(self, followed: str, failures: dict[str, str]) -> str:
+        return (
+            f"stopped waiting for {followed}: no coordinator answered for {self.reconnect_timeout:g} s (reconnect_timeout); "
+            f"it is not cancelled, so repeat this call once the cluster is back{_lines(failures)}"
+        )
+
+
+def _lines(failures: dict[str, str]) -> str:
+    return "".join(f"\n  {address}: {text}" for address, text in failures.items())

@@ -92,7 +92,7 @@ class Job:
                     request.after_step = message.points[-1].global_step
                 yield Update(status, [step_row(point) for point in message.points])
 
-        return self._connection.retry(attempt, Deadline(timeout))
+        return self._connection.retry(attempt, Deadline(timeout), follows=self.id)
 
     def wait(self, *, timeout: float | None = None, progress: bool | None = None) -> Status:
         """Wait until the job has succeeded, or raise JobFailed. After a timeout or Ctrl-C the job keeps running.
@@ -131,7 +131,7 @@ class Job:
         try:
             got = self._receive(partial, deadline, progress)
             request = jobs_pb2.GetRequest(job_id=self._reference)
-            want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline).job.weights_sha256
+            want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline, follows=self.id).job.weights_sha256
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")
             return partial.replace(path)
@@ -152,7 +152,7 @@ class Job:
                     if new:
                         yield new
 
-            for data in self._connection.retry(attempt, deadline):
+            for data in self._connection.retry(attempt, deadline, follows=self.id):
                 file.write(data)
                 digest.update(data)
                 shown.update(len(data))

@@ -14,13 +14,14 @@ from importlib import metadata
 from pathlib import Path
 from typing import IO, Any
 
-from lockstep._errors import Error, InvalidJob
+from lockstep._errors import Error, InvalidJob, Unreachable
 
 USAGE = 2  # the exit code of the program for bad input
 
 _FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
 _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
 _NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file)\b")
+_NOTICE = re.compile(r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel)\b")
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
 _WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
 
@@ -75,6 +76,8 @@ def failure(code: int, message: str) -> Error:
         release = "0.7" if flag[1] == "epoch-file" else "0.5"
         return Error(f"{find_program()} is older than this package, which needs lockstep {release} or newer; upgrade it")
     message = re.sub(r"(?<!`)--set [\w.]+=VALUE", r"`\g<0>`", message)  # as programs up to 0.7 write it
+    if code != USAGE and "no coordinator answers: " in message:
+        return Unreachable(message.strip().replace("--reconnect-timeout", "reconnect_timeout"))
     return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
 
 
@@ -95,6 +98,7 @@ class Child:
         self._output: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self.stderr: list[str] = []
         """The lines of standard error so far."""
+        self._noticed = 0  # lines of stderr that notices has read
         self._readers = [
             threading.Thread(target=read, args=[stream], daemon=True)
             for read, stream in ((self._read_output, self._process.stdout), (self._read_errors, self._process.stderr))
@@ -112,6 +116,12 @@ class Child:
         with stream:
             for line in stream:
                 self.stderr.append(line.decode(errors="replace"))
+
+    def notices(self) -> list[str]:
+        """Return the new lines of standard error that the user must see at once."""
+        lines = self.stderr[self._noticed :]
+        self._noticed += len(lines)
+        return [line.rstrip() for line in lines if _NOTICE.match(line)]
 
     def usable(self) -> bool:
         """Report whether the child runs and belongs to this process, which may be a fork of its parent."""

@@ -23,6 +23,12 @@ def set_status(shown: Any, text: str, *, refresh: bool = False) -> None:
     shown.set_postfix_str(escape(text), refresh=refresh)
 
 
+def say(line: str) -> None:
+    """Print a line on standard error, above any bars."""
+    if sys.stderr is not None:
+        bar(False, "").write(escape(line), file=sys.stderr)
+
+
 def bytes_bar(progress: bool | None, description: str) -> Any:
     """Return a bar for a transfer, which appears only if that takes a while."""
     return bar(progress, description, unit="B", unit_scale=True, unit_divisor=1024, delay=0.5)

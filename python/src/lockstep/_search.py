@@ -82,7 +82,7 @@ class Search:
             for message in endpoint.receive("Searches/Watch", request, searches_pb2.WatchSearchResponse):
                 yield search_status_of(message.search)
 
-        return self._connection.retry(attempt, Deadline(timeout))
+        return self._connection.retry(attempt, Deadline(timeout), follows=self.id)
 
     def wait(self, *, timeout: float | None = None, progress: bool | None = None) -> SearchStatus:
         """Wait until the search has succeeded, or raise JobFailed. After a timeout or Ctrl-C it keeps running."""

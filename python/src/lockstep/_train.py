@@ -1,6 +1,7 @@
 """Trains a model with `lockstep train`, or on a cluster with `lockstep submit`. Both derive the same job from a table."""
 
 import json
+import math
 import os
 import re
 import sys
@@ -16,7 +17,7 @@ from lockstep._frames import DataFrame, collected, is_frame, write_table
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
-from lockstep._progress import bar, set_status
+from lockstep._progress import bar, say, set_status
 from lockstep._remedy import spell
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
@@ -44,7 +45,8 @@ def train(
 ) -> Model:
     """Train a model as the command `lockstep train` does, and return it. It needs no running cluster.
 
-    Ctrl-C saves a checkpoint and stops all processes, and the same call continues from there. On a cluster it cancels the job.
+    Ctrl-C saves a checkpoint and stops all processes, and the same call continues from there. On a cluster it cancels the job,
+    which the same call resumes. The call waits for a cluster that stops answering, at most for reconnect_timeout seconds if that is given.
 
     Args:
         data: a DataFrame of pandas or polars; or the path of a table, a folder of images or a job file.
@@ -67,13 +69,20 @@ def supervised(
     out: StrPath | None,
     progress: bool | None,
     flags: Mapping[str, Any],
+    *,
+    temporary: bool = False,
 ) -> Model:
-    """Do what train does, and let the job wait for a supervisor after each epoch. Its exceptions act like Ctrl-C."""
+    """Do what train does, and let the job wait for a supervisor after each epoch. Its exceptions act like Ctrl-C.
+
+    temporary means that the files of the job are removed after the call.
+    """
     if not is_frame(data) and not isinstance(data, str | os.PathLike):
         raise TypeError(f"data: expected a DataFrame of pandas or polars, or a path, got {type(data).__name__}")
     for name, value in {"target": target, **flags}.items():
         if getattr(value, "shape", ()) and not (name == "test" and is_frame(value)):
             raise TypeError(f"{name}: got a {type(value).__name__}; put the values into the DataFrame, and give the name of their column")
+    if cluster is not None:
+        flags = _cluster_flags(cluster, flags, temporary or is_frame(data))
     result: dict[str, Any] = {}
 
     def write(model: StrPath) -> None:
@@ -100,6 +109,20 @@ def _command(cluster: Client | str | None) -> list[str]:
     if not isinstance(cluster, Client | str):
         raise TypeError(f'cluster: expected "joined", host:port or a Client, got {type(cluster).__name__}')
     return ["submit", *as_flags(cluster._flags if isinstance(cluster, Client) else {"coordinators": cluster})]
+
+
+def _cluster_flags(cluster: Client | str, flags: Mapping[str, Any], temporary: bool) -> dict[str, Any]:
+    """Return the flags for `lockstep submit`."""
+    flags = dict(flags)
+    if temporary and flags.get("upload") in (None, "auto"):  # the job outlives the files, even if the cluster can read them now
+        flags["upload"] = "always"
+
+    limit = flags.get("reconnect_timeout")
+    if limit is None and isinstance(cluster, Client):
+        limit = cluster._reconnect_timeout
+    if isinstance(limit, int | float):
+        flags["reconnect_timeout"] = "0" if limit == math.inf else f"{max(limit, 0.001):f}s"
+    return flags
 
 
 def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scratch: Path) -> list[str]:
@@ -161,6 +184,7 @@ def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Super
         raise
     finally:
         child.stop()
+        _pass_notices(child)
     notes = "".join(child.stderr).replace(scratch + os.sep, "")
     if code != 0:
         message = last[1].strip() if (last := _LAST_MESSAGE.match(notes)) else notes
@@ -169,12 +193,18 @@ def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Super
     return result | {"notes": spell(notes), "warnings": list(dict.fromkeys([*warnings_in(notes), *warnings, *result.get("warnings", [])]))}
 
 
+def _pass_notices(child: Child) -> None:
+    for notice in child.notices():
+        say(notice)
+
+
 def _follow(child: Child, progress: bool | None, supervisor: Supervisor | None, weights: Path) -> tuple[dict[str, Any], list[str]]:
     """Show the progress, and return the result and the warnings of the job."""
     result: dict[str, Any] = {}
     warnings: dict[str, None] = {}  # an ordered set
     with bar(progress, "training", unit="step", miniters=0) as shown:
         for line in child.output():
+            _pass_notices(child)
             message = json.loads(line) if line.endswith(b"\n") else {}
             if state := message.get("progress"):
                 warnings |= dict.fromkeys(state.get("warnings", []))

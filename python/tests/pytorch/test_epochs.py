@@ -66,6 +66,29 @@ def test_one_hash_through_kills(tmp_path: Path) -> None:
         assert client.job(last.id).wait(timeout=120).weights_sha256 == want
 
 
+def test_the_same_call_attaches(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster, cluster.client() as client:
+        cluster.leader()
+        with pytest.raises(ZeroDivisionError):
+            Script().fit(cluster=client, on_epoch=lambda epoch: 1 / (epoch.number - 2))
+        resumed = client.job(client.jobs()[0].id)
+        resumed.resume()  # without the temporary files of the call
+        want = resumed.wait(timeout=120).weights_sha256
+
+        with pytest.raises(ZeroDivisionError):
+            Script().fit(cluster=client, on_epoch=lambda epoch: 1 / (epoch.number - 2))
+        with pytest.raises(lockstep.Unreachable, match=f"the same call attaches to {client.jobs()[1].id}"):
+            Script().fit(cluster=client, on_epoch=lambda epoch: cluster.kill("c1") if epoch.number == 3 else None, reconnect_timeout=1)
+
+        cluster.start("c1")
+        cluster.leader()
+        script = Script()
+        assert script.fit(cluster=client, on_epoch=script.validate).weights_sha256 == want
+        assert script.seen == [3, 4]
+        assert len(client.jobs()) == 2
+        assert capsys.readouterr().err.count("attached to") == 2
+
+
 def test_interrupt_and_stop() -> None:
     script, losses = Script(), []
     first = copy.deepcopy(script.module.state_dict())

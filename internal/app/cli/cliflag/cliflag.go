@@ -125,6 +125,12 @@ func Session(s *connect.Session, f *pflag.FlagSet) {
 	s.Security.AddProxyFlag(f)
 }
 
+// FollowingSession is Session for a command that follows a job or downloads its model.
+func FollowingSession(s *connect.Session, f *pflag.FlagSet) {
+	Session(s, f)
+	f.DurationVar(&s.ReconnectTimeout, "reconnect-timeout", 0, "how long to wait for a cluster that has stopped answering, such as 30m (default: no limit)")
+}
+
 // Upload adds --upload.
 func Upload(u *runner.Upload, f *pflag.FlagSet) {
 	*u = "auto"

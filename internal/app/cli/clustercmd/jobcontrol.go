@@ -108,7 +108,7 @@ func NewLogs() *cobra.Command {
 			})
 		},
 	}
-	cliflag.Session(&s, cmd.Flags())
+	cliflag.FollowingSession(&s, cmd.Flags())
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "continue with new events until the job has ended")
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
@@ -153,7 +153,7 @@ func NewDownload() *cobra.Command {
 			})
 		},
 	}
-	cliflag.Session(&s, cmd.Flags())
+	cliflag.FollowingSession(&s, cmd.Flags())
 	cmd.Flags().StringVarP(&path, "out", "o", "", "file to write (default JOB.safetensors)")
 	cmd.Flags().BoolVar(&withoutBase, "without-base", false, WithoutBaseUsage)
 	return cmd
@@ -185,7 +185,7 @@ With --json, each line is an object: {"job": …} after each change of the job,
 			})
 		},
 	}
-	cliflag.Session(&s, cmd.Flags())
+	cliflag.FollowingSession(&s, cmd.Flags())
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
 }

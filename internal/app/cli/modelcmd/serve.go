@@ -98,7 +98,7 @@ func NewServe(r job.Reader) *cobra.Command {
 	s.use.addColumns(cmd, false)
 	s.use.addPrompt(cmd)
 	s.use.addThreshold(cmd)
-	cliflag.Session(&s.cluster, f)
+	cliflag.FollowingSession(&s.cluster, f)
 	return cmd
 }
 

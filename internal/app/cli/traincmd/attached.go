@@ -39,8 +39,8 @@ func (a *attachment) addFlags(f *pflag.FlagSet) {
 }
 
 // submit trains on a running cluster, which keeps the run and the checkpoints.
-func (a attachment) submit(cmd *cobra.Command, f jobfile.File, on runner.Target, out string) error {
-	t := trainCommand{parent: a, Training: training.Training{File: f, On: on, Out: out, Runs: runlog.None, Resume: training.Resumption{Dir: training.NoCheckpoints}}}
+func (a attachment) submit(cmd *cobra.Command, f jobfile.File, on runner.Target, out string, fresh bool) error {
+	t := trainCommand{parent: a, Training: training.Training{File: f, On: on, Out: out, Runs: runlog.None, Resume: training.Resumption{Dir: training.NoCheckpoints, Fresh: fresh}}}
 	return t.executeAttached(cmd)
 }
 

@@ -65,7 +65,7 @@ func NewCV(r job.Reader) *cobra.Command {
 	f.Lookup("test").Hidden = true
 	f.IntVarP(&v.On.Local.Workers, "workers", "n", 0, "number of workers on this machine (default: as many as suit the job and the cores)")
 	f.IntVar(&v.On.Local.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
-	cliflag.Session(&v.On.Session, f)
+	cliflag.FollowingSession(&v.On.Session, f)
 	v.On.Session.Coordinators = nil
 	f.Lookup("coordinators").DefValue = "[]"
 	cliflag.Upload(&v.On.Send, f)

@@ -29,12 +29,15 @@ and what was expected, and nothing is queued.
 If the coordinators do not have the data files that the job names, they are sent
 from this machine, and workers get them by themselves. What the cluster already
 has is not sent again, also after a broken transfer. With --out, the command
-follows the job and writes its model to a file.`
+follows the job and writes its model to a file.
+
+With --watch or --out, it waits for a cluster that stops answering. If the command
+ends before its job, the same command attaches to that job and queues no other.`
 
 // NewSubmit returns the command submit.
 func NewSubmit(r job.Reader) *cobra.Command {
 	on, f := runner.Target{Remote: true}, jobfile.File{Reader: r}
-	var follow, asJSON bool
+	var follow, fresh, asJSON bool
 	var model string
 	var parent attachment
 	cmd := &cobra.Command{
@@ -46,8 +49,12 @@ func NewSubmit(r job.Reader) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
 			if parent.attached {
-				return parent.submit(cmd, f, on, model)
+				return parent.submit(cmd, f, on, model, fresh)
 			}
+			if (follow || model != "") && !fresh {
+				on.Attach = runner.AttachUnfinished
+			}
+
 			outputs := []outfile.Output{{Flag: "--out", Path: model, Successor: true}}
 			if err := outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, nil, "")); err != nil {
 				return err
@@ -82,12 +89,13 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			})
 		},
 	}
-	cliflag.Session(&on.Session, cmd.Flags())
+	cliflag.FollowingSession(&on.Session, cmd.Flags())
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
 	cliflag.Upload(&on.Send, cmd.Flags())
 	cmd.Flags().StringVarP(&model, "out", "o", "", "follow the job until it ends, and write its model to this file")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "follow the job until it ends")
+	cmd.Flags().BoolVar(&fresh, "fresh", false, "queue a new job even if the same command has left an unfinished one")
 	cliflag.JSON(cmd, &asJSON)
 	parent.addFlags(cmd.Flags())
 	return cmd

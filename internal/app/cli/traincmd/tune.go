@@ -94,7 +94,7 @@ func NewTune(r job.Reader) *cobra.Command {
 	f.StringVar(&t.StudyFile, "study", "", "file that stores the trials of a local search (default: the job file's name.study.json)")
 	f.StringVarP(&t.Out, "out", "o", "", "job file to write (default: the job file's name.best.yaml)")
 	cliflag.Runs(&t.Runs, f)
-	cliflag.Session(&t.On.Session, f)
+	cliflag.FollowingSession(&t.On.Session, f)
 	at := f.Lookup("coordinators")
 	at.DefValue, at.Usage = "", "run the search on the cluster whose coordinators have these addresses, host:port"
 	cliflag.Upload(&t.On.Send, f)

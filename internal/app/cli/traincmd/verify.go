@@ -67,7 +67,7 @@ weights_sha256, edition, files, differences, reasons.`,
 	f.BoolVar(&show, "show", false, "only print what the model records")
 	f.IntVarP(&v.On.Local.Workers, "workers", "n", 0, "number of workers on this machine (default: as many as suit the job)")
 	f.IntVar(&v.On.Local.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
-	cliflag.Session(&v.On.Session, f)
+	cliflag.FollowingSession(&v.On.Session, f)
 	f.Lookup("coordinators").Usage, f.Lookup("coordinators").DefValue = "train on the cluster with these coordinators, host:port", "[]"
 	cliflag.JSON(cmd, &asJSON)
 	return cmd

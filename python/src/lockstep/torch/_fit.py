@@ -52,7 +52,7 @@ def fit(
     """Train a module in place, and return the model with its metrics and its hash.
 
     What a job cannot compute as PyTorch does raises InvalidJob before anything is submitted. After an error or Ctrl-C the module
-    is unchanged, and on this machine the same call continues from the checkpoint, if data gives the same batches again.
+    is unchanged, and the same call continues from the checkpoint, also on a cluster, if data gives the same batches again.
 
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
@@ -82,7 +82,7 @@ def fit(
         with scratch() as folder:
             (job := Job(Path(folder), training)).write()
             with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.sample_loss, data) as lent:
-                model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags)
+                model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags, temporary=True)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise

@@ -1,0 +1,76 @@
+"""Commands and calls that lose their cluster, and that are repeated."""
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from cluster import TIMEOUT, Cluster, program, run
+
+import lockstep
+
+JOB = "{name: net, data: {format: csv, train: table.csv, target: y}, model: [dense], loss: mse, optimizer: {sgd: 0.01}, epochs: 2, global_batch: 8, lanes: 1}"
+
+
+@pytest.fixture
+def idle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+    """A coordinator without a worker, and the files of a job."""
+    Path("table.csv").write_text("x,y\n" + "".join(f"{x % 5 / 2},{x % 7 / 2}\n" for x in range(64)))
+    Path("job.yaml").write_text(JOB)
+    with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster:
+        cluster.kill("w1")
+        cluster.leader()
+        monkeypatch.setenv("LOCKSTEP_COORDINATORS", cluster.addresses["c1"])
+        yield cluster
+
+
+@contextmanager
+def following(*flags: str) -> Iterator[Any]:
+    """Run submit --out until it has printed the id net-1."""
+    args = [program(), "submit", "job.yaml", "--out=model.safetensors", *flags]
+    with subprocess.Popen(args, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            assert process.stdout and next(line for line in process.stdout if line.startswith("net-")) == "net-1\n"
+            yield process
+        finally:
+            process.kill()
+
+
+def test_submit_gives_up_attaches_and_waits(idle: Cluster) -> None:
+    with following("--reconnect-timeout=1s") as process:
+        idle.kill("c1")
+        assert "`lockstep watch net-1`" in process.stdout.read()
+        assert process.wait(TIMEOUT) == 1
+
+    idle.start("c1")
+    idle.leader()
+    assert run("submit", "job.yaml") == "net-2\n"
+    with following() as process:
+        idle.kill("c1")
+        assert any("waiting for the cluster" in line for line in process.stdout)
+        idle.start("c1")
+        idle.start("w1")
+        assert "the cluster answers again" in process.stdout.read()
+        assert process.wait(TIMEOUT) == 0
+    assert Path("model.safetensors").stat().st_size
+
+
+def test_wait_outlasts_the_patience(idle: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+    with lockstep.Client(patience=0, reconnect_timeout=TIMEOUT) as client, lockstep.Client(reconnect_timeout=0.1) as limited:
+        job = client.submit("job.yaml")
+        same = limited.job(job.id)
+        idle.kill("c1")
+        with pytest.raises(lockstep.Unreachable, match="net-1"):
+            same.wait()
+        with pytest.raises(lockstep.DeadlineExceeded):
+            job.wait(timeout=6)
+        assert "waiting for the cluster" in capsys.readouterr().err
+
+        idle.start("c1")
+        idle.start("w1")
+        job.wait(timeout=TIMEOUT)
+        idle.kill("c1")
+        idle.start("c1")
+        assert job.download("model.safetensors").stat().st_size
