@@ -102,9 +102,8 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if l := s.c.leading.Load(); l != nil {
 		advice = append(advice, l.idleWarning(op)...)
 	}
-	notes := slices.Concat(op.Notes, advice)
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: notes}, nil
+		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
 	}
 
 	op.RequestID, op.Supervised, op.Settings = r.RequestId, r.Supervised, pathscope.RedactAll(op.Settings)
@@ -114,7 +113,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, err
 	}
 	if orphan != nil {
-		return s.attached(ctx, orphan.ID, notes), nil
+		return s.attached(ctx, orphan.ID, slices.Concat(op.Notes, advice)), nil
 	}
 
 	if err := s.c.files.EnsureRoom(op); err != nil {
@@ -130,6 +129,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, err
 	}
 	defer release()
+	notes := slices.Concat(op.Notes, advice)
 	if op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
 	}
