@@ -80,8 +80,10 @@ type ReportResponse struct {
 	OldWorkers []string `protobuf:"bytes,8,rep,name=old_workers,json=oldWorkers,proto3" json:"old_workers,omitempty"`
 	// Jobs and searches that have not ended, and whose uploaded data the leader lacks.
 	MissingUploads []string `protobuf:"bytes,9,rep,name=missing_uploads,json=missingUploads,proto3" json:"missing_uploads,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Jobs that have not ended, and whose checkpoints only workers may still have.
+	MissingCheckpoints []string `protobuf:"bytes,10,rep,name=missing_checkpoints,json=missingCheckpoints,proto3" json:"missing_checkpoints,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
@@ -173,6 +175,13 @@ func (x *ReportResponse) GetOldWorkers() []string {
 func (x *ReportResponse) GetMissingUploads() []string {
 	if x != nil {
 		return x.MissingUploads
+	}
+	return nil
+}
+
+func (x *ReportResponse) GetMissingCheckpoints() []string {
+	if x != nil {
+		return x.MissingCheckpoints
 	}
 	return nil
 }
@@ -383,7 +392,7 @@ var File_lockstep_v1_recovery_proto protoreflect.FileDescriptor
 const file_lockstep_v1_recovery_proto_rawDesc = "" +
 	"\n" +
 	"\x1alockstep/v1/recovery.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rReportRequest\"\x84\x04\n" +
+	"\rReportRequest\"\xb5\x04\n" +
 	"\x0eReportResponse\x121\n" +
 	"\tcame_back\x18\x01 \x03(\v2\x14.lockstep.v1.FindingR\bcameBack\x12*\n" +
 	"\x05found\x18\x02 \x03(\v2\x14.lockstep.v1.FindingR\x05found\x12(\n" +
@@ -394,7 +403,9 @@ const file_lockstep_v1_recovery_proto_rawDesc = "" +
 	"\x0eabsent_workers\x18\a \x03(\tR\rabsentWorkers\x12\x1f\n" +
 	"\vold_workers\x18\b \x03(\tR\n" +
 	"oldWorkers\x12'\n" +
-	"\x0fmissing_uploads\x18\t \x03(\tR\x0emissingUploads\x1a@\n" +
+	"\x0fmissing_uploads\x18\t \x03(\tR\x0emissingUploads\x12/\n" +
+	"\x13missing_checkpoints\x18\n" +
+	" \x03(\tR\x12missingCheckpoints\x1a@\n" +
 	"\x12MissingModelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x01\n" +
