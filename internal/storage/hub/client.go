@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
@@ -31,6 +32,8 @@ type Client struct {
 	endpoint *url.URL
 	symlink  func(target, name string) error
 	sleep    func(context.Context, time.Duration) error
+
+	rejection sync.Once // the notice that the hub rejects the token
 }
 
 // New returns a client. It touches neither the network nor the disk.

@@ -13,10 +13,11 @@ import (
 
 // Config configures a Client. Only CacheDir is required.
 type Config struct {
-	CacheDir string // the folder that holds the models--* folders
-	Endpoint string // the URL of the hub; default https://huggingface.co
-	Token    string // an access token; it is sent to Endpoint only
-	Offline  bool   // use the cache and make no request
+	CacheDir  string // the folder that holds the models--* folders
+	Endpoint  string // the URL of the hub; default https://huggingface.co
+	Token     string // an access token; it is sent to Endpoint only
+	FromLogin bool   // Token is that of `hf auth login`, and not of HF_TOKEN
+	Offline   bool   // use the cache and make no request
 
 	Attempts        int           // consecutive failures without progress that end a download; default 5
 	Backoff         time.Duration // the wait after the first failure, doubled after each further one; default 500 ms
@@ -54,7 +55,8 @@ func ConfigFromEnv(getenv func(string) string) Config {
 	}
 	home := cmp.Or(path("HF_HOME"), below(path("XDG_CACHE_HOME"), "huggingface"), below(user, ".cache/huggingface"))
 	token := cmp.Or(getenv("HF_TOKEN"), getenv("HUGGING_FACE_HUB_TOKEN"))
-	if token == "" {
+	fromLogin := token == ""
+	if fromLogin {
 		stored, _ := os.ReadFile(cmp.Or(path("HF_TOKEN_PATH"), below(home, "token"))) // most users have none
 		token = string(stored)
 	}
@@ -62,6 +64,7 @@ func ConfigFromEnv(getenv func(string) string) Config {
 		CacheDir:        cmp.Or(path("HF_HUB_CACHE"), path("HUGGINGFACE_HUB_CACHE"), below(home, "hub")),
 		Endpoint:        getenv("HF_ENDPOINT"),
 		Token:           strings.TrimSpace(token),
+		FromLogin:       fromLogin,
 		Offline:         slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(getenv("HF_HUB_OFFLINE"))),
 		MetadataTimeout: seconds("HF_HUB_ETAG_TIMEOUT"),
 		StallTimeout:    seconds("HF_HUB_DOWNLOAD_TIMEOUT"),

@@ -71,16 +71,44 @@ func (c *Client) fileURL(repo, revision, name string) string {
 	return c.cfg.Endpoint + "/" + repo + "/resolve/" + url.PathEscape(revision) + "/" + (&url.URL{Path: name}).EscapedPath()
 }
 
-// request sends one request for the bytes from offset on.
+// request asks for the bytes from offset on. The hub rejects an expired token even for a public model, so request then
+// asks without it. If that is refused too, it returns the first response, which says what is wrong with the token.
 func (c *Client) request(ctx context.Context, method, target string, offset int64) (*http.Response, error) {
+	first, err := c.send(ctx, method, target, offset, c.cfg.Token)
+	if err != nil || c.cfg.Token == "" || first.StatusCode != http.StatusUnauthorized {
+		return first, err
+	}
+	first.Body.Close() // its headers have the explanation
+
+	second, err := c.send(ctx, method, target, offset, "")
+	if err != nil {
+		return nil, err
+	}
+	if denied(second) || second.Header.Get("X-Error-Code") == "RepoNotFound" {
+		second.Body.Close()
+		return first, nil
+	}
+
+	c.rejection.Do(func() {
+		c.cfg.Notice(fmt.Sprintf("%s rejects your token%s, so only public models can be downloaded; %s", c.endpoint.Host, c.explanation(first), c.tokenRemedy()))
+	})
+	return second, nil
+}
+
+func denied(resp *http.Response) bool {
+	return resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
+}
+
+// send sends one request.
+func (c *Client) send(ctx context.Context, method, target string, offset int64, token string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, target, nil)
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("User-Agent", "lockstep")
 	req.Header.Set("Accept-Encoding", "identity") // sizes and ranges must be those of the file
-	if c.cfg.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	if offset > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
@@ -110,25 +138,47 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 // statusError explains an error response.
 func (c *Client) statusError(resp *http.Response, repo string) error {
 	status, code := resp.StatusCode, resp.Header.Get("X-Error-Code")
-	remedy := "set HF_TOKEN to a token that has access"
-	if c.cfg.Token != "" {
-		remedy = "check that your token (HF_TOKEN) is valid and has access"
-	}
+	says, remedy := c.explanation(resp), c.tokenRemedy()
 	switch {
 	case code == "GatedRepo":
-		return fmt.Errorf("%w: the model is gated; accept its terms at %s/%s, and %s", ErrAccess, c.endpoint.Redacted(), repo, remedy)
+		return fmt.Errorf("%w: the model is gated%s; accept its terms at %s/%s, and %s", ErrAccess, says, c.endpoint.Redacted(), repo, remedy)
 	case code == "RevisionNotFound":
 		return errNoRevision
 	case code == "EntryNotFound":
 		return errNoFile
 	case code == "RepoNotFound":
-		return fmt.Errorf("%w: the model does not exist or is private; check the name, or %s", ErrNotFound, remedy)
-	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf("%w (%s): the model is private or does not exist; check the name, or %s", ErrAccess, resp.Status, remedy)
+		return fmt.Errorf("%w: the model does not exist or is private%s; check the name, or %s", ErrNotFound, says, remedy)
+	case status == http.StatusUnauthorized && c.cfg.Token != "":
+		return fmt.Errorf("%w: your token is rejected%s, and no public model has this name; %s", ErrAccess, says, remedy)
+	case denied(resp):
+		return fmt.Errorf("%w (%s): the model is private or does not exist%s; check the name, or %s", ErrAccess, resp.Status, says, remedy)
 	case status == http.StatusNotFound:
 		return fmt.Errorf("%w: %s answered %w", ErrUnavailable, resp.Request.URL.Host, errPlain404)
 	case retry.Transient(status):
-		return withRateLimit(fmt.Errorf("%w: %s answered %s", ErrUnavailable, resp.Request.URL.Host, resp.Status), resp)
+		return withRateLimit(fmt.Errorf("%w: %s answered %s%s", ErrUnavailable, resp.Request.URL.Host, resp.Status, says), resp)
 	}
-	return fmt.Errorf("%s answered %s", resp.Request.URL.Host, resp.Status)
+	return fmt.Errorf("%s answered %s%s", resp.Request.URL.Host, resp.Status, says)
+}
+
+// explanation quotes the hub's own message in parentheses, or returns "".
+func (c *Client) explanation(resp *http.Response) string {
+	message := resp.Header.Get("X-Error-Message")
+	if message == "" {
+		return ""
+	}
+	if c.cfg.Token != "" {
+		message = strings.ReplaceAll(message, c.cfg.Token, "…")
+	}
+	return fmt.Sprintf(" (the hub says %.400q)", message)
+}
+
+// tokenRemedy says how to get access, depending on where the token comes from.
+func (c *Client) tokenRemedy() string {
+	switch {
+	case c.cfg.Token == "":
+		return "run `hf auth login`, or set HF_TOKEN to a token that has access"
+	case c.cfg.FromLogin:
+		return "run `hf auth login` again, with an account that has access"
+	}
+	return "check that your token (HF_TOKEN) is valid and has access"
 }
