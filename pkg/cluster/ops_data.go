@@ -40,6 +40,8 @@ type DataSet struct {
 	// Versions is empty if the dataset was removed, which happened at RemovedAt.
 	Versions  []DataVersion `json:"versions,omitempty"` // by number, ascending
 	RemovedAt time.Time     `json:"removed_at,omitzero"`
+	// Skipped has the numbers up to Last that forgotten versions may have had, in ascending order.
+	Skipped []numberRange `json:"skipped,omitzero" log:"5"`
 }
 
 // DataVersion is one version of a named dataset.
@@ -88,7 +90,7 @@ func (s *State) DataVersion(name string, version int) (DataVersion, error) {
 func (s *State) DataRemoved(ref string) bool {
 	name, number, _ := strings.Cut(ref, "@")
 	version, err := strconv.Atoi(number)
-	if d := s.data[name]; err != nil || d == nil || version > d.Last {
+	if d := s.data[name]; err != nil || d == nil || !d.knows(version) {
 		return false
 	}
 	_, err = s.DataVersion(name, version)
@@ -145,6 +147,7 @@ func (o *AddData) apply(s *State, c Command) (string, error) {
 	if old := s.data[o.Name]; old != nil {
 		d = *old
 	}
+	d.skipTo(s.lastDataNumber(o.Name))
 	d.Last++
 	d.RemovedAt = time.Time{}
 	d.Versions = append(slices.Clip(d.Versions), DataVersion{Number: d.Last, Root: o.Root, Files: o.Files, Bytes: o.Bytes, AddedAt: c.At, By: o.By})
@@ -261,6 +264,9 @@ func (s *State) forgetData() {
 			return cmp.Or(a.RemovedAt.Compare(b.RemovedAt), cmp.Compare(a.Name, b.Name))
 		})
 		delete(s.data, first.Name)
+		if s.Writes(skipsDataNumbers) {
+			s.forgottenData = max(s.forgottenData, first.Last)
+		}
 	}
 }
 

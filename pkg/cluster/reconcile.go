@@ -6,21 +6,20 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
 // A cluster goes back in time when it is restored, starts from a copy of a data directory, or continues after
 // --forget-others. Each time others remember what it has forgotten, and one operation adds that to the state:
 //
 //	a backup, a former coordinator   State.Merge     all that it has
-//	a worker                         State.Memo      revocations, and the ids of the latest jobs
+//	a worker                         State.Memo      revocations, and the ids of the latest jobs and versions of datasets
 //	                                 State.Receipt   a job that has succeeded, whose model the worker has
 //
 // Whatever the sources are, in any order and however often:
 //
 //   - An id names one job. Numbers continue at the Unix time, above all that the forgotten state may have given.
 //     If an id was given again before the cluster noticed, the older job gets a new one (see Resolve).
+//   - A version of a dataset names one content (data_numbers.go).
 //   - Revocations only add up.
 //   - A job that has succeeded for any source has succeeded, unless it was deleted here. No job is removed.
 
@@ -38,6 +37,8 @@ type Reconcile struct {
 	At time.Time `json:"at,omitzero"`
 	// Seen has jobs of which the source knows no more.
 	Seen []JobTrace `json:"seen,omitempty"`
+	// SeenData has such versions of datasets.
+	SeenData []dataTrace `json:"seen_data,omitzero" log:"5"`
 	// State is a part of the source's state.
 	State snapshot `json:"state"`
 }
@@ -65,6 +66,9 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	}
 	for _, d := range from.Data {
 		m.mergeData(d)
+	}
+	for _, t := range o.SeenData {
+		m.mergeDataTrace(t)
 	}
 	for _, t := range o.Seen {
 		if h := s.searches[t.ID]; (h == nil || !h.trace().is(t)) && m.twin(t) == nil && !m.wasRemoved(t) {
@@ -106,36 +110,11 @@ func (m *merger) forgot() {
 	m.recovery.Skipped = m.last
 }
 
-// mergeData adds the versions of a dataset that were added after the state went back.
-func (m *merger) mergeData(other *DataSet) {
-	d := DataSet{Name: other.Name}
-	if own := m.data[d.Name]; own != nil && (!m.op.Replace || len(own.Versions) > 0) {
-		d = *own
-	}
-	for _, v := range other.Versions {
-		ref := DataRef(d.Name, v.Number)
-		if v.Number > d.Last {
-			m.forgot()
-			d.Versions, m.found.Data = append(slices.Clip(d.Versions), v), append(m.found.Data, ref)
-		} else if own, err := m.DataVersion(d.Name, v.Number); err == nil && own.Root != v.Root {
-			m.lose(JobTrace{ID: ref, Owner: v.By, SubmittedAt: v.AddedAt})
-		}
-	}
-	if other.Last > d.Last {
-		if d.Last, d.RemovedAt = other.Last, other.RemovedAt; len(d.Versions) > 0 {
-			d.RemovedAt = time.Time{}
-		}
-	}
-	m.data[d.Name] = &d
-	if all := labels.Union(d.Labels, other.Labels); all != d.Labels { // in doubt the data stay private
-		(&AddData{Name: d.Name, Labels: &all}).relabel(m.State)
-	}
-}
-
 // mergeSettings adds what is neither a job nor a permission.
 func (m *merger) mergeSettings() {
 	from := &m.op.State
 	m.mark, m.drained, m.faulty = cmp.Or(m.mark, from.Mark), union(from.Drained, m.drained), union(from.Faulty, m.faulty)
+	m.forgottenData = max(m.forgottenData, from.ForgottenData)
 	if m.limits = union(from.Limits, m.limits); m.op.Replace {
 		m.limits = union(m.limits, from.Limits)
 	}

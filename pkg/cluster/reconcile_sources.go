@@ -12,7 +12,7 @@ import (
 const (
 	// mergeBytes is the size from which on the jobs of a backup go into a further log entry.
 	mergeBytes = 512 << 10
-	// memoJobs is the number of the latest jobs, and of searches, that a Memo names.
+	// memoJobs is the number of the latest jobs, of searches, and of versions of datasets, that a Memo names.
 	memoJobs = 100
 	// maxReceiptSpec is the size of the largest job file in a Receipt. The model file has it too.
 	maxReceiptSpec = 32 << 10
@@ -45,6 +45,7 @@ func (s *State) Merge(other *State, source string, replace bool, now time.Time) 
 		last.Jobs, size = append(last.Jobs, j), size+len(text)
 	}
 	rest := snapshot{Mark: other.mark, Deleted: other.deleted, Limits: other.limits, Data: other.allData(), Faulty: other.faulty, Drained: other.drained, IDs: other.ids}
+	rest.ForgottenData = other.forgottenData
 	if len(rest.IDs) == 0 && replace {
 		rest.IDs = IDs{anyID}
 	}
@@ -76,7 +77,7 @@ func (s *State) access() snapshot {
 
 // Memo returns what every worker keeps for the cluster. The caller sets At and Source.
 func (s *State) Memo() *Reconcile {
-	o := &Reconcile{State: snapshot{Last: s.last, Revoked: s.revoked}}
+	o := &Reconcile{State: snapshot{Last: s.last, Revoked: s.revoked}, SeenData: s.dataTraces()}
 	for _, t := range s.tokens {
 		if t.Revoked {
 			o.State.Tokens = append(o.State.Tokens, t)

@@ -66,15 +66,20 @@ func (m *merger) lose(t JobTrace) {
 	}
 }
 
+// unlose undoes lose.
+func (m *merger) unlose(t JobTrace) {
+	if i := slices.IndexFunc(m.recovery.Lost, t.is); i >= 0 {
+		m.recovery.Lost = slices.Concat(m.recovery.Lost[:i], m.recovery.Lost[i+1:])
+	}
+}
+
 // regain notes a job that was added under an id.
 func (m *merger) regain(t JobTrace, id string) {
 	if m.forgot(); id != t.ID {
 		id = t.ID + " as " + id
 	}
 	m.found.Jobs, m.found.Named = m.found.Jobs+1, append(m.found.Named, id)
-	if i := slices.IndexFunc(m.recovery.Lost, t.is); i >= 0 {
-		m.recovery.Lost = slices.Concat(m.recovery.Lost[:i], m.recovery.Lost[i+1:])
-	}
+	m.unlose(t)
 	if m.removedKeys()[t.Key] {
 		m.deleted = slices.DeleteFunc(slices.Clone(m.deleted), func(key string) bool { return key == t.Key })
 	}

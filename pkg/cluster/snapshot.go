@@ -44,11 +44,13 @@ type snapshot struct {
 	Recovery   Recovery   `json:"recovery,omitzero"`
 	// LogVersion is 0 before the first Upgrade.
 	LogVersion uint32 `json:"log_version,omitzero" log:"5"`
+	// ForgottenData is the highest version of the removed datasets that Data no longer has.
+	ForgottenData int `json:"forgotten_data,omitzero" log:"5"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	snap := snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids, s.recovery, s.logVersion}
+	snap := snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids, s.recovery, s.logVersion, s.forgottenData}
 	if err := s.checkVersion("snapshot", snap); err != nil {
 		return nil, err
 	}
@@ -69,6 +71,7 @@ func (s *State) Clone() *State {
 	c.archive, c.drained, c.ids = s.Archived(), s.drained, s.ids
 	c.recovery, c.renamed = s.recovery, s.renamed
 	c.logVersion = s.logVersion
+	c.forgottenData = s.forgottenData
 	return c
 }
 
@@ -100,6 +103,7 @@ func Restore(r io.Reader) (*State, error) {
 	s.faulty, s.revoked, s.tokens, s.joined = snap.Faulty, snap.Revoked, snap.Tokens, snap.Joined
 	s.identities, s.drained, s.ids, s.recovery = snap.Identities, snap.Drained, snap.IDs, snap.Recovery
 	s.logVersion = snap.LogVersion
+	s.forgottenData = snap.ForgottenData
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.put(j)

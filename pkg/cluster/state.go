@@ -243,6 +243,8 @@ type State struct {
 
 	logVersion uint32 // see Upgrade; 0 before the first
 
+	forgottenData int // the highest version of the removed datasets that data no longer has
+
 	recovery Recovery
 	// renamed maps the keys of the jobs that a Reconcile gave a new id to that id; put derives it, and only replaces it.
 	renamed map[string]string

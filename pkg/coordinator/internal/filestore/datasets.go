@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -139,6 +140,11 @@ func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 
 // unknownData says that there is no such dataset, and what there is instead.
 func unknownData(state *cluster.State, name string, version int) string {
+	ref := cluster.DataRef(name, version)
+	if slices.ContainsFunc(state.Recovery().Lost, func(t cluster.JobTrace) bool { return t.ID == ref }) {
+		return fmt.Sprintf("%s was lost when the cluster went back in time: restore a later backup, or add its files with `lockstep data add %s PATH` and name the new version", ref, name)
+	}
+
 	var names []string
 	for _, d := range state.DataSets() {
 		if d.Name != name {

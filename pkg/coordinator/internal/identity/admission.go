@@ -188,6 +188,11 @@ func (s *Service) machineNames() map[string]string {
 	for _, w := range s.state().JoinedWorkers() {
 		names[strings.ToLower(w.Name)] = "a worker"
 	}
+	for _, id := range s.state().Identities() { // after a restore, this is the only record of those who joined after the backup
+		if id.Role == secure.Worker.String() && id.Revoked.IsZero() {
+			names[strings.ToLower(id.Name)] = "a worker"
+		}
+	}
 	for _, id := range s.conf.Workers() {
 		names[strings.ToLower(id)] = "a worker"
 	}

@@ -181,3 +181,12 @@ func TestGuessesCountByNetwork(t *testing.T) {
 		t.Errorf("from another network: %v", err)
 	}
 }
+
+// A worker that joined after the backup is known only from its calls.
+func TestReturnedWorkerKeepsItsName(t *testing.T) {
+	returned := cluster.Identity{Name: "w", Role: secure.Worker.String(), Expires: time.Now().Add(time.Hour)}
+	s, r := newService(t, &cluster.PutIdentity{Identity: returned})
+	if name := enter(t, s, r).Subject.CommonName; name != "w-2" {
+		t.Errorf("another machine joins as %s", name)
+	}
+}
