@@ -17,12 +17,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// memoJobs is the number of names of each kind that a worker remembers; see cluster.State.Memo.
+const memoJobs = 100
+
 // Report writes what came back after the cluster went back in time, what was found since, and what is lost.
 func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	r, err := c.Report(ctx)
 	if err != nil {
 		return err
 	}
+	remembered := len(r.Lost)
+	for _, f := range r.Found {
+		remembered += int(f.Jobs)
+	}
+
 	wentBack := len(r.CameBack)+len(r.Found) > 0
 	found, lost := findings(slices.DeleteFunc(r.Found, func(f *pb.Finding) bool { return int(f.Jobs)+len(f.Datasets)+len(f.Revoked) == 0 })), losses(r)
 	for _, o := range r.Orphans {
@@ -38,6 +46,9 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	section("came back", findings(r.CameBack))
 	section("found since", found)
 	section("lost, as far as is known", lost)
+	if remembered >= memoJobs {
+		fmt.Fprintf(out, "workers remember only the last %d jobs, searches and versions of datasets: earlier ones may be lost too\n", memoJobs)
+	}
 	if len(r.OldWorkers) > 0 {
 		fmt.Fprintf(out, "workers of release 0.6 (%s) may have more models: upgrade them\n", suggest.Shortened(r.OldWorkers))
 	}
@@ -66,19 +77,30 @@ func findings(all []*pb.Finding) (lines []string) {
 	return lines
 }
 
+// losses shortens no list, because the operator must act on each item.
 func losses(r *pb.ReportResponse) (lines []string) {
 	for _, j := range r.Lost {
-		lines = append(lines, fmt.Sprintf("%s, submitted %s: submit it again", strings.TrimSuffix(j.Id+" of "+j.Owner, " of "), minute(j.SubmittedAt)))
+		what := strings.TrimSuffix(j.Id+" of "+j.Owner, " of ")
+		if strings.Contains(j.Id, "@") {
+			lines = append(lines, fmt.Sprintf("dataset %s, added %s: add its files again, and name the new version in job files that pin it", what, minute(j.SubmittedAt)))
+		} else {
+			lines = append(lines, fmt.Sprintf("%s, submitted %s: submit it again", what, minute(j.SubmittedAt)))
+		}
 	}
 	if len(r.MissingModels) > 0 {
 		lines = append(lines, fmt.Sprintf("%s (%s), unless a worker is sending them now: start those that trained them, or restore a backup with models",
-			display.Plural(len(r.MissingModels), "model"), suggest.Shortened(slices.Sorted(maps.Keys(r.MissingModels)))))
+			display.Plural(len(r.MissingModels), "model"), strings.Join(slices.Sorted(maps.Keys(r.MissingModels)), ", ")))
 	}
 	if len(r.MissingUploads) > 0 {
-		lines = append(lines, fmt.Sprintf("the data of %s, unless a worker has them: submit a job with the same files, and resume what has failed", suggest.Shortened(r.MissingUploads)))
+		lines = append(lines, fmt.Sprintf("the data of %s, unless a worker has them: submit a job with the same files or add its dataset again, and resume what has failed",
+			strings.Join(r.MissingUploads, ", ")))
+	}
+	if len(r.MissingCheckpoints) > 0 {
+		lines = append(lines, fmt.Sprintf("the checkpoints of %s, unless a worker has them: start their workers, or they train from the beginning", strings.Join(r.MissingCheckpoints, ", ")))
 	}
 	if len(r.MissingDatasets) > 0 {
-		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`, for each version that `lockstep data list` shows", suggest.Shortened(r.MissingDatasets)))
+		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`, for each version that `lockstep data list` shows, the oldest first",
+			strings.Join(r.MissingDatasets, ", ")))
 	}
 	return lines
 }

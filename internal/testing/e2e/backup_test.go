@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,6 +76,47 @@ func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {
 	if !strings.Contains(out, "(notes): keep their files") || !strings.Contains(out, "(notes): add their files again") {
 		t.Error(out)
 	}
+}
+
+// pointsJob writes a tiny job and its table into a new folder, and returns the job file.
+func pointsJob(t *testing.T, rows int) string {
+	const job = "{name: net, data: {format: csv, train: table.csv, target: price}, model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 2, lanes: 2}"
+	table := []byte("area,price\n")
+	for i := range rows {
+		table = fmt.Appendf(table, "%d.5,%d\n", i%5, i*i)
+	}
+
+	dir := t.TempDir()
+	noError(t, os.WriteFile(filepath.Join(dir, "table.csv"), table, 0o600))
+	noError(t, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(job), 0o600))
+	return filepath.Join(dir, "job.yaml")
+}
+
+func TestRestoreNamesLostDataAndReusesNoVersion(t *testing.T) {
+	old, fresh := newCluster(t, 1, 0), newCluster(t, 1, 0)
+	from, to := "--coordinators="+old.addresses[0], "--coordinators="+fresh.addresses[0]
+	job, backup := pointsJob(t, 8), filepath.Join(t.TempDir(), "backup")
+	says := func(want string, args ...string) {
+		t.Helper()
+		out, err := exec.CommandContext(t.Context(), program("lockstep"), append(args, to)...).CombinedOutput()
+		if !strings.Contains(string(out), want) {
+			t.Errorf("%s: %v, want %q:\n%s", args, err, want, out)
+		}
+	}
+
+	lockstep(t, "data", "add", "points", filepath.Dir(job), from)
+	lockstep(t, "submit", job, "--upload", "always", from)
+	lockstep(t, "submit", job, "--set", "data.name=points", from)
+	lockstep(t, "cluster", "backup", backup, from)
+	pin := strings.TrimSpace(lockstep(t, "data", "add", "points", filepath.Dir(pointsJob(t, 9)), from))
+
+	says("the data of net-1, net-2,", "cluster", "restore", backup)
+	says("uploaded the files of points@1 again", "data", "add", "points", filepath.Dir(job))
+	says("nothing changed", "data", "add", "points", filepath.Dir(job))
+	says("the data of net-1, unless", "cluster", "report")
+
+	lockstep(t, "data", "add", "points", filepath.Dir(pointsJob(t, 10)), to)
+	says("has no version 2", "submit", job, "--set", "data.name="+pin)
 }
 
 // A restored search continues once its data are uploaded again, and has the trials of a local search.

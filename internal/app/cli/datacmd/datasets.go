@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -73,23 +74,36 @@ them again makes the next version. A job uses the newest, unless its file names 
 // addData adds files to a dataset. With nil labels it keeps those that it has.
 func addData(ctx context.Context, c *client.Client, name string, required []string, files map[string]string, out, info io.Writer) (err error) {
 	t := display.NewTransfer(info, "")
+	show := t.Of(len(files))
+	var sent atomic.Bool
+	progress := func(doing string, done, all int64) {
+		if doing == "sending" {
+			sent.Store(true)
+		}
+		show(doing, done, all)
+	}
+
 	var answer *pb.AddDataResponse
 	if required == nil {
-		answer, err = c.AddData(ctx, name, files, t.Of(len(files)))
+		answer, err = c.AddData(ctx, name, files, progress)
 	} else {
-		answer, err = c.AddLabelledData(ctx, name, required, files, t.Of(len(files)))
+		answer, err = c.AddLabelledData(ctx, name, required, files, progress)
 	}
 	t.End()
 	if err != nil {
 		return fmt.Errorf("add %s: %w", name, err)
 	}
+
 	v := answer.GetVersion()
+	if !answer.GetAdded() && sent.Load() {
+		fmt.Fprintf(info, "uploaded the files of %s again; its version stays the same\n", dataRef(v))
+	}
 	switch {
 	case len(v.GetLabels()) > 0:
 		fmt.Fprintf(info, "only workers with --label %s get the data of %s\n", strings.Join(v.GetLabels(), ","), name)
 	case required != nil:
 		fmt.Fprintf(info, "any worker may get the data of %s from now on\n", name)
-	case !answer.GetAdded():
+	case !answer.GetAdded() && !sent.Load():
 		fmt.Fprintf(info, "%s has the same files already; nothing changed\n", dataRef(v))
 	}
 	_, err = fmt.Fprintln(out, dataRef(v))
