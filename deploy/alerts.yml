@@ -22,6 +22,13 @@ groups:
         annotations:
           summary: Coordinator {{ $labels.instance }} cannot write its log
           description: Free space on the disk of its --data-dir, or repair it if it hangs; it then continues.
+      - alert: LockstepSchedulerStalled
+        expr: lockstep_scheduler_stalled == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The scheduling loop of coordinator {{ $labels.instance }} stands still
+          description: Restart it. Its log has the stack traces.
       - alert: LockstepCoordinatorBehind
         expr: lockstep_raft_applied_index < on(job) group_left max by(job) (lockstep_raft_applied_index offset 5m) # a job of Prometheus per cluster
         for: 5m

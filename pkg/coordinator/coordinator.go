@@ -68,6 +68,7 @@ type Coordinator struct {
 	toWorkers *connPool // see connTo
 	tunnels   *tunnels
 	throttles throttles
+	watchdog  watchdog
 
 	submissions submissions
 	intake      *intake.Intake
@@ -145,6 +146,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if c.raft, err = raftnode.Open(node); err != nil {
 		return nil, err
 	}
+	c.raft.Disk().Also = c.checkLoops
 	c.conf.ElectionTimeout = c.raft.ElectionTimeout()
 	if c.files, err = c.openFiles(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
@@ -281,7 +283,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		tracking.Wait()
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.logHangs, c.records.run, c.files.Run} {
+	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.logHangs, c.reportHealth, c.records.run, c.files.Run} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

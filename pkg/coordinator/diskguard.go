@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,7 +27,8 @@ import (
 //	hangs      it is fenced: it leaves Raft, and ends   it stays the leader, and answers reads;
 //	           and refuses calls, as if it were dead    calls in progress wait
 //
-// A fenced node forwards no calls, because it learns of no revocations.
+// A fenced node forwards no calls, because it learns of no revocations. A loop that stands still counts as a disk
+// that hangs (watchdog.go).
 
 // diskCheckEvery is the time between two looks at whether this node can write.
 const diskCheckEvery = time.Second
@@ -34,14 +36,17 @@ const diskCheckEvery = time.Second
 // fenced reports whether the other coordinators must continue without this one.
 func (c *Coordinator) fenced() bool { return c.raft.Disk().Err() != nil && !c.raft.Alone() }
 
-// logHangs logs when the disk begins and ceases to hang, until ctx ends. It does nothing else, because the log may be on that disk.
+// logHangs logs when the disk or a loop begins and ceases to hang, until ctx ends. It does nothing else, because the log may be on that disk.
 func (c *Coordinator) logHangs(ctx context.Context) {
 	for hung := false; ctxtime.Sleep(ctx, diskCheckEvery) == nil; {
 		err := c.raft.Disk().Err()
-		if err != nil && !hung {
+		switch {
+		case errors.Is(err, errStalled) && !hung:
+			c.log.Error("this coordinator takes no part in decisions", zap.Error(err), zap.String("goroutines", stackTraces()))
+		case err != nil && !hung:
 			c.log.Error("this coordinator takes no part in decisions until its disk works again", zap.Error(err))
-		} else if err == nil && hung {
-			c.log.Info("the disk works again")
+		case err == nil && hung:
+			c.log.Info("this coordinator takes part in decisions again")
 		}
 		hung = err != nil
 	}
@@ -123,6 +128,9 @@ func stateless(method string) bool {
 }
 
 func cannotWrite(id string, cause error) string {
+	if errors.Is(cause, errStalled) {
+		return fmt.Sprintf("coordinator %s is not ready: %v", id, cause)
+	}
 	return fmt.Sprintf("coordinator %s cannot write its log: %v", id, cause)
 }
 

@@ -58,10 +58,12 @@ type leader struct {
 // follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
 // until ctx ends.
 func (c *Coordinator) follow(ctx context.Context) {
+	defer c.watchdog.election.end()
 	defer c.stopLeading()
 	check := time.NewTicker(diskCheckEvery)
 	defer check.Stop()
 	for elected := false; ; {
+		c.watchdog.election.awaitRaft()
 		select {
 		case <-ctx.Done():
 			return
@@ -175,8 +177,12 @@ func (l *leader) wake() {
 func (l *leader) loop() {
 	tick := time.NewTicker(planEvery)
 	defer tick.Stop()
+	defer l.c.watchdog.scheduling.end()
+
+	l.c.watchdog.scheduling.step()
 	logJobs := l.jobLogger()
 	for {
+		l.c.watchdog.scheduling.step()
 		select {
 		case <-l.ctx.Done():
 			return
@@ -225,7 +231,10 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	}
 	var lost error
 	for i, answer := range answers {
+		l.c.watchdog.scheduling.awaitRaft()
 		_, err := answer()
+		l.c.watchdog.scheduling.step()
+
 		done(i, err)
 		if errors.Is(err, errNotLeading) {
 			lost = err

@@ -32,7 +32,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 	}
 	ofJob := func(name, help string, value func(*cluster.Job, *live) float64) metrics.Family {
 		return metrics.Family{Name: name, Help: help, Labels: []string{"job_id"}, Read: func(add func(float64, ...string)) {
-			if l := c.leading.Load(); l != nil {
+			if l := c.leading.Load(); l != nil && c.stalled() == nil {
 				l.eachRunning(func(j *cluster.Job, p *live) { add(value(j, p), j.ID) })
 			}
 		}}
@@ -42,7 +42,9 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_raft_leader_changes_total", "Leaders that this coordinator has followed, or been.", func() float64 { return float64(c.leaders.Load()) }),
 		one("lockstep_raft_term", "Present term of Raft.", func() float64 { return float64(c.raft.CurrentTerm()) }),
 		one("lockstep_raft_applied_index", "Last log entry that this coordinator has applied.", func() float64 { return float64(c.raft.AppliedIndex()) }),
-		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk, or the disk hangs.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil) }),
+		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk, or the disk hangs.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil && c.stalled() == nil) }),
+		one("lockstep_scheduler_stalled", "1 while the scheduling loop of this coordinator stands still.", func() float64 { return metrics.Flag(c.stalled() != nil) }),
+		metrics.DroppedLines(c.log.Core()),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
 		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
@@ -94,7 +96,7 @@ func (c *Coordinator) jobStates(add func(float64, ...string)) {
 
 func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	l := c.leading.Load()
-	if l == nil {
+	if l == nil || c.stalled() != nil {
 		return
 	}
 	var training, free, lost, faulty, drained int

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +30,9 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 	l, err := s.leader()
 	if err != nil {
 		return nil, err
+	}
+	if err := s.c.stalled(); err != nil { // it no longer knows which workers are alive
+		return nil, status.Error(codes.Unavailable, cannotWrite(s.c.conf.ID, err))
 	}
 	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers(), JobsWithoutModel: s.c.jobsWithoutModel(),
 		LogUpgradePending: s.c.upgradePending()}, nil
@@ -97,6 +101,8 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 			return
 		case err == nil && c.incompatible(state) != "":
 			node.Trouble = c.incompatible(state)
+		case err == nil && strings.HasPrefix(state.Failure, errStalled.Error()):
+			node.Trouble = state.Failure
 		case err == nil && state.Failure != "":
 			node.Trouble = logTrouble + state.Failure
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID), c.identity.Foreign(state.GetClusterId()):

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -167,6 +168,9 @@ func (g gate) serves(cert *x509.Certificate) error {
 		return status.Error(codes.Unavailable, why)
 	}
 	if err := g.raft.WriteError(); err != nil && !g.raft.Alone() {
+		if errors.Is(err, errStalled) {
+			return status.Errorf(codes.Unavailable, "the coordinator is not ready: %v", err)
+		}
 		return status.Errorf(codes.Unavailable, "this coordinator cannot write its log: call another, or repair its disk: %v", err)
 	}
 	return nil

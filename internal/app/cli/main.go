@@ -8,8 +8,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -44,13 +46,25 @@ type Program struct {
 func (p Program) Main() int {
 	machine.LimitThreads()
 	ctx, stop := signal.NotifyContext(daemon.Begin(p.Kinds), stopSignals()...)
-	err := execute(ctx, p.root(), os.Args[1:])
+	root := p.root()
+	if runsDaemon(root, os.Args[1:]) {
+		flush := daemon.QueueOutput(root)
+		defer flush()
+	}
+
+	err := execute(ctx, root, os.Args[1:])
 	interrupted := ctx.Err() != nil
 	stop()
 	if err != nil {
-		return report(err, interrupted)
+		return report(root.ErrOrStderr(), err, interrupted)
 	}
 	return 0
+}
+
+// runsDaemon reports whether args name a command that serves others until it is stopped.
+func runsDaemon(root *cobra.Command, args []string) bool {
+	cmd, _, err := root.Find(args)
+	return err == nil && cmd.Parent() == root && slices.Contains([]string{"coordinator", "worker", "up", "join", "serve", "ui"}, cmd.Name())
 }
 
 // stopSignals returns the signals that stop a command. SIGHUP is not among them if nohup has
@@ -84,16 +98,16 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 }
 
 // report prints the error for the user and returns the exit code.
-func report(err error, interrupted bool) int {
+func report(out io.Writer, err error, interrupted bool) int {
 	if interrupted {
 		text := "lockstep: interrupted"
 		if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
 			text += "; " + stopped.Error()
 		}
-		fmt.Fprintln(display.Escaping(os.Stderr), text)
+		fmt.Fprintln(display.Escaping(out), text)
 		return exitInterrupted
 	}
-	fmt.Fprintln(display.Escaping(os.Stderr), "lockstep:", join.Redact(err.Error()))
+	fmt.Fprintln(display.Escaping(out), "lockstep:", join.Redact(err.Error()))
 	if usererr.IsUsage(err) {
 		return exitUsage
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"os/signal"
@@ -86,7 +87,7 @@ func TestUnknownCommands(t *testing.T) {
 		"bench gem": "lockstep bench gemm",
 	} {
 		_, err := typed(t, strings.Fields(line)...)
-		if err == nil || !strings.Contains(err.Error(), "unknown command") || !strings.HasSuffix(err.Error(), "did you mean `"+want+"`?") || report(err, false) != exitUsage {
+		if err == nil || !strings.Contains(err.Error(), "unknown command") || !strings.HasSuffix(err.Error(), "did you mean `"+want+"`?") || report(io.Discard, err, false) != exitUsage {
 			t.Errorf("lockstep %s: %v; want a hint at %s", line, err, want)
 		}
 	}
@@ -123,7 +124,7 @@ func TestProblemsAsJSON(t *testing.T) {
 		{"absent.yaml", job.Problem{File: "absent.yaml", Message: "job file: "}},
 	} {
 		out, err := typed(t, append([]string{"validate", "--json"}, strings.Fields(c.args)...)...)
-		if got := report(err, false); got != exitUsage {
+		if got := report(io.Discard, err, false); got != exitUsage {
 			t.Errorf("%s: exit code %d", c.args, got)
 		}
 		var v map[string]job.Problems
@@ -161,7 +162,7 @@ func TestExitCodes(t *testing.T) {
 		{usererr.Usage(errors.New("wrong")), false, exitUsage},
 		{context.Canceled, true, exitInterrupted},
 	} {
-		if got := report(c.err, c.interrupted); got != c.want {
+		if got := report(io.Discard, c.err, c.interrupted); got != c.want {
 			t.Errorf("%v: exit code %d, want %d", c.err, got, c.want)
 		}
 	}

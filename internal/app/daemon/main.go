@@ -23,11 +23,15 @@ func Main(cmd *cobra.Command) int {
 	machine.LimitThreads()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	config.Bind(CompleteAddresses(cmd), os.LookupEnv)
-	cmd.SetOut(display.Escaping(os.Stdout))
-	cmd.SetErr(display.Escaping(os.Stderr))
 	wrap.Help(cmd)
 	ctx, stop := signal.NotifyContext(Begin(nn.Kinds{}), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
+	flush := QueueOutput(cmd)
+	defer flush()
+	cmd.SetOut(display.Escaping(cmd.OutOrStdout()))
+	cmd.SetErr(display.Escaping(cmd.ErrOrStderr()))
+
 	if err := cmd.ExecuteContext(ctx); err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", cmd.Name(), strings.TrimPrefix(join.Redact(err.Error()), cmd.Name()+": "))
 		return 1

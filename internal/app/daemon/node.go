@@ -4,7 +4,7 @@
 //
 // A node runs until it gets SIGINT or SIGTERM, or, with --until-eof, until its
 // standard input ends (see internal/app/localcluster). It logs to standard error, as JSON
-// for machines or as text for people.
+// for machines or as text for people, and never waits for that (see QueueOutput).
 package daemon
 
 import (
@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/base/logqueue"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -47,7 +48,7 @@ func (c *common) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&c.untilEOF, "until-eof", false, "stop when standard input ends")
 }
 
-// logger creates the logger that the flags describe. The caller must sync it at the end.
+// logger creates the logger that the flags describe.
 func (c *common) logger(out io.Writer) (*zap.Logger, error) {
 	level, err := zapcore.ParseLevel(c.logLevel)
 	if err != nil {
@@ -66,17 +67,22 @@ func (c *common) logger(out io.Writer) (*zap.Logger, error) {
 	default:
 		return nil, fmt.Errorf("--log-format %q: expected json, text or auto", c.logFormat)
 	}
-	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(out)), level)), nil
+
+	core := zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(out)), level)
+	if queue, ok := display.Raw(out).(*logqueue.Writer); ok {
+		queue.SetNotice(dropNotice(encoder))
+		core = queuedCore{core, queue}
+	}
+	return zap.New(core), nil
 }
 
 // run runs a node with a logger until the command's context ends or, with
 // --until-eof, the standard input. Meanwhile it limits the heap, and announces the end of the node's certificate.
 func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(context.Context, *zap.Logger) error) error {
-	log, err := c.logger(os.Stderr)
+	log, err := c.logger(display.Raw(cmd.ErrOrStderr()))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = log.Sync() }() // standard error may be a terminal, which cannot sync
 	ctx := cmd.Context()
 	if c.untilEOF {
 		var cancel context.CancelFunc

@@ -12,11 +12,23 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/lockstep-ml/lockstep/internal/base/logqueue"
 )
+
+// fileOf returns the file behind the escaping and the queue of out.
+func fileOf(out io.Writer) (*os.File, bool) {
+	out = Raw(out)
+	if queue, ok := out.(*logqueue.Writer); ok {
+		out = queue.Unwrap()
+	}
+	f, ok := out.(*os.File)
+	return f, ok
+}
 
 // IsTerminal reports whether out is a terminal.
 func IsTerminal(out io.Writer) bool {
-	f, ok := Raw(out).(*os.File)
+	f, ok := fileOf(out)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
@@ -26,7 +38,7 @@ func TerminalWidth(out io.Writer) int {
 	if w, ok := out.(untilDone); ok {
 		out = w.Writer
 	}
-	f, ok := Raw(out).(*os.File)
+	f, ok := fileOf(out)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0
 	}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -27,6 +28,7 @@ func (s *Server) metrics() (http.Handler, error) {
 		return metrics.One(func() float64 { return float64(n.Load()) })
 	}
 	return metrics.Handler(secure.Config{}, []metrics.Family{
+		metrics.DroppedLines(display.Raw(s.conf.Log.Writer())),
 		{Name: "lockstep_serve_queue_requests", Help: "Inference requests that run or wait.", Read: value(&s.admitted)},
 		{Name: "lockstep_serve_buffered_bytes", Help: "Size of the request bodies in memory.", Read: value(&s.buffered)},
 		{Name: "lockstep_serve_generated_tokens_total", Help: "Tokens that the language model has generated.", Read: value(&s.stats.generated)},

@@ -32,6 +32,8 @@ type DiskWatch struct {
 	Timeout time.Duration // after which a write hangs; at least 30 s are used
 	Faults  Faults
 	NoSync  bool // for tests
+	// Also, if not nil, is called every second while the disk works, and must not block. Its error counts as a hang too.
+	Also func() error
 
 	mu     sync.Mutex // guards what follows
 	writes map[*pendingWrite]bool
@@ -60,7 +62,7 @@ func (w *DiskWatch) Begin(dir string) (end func()) {
 	}
 }
 
-// Err returns an error that names the disk while that hangs, and otherwise nil.
+// Err returns an error that names the disk while that hangs, and otherwise the last result of Also.
 func (w *DiskWatch) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -121,15 +123,21 @@ func (w *DiskWatch) check() error {
 			oldest = *write
 		}
 	}
+
+	var err error
 	if oldest.age > max(w.Timeout, hangTimeout) {
-		if w.err == nil {
-			close(w.hungLocked())
-		}
-		w.err = fmt.Errorf("the disk of %s hangs: a write has not ended for %s; check that disk or its file server", oldest.dir, oldest.age)
-	} else if w.err != nil {
-		w.err, w.hung = nil, nil
+		err = fmt.Errorf("the disk of %s hangs: a write has not ended for %s; check that disk or its file server", oldest.dir, oldest.age)
+	} else if w.Also != nil {
+		err = w.Also()
 	}
-	return w.err
+
+	if err != nil && w.err == nil {
+		close(w.hungLocked())
+	} else if err == nil && w.err != nil {
+		w.hung = nil
+	}
+	w.err = err
+	return err
 }
 
 // probe writes to each directory regularly, until ctx ends.

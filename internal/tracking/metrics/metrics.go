@@ -43,6 +43,16 @@ func One(value func() float64) func(func(float64, ...string)) {
 	return func(add func(float64, ...string)) { add(value()) }
 }
 
+// DroppedLines returns the count of the lines that a log has lost. It stays 0 unless the log has the method Dropped.
+func DroppedLines(log any) Family {
+	return Family{Name: "lockstep_log_dropped_lines_total", Help: "Log lines that were dropped, because standard error was blocked or closed.", Read: One(func() float64 {
+		if queue, ok := log.(interface{ Dropped() int64 }); ok {
+			return float64(queue.Dropped())
+		}
+		return 0
+	})}
+}
+
 // seldom is the least time between two measurements of what takes long to measure.
 const seldom = time.Minute
 
