@@ -32,7 +32,10 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 			a.Because("data.columns."+c.Name, "%s", c.Reason)
 		}
 	}
-	return a.Apply()
+	if _, err := a.Apply(); err != nil {
+		return nil, err
+	}
+	return a.Spec, checkUnfrozen(spec, a.Spec)
 }
 
 // maxExplainedColumns is the number of columns that get a reason of their own.

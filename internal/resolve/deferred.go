@@ -3,12 +3,14 @@ package resolve
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // deferred returns the paths of the overrides that wait for a default. Package job applies each when a stage writes that default.
@@ -49,6 +51,24 @@ func checkDeferred(spec *job.Spec) (err error) {
 		err = errors.Join(err, nn.Error{Path: path, Msg: "the job has no " + section + ", not even by default; " + advice})
 	}
 	return spec.Explain(err)
+}
+
+// checkUnfrozen refuses an override that trains an encoder at the rate which the task has chosen for the new layers.
+func checkUnfrozen(given, completed *job.Spec) error {
+	optimizer := completed.Net.Optimizer
+	choseRate := given.Net.Optimizer.Fields["lr"] == nil && optimizer.Fields["lr"] != nil
+	if !choseRate || len(completed.Pretrained) == 0 || firstTrained(completed).Mode == pretrained.Frozen {
+		return nil
+	}
+
+	for _, path := range deferred(given) {
+		if strings.HasSuffix(path, ".mode") {
+			return given.Explain(nn.Error{Path: path, Msg: fmt.Sprintf(
+				"the default learning rate %v is for a frozen encoder, and too high to fine-tune one; name the encoder with --model instead, or add %s",
+				optimizer.Fields["lr"], remedy.Set("optimizer."+optimizer.Kind+".lr", 0.0001))})
+		}
+	}
+	return nil
 }
 
 // changedElements returns the end of the reason for a default list that overrides of the job change, or "".

@@ -80,16 +80,17 @@ func TestOverridesChangePartsOfDefaults(t *testing.T) {
 		{"table", "data.test.time=median_house_value", "data.test", "map[fraction:0.2 time:median_house_value]"},
 		{"continued", "data.test.seed=3", "data.test.seed", "3"},
 		{"photos", "augment[0].crop.padding=1", "augment", "[map[crop:1]]"},
-		{"encoder", "model.mode=lora", "model[0].pretrained.mode", "lora"},
+		{"encoder", "model.mode=lora optimizer.adamw.lr=0.0001", "model[0].pretrained.mode", "lora"},
 		{"texts", "groups[0].lr_factor=7", "groups[0].lr_factor", "7"},
 	} {
-		if got := fmt.Sprint(resolved(t, root, jobs[c.job], c.set).Spec.Value(c.field)); got != c.want {
+		if got := fmt.Sprint(resolved(t, root, jobs[c.job], strings.Fields(c.set)...).Spec.Value(c.field)); got != c.want {
 			t.Errorf("%s with %s: %s is %s, want %s", c.job, c.set, c.field, got, c.want)
 		}
 	}
 
 	for _, c := range []struct{ job, set, want string }{
 		{"texts", "data.test.seed=3", "add `--set data.test.fraction=0.1`"},
+		{"encoder", "model.mode=full", "add `--set optimizer.adamw.lr=0.0001`"},
 		{"texts", "augment[0]=flip", "the job has no augment"},
 		{"table", "groups[0].lr_factor=7", "the job has no groups"},
 		{"table", "model[99].dropout=0.1", "there is no model[99]"},
