@@ -17,9 +17,8 @@ func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 	var waiting []entry
 	for _, e := range deferred {
 		path := longPath(root, overridePath(e.key))
-		lacksSection := isRefinement(path) && root.descend(path[:len(path)-1]) == nil
 		switch other := otherKind(root, path); {
-		case hasTrainingDefaults(root) && (lacksSection || r.needsDefault(root, path)):
+		case hasTrainingDefaults(root) && (lacksSection(root, path) || r.needsDefault(root, path)):
 			waiting = append(waiting, e)
 		case other != "":
 			ps.add(e.at, "%s is %s, not %s; `lockstep validate --resolved` shows the defaults", joinPath(path[:2]), other, path[2].key)
@@ -76,6 +75,11 @@ func isRefinement(path []seg) bool {
 		return field != "steps" && slices.ContainsFunc(nn.LocalStepsFields(), func(f nn.Field) bool { return f.Name == field })
 	}
 	return false
+}
+
+// lacksSection reports whether a path refines a section that the job does not have.
+func lacksSection(root *node, path []seg) bool {
+	return isRefinement(path) && root.descend(path[:len(path)-1]) == nil
 }
 
 // takeIncomplete removes the sections that have only refinements and may get a default, and returns their fields as overrides.

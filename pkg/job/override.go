@@ -91,6 +91,9 @@ func (r Reader) override(root *node, overrides []string, ps *problems) {
 		deferred = withoutReplaced(deferred, e)
 
 		path := longPath(root, overridePath(e.key))
+		if e.value.isNull() && lacksSection(root, path) { // an empty section would replace the default
+			continue
+		}
 		if r.needsDefault(root, path) {
 			deferred = append(deferred, e)
 			continue
