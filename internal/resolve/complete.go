@@ -2,7 +2,9 @@ package resolve
 
 import (
 	"context"
+	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -35,7 +37,20 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 	if _, err := a.Apply(); err != nil {
 		return nil, err
 	}
+	attributeEncoders(&a.Draft, spec)
 	return a.Spec, checkUnfrozen(spec, a.Spec)
+}
+
+// attributeEncoders records that the pretrained models of a completed job, and overrides such as model.mode, are the user's.
+func attributeEncoders(d *draft.Draft, given *job.Spec) {
+	for _, p := range d.Pretrained {
+		d.Attribute(p.Path+".model", defaults.User, "named as the encoder")
+		for _, path := range deferred(given) {
+			if option, ok := strings.CutPrefix(path, "model."); ok {
+				d.Attribute(p.Path+"."+option, defaults.User, "named as "+path)
+			}
+		}
+	}
 }
 
 // maxExplainedColumns is the number of columns that get a reason of their own.

@@ -27,6 +27,7 @@ func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 
 	d := r.draft()
 	d.Set("groups", groups(r.spec, r.ungrouped.Plan, r.headFactor()))
+	d.Because("groups", "new layers have %g times the learning rate, and vectors no weight decay", r.headFactor())
 	return d.Apply()
 }
 

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -171,17 +172,28 @@ func (p *pinner) inheritOptions(e *finetune.Entry) {
 		return
 	}
 	given := func(field string) bool { return p.Has(e.Path + "." + field) }
+	inherits := func(fields ...string) {
+		for _, field := range fields {
+			p.Attribute(e.Path+"."+field, defaults.StartModel, "the job starts as that model ended")
+		}
+	}
+
 	if old.Mode == pretrained.LoRA && e.Tie == "" && (!given("rank") || e.Rank == old.Rank) {
-		if e.Rank = old.Rank; !given("alpha") {
+		inherits("rank", "alpha")
+		e.Rank = old.Rank
+		if !given("alpha") {
 			e.Alpha = old.Alpha
 		}
 	}
 	if old.Mode == pretrained.LoRA && e.Tie == "" && !given("target_modules") {
+		inherits("target_modules")
 		e.Targets = old.Targets
 	}
 	if !h.sameEnd(e.Pretrained, *old) || given("output") && asHead(e.Output) != asHead(old.Output) {
 		return
 	}
+
+	inherits("output", "pooling", "normalize")
 	if !given("output") {
 		e.Output = old.Output
 	}

@@ -42,8 +42,9 @@ func (s stage) record(before, after *job.Spec) *job.Spec {
 	maps.Copy(record.Chosen, defaults.Of(before).Chosen)
 	for _, field := range fieldsOf(after) {
 		if field.Value != old[field.Path] {
-			field.Origin = s.origin
-			field.Reason = cmp.Or(reasonFor(field.Path, record.Reasons), s.reason) + changedElements(before, field.Path)
+			given := reasonFor(field.Path, record.Reasons)
+			field.Origin = cmp.Or(given.Origin, s.origin)
+			field.Reason = cmp.Or(given.Reason, s.reason) + changedElements(before, field.Path)
 			record.Chosen[field.Path] = field
 		}
 	}
@@ -51,9 +52,9 @@ func (s stage) record(before, after *job.Spec) *job.Spec {
 	return draft.WithRecord(after, record)
 }
 
-// reasonFor returns the reason of a path or of its nearest parent, or "".
-func reasonFor(path string, reasons map[string]string) string {
-	for path != "" && reasons[path] == "" {
+// reasonFor returns the reason of a path or of its nearest parent, if there is one.
+func reasonFor(path string, reasons map[string]defaults.Setting) defaults.Setting {
+	for path != "" && reasons[path].Reason == "" {
 		path = path[:max(strings.LastIndexAny(path, ".["), 0)]
 	}
 	return reasons[path]

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -109,6 +110,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 		return err
 	}
 	p.Replace(given.Path+".model", s.name)
+	p.Attribute(given.Path+".model", defaults.User, "pinned to its commit")
 	if s.base != nil {
 		p.Replace(given.Path+".base", s.base.name)
 	}
@@ -159,16 +161,22 @@ func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	case asksForLoRA(p.Spec, e.Path):
 		e.Mode = pretrained.LoRA
 	}
+
+	reason := "usual for this kind of model"
+	if _, ok := e.Folder.AdapterOptions(); ok {
+		reason = "follows from the adapter that the job continues"
+	}
+	for _, option := range append(loraFields(), "mode") {
+		p.Because(e.Path+"."+option, "%s", reason)
+	}
+	p.Because(e.Path+".output", "suits the task, and the layers that follow")
+
 	p.continueAdapter(e)
 	tasks.Of(p.Spec).Finetune(kind).Options(ctx, &p.Pinner, e)
 	p.inheritOptions(e)
 	p.chosen = append(p.chosen, e.Options)
 	p.Set(e.Path+".output", string(e.Output))
 	p.Set(e.Path+".mode", string(e.Mode))
-	p.Because(e.Path+".output", "suits the task, and the layers that follow")
-	for _, option := range append(loraFields(), "mode") {
-		p.Because(e.Path+"."+option, "that of an adapter which the job continues, or else usual for this kind of model")
-	}
 	if e.Mode == pretrained.LoRA {
 		p.setLoRA(e)
 	}

@@ -160,6 +160,12 @@ func TestOrigins(t *testing.T) {
 		{"chats", "seed=1", "optimizer.adamw.lr", defaults.Default, "times 1.4 for the batch of 16"},
 		{"table", "workers.min=8", "lanes", defaults.Default, "workers.min"},
 		{"continued", "seed=1", "epochs", defaults.StartModel, "as that model ended"},
+		{"encoder", "seed=1", "model[0].pretrained.model", defaults.User, ""},
+		{"encoder", "model.pooling=first", "model[0].pretrained.pooling", defaults.User, ""},
+		{"texts", "start.weights=texts.safetensors", "model[0].pretrained.output", defaults.StartModel, "as that model ended"},
+		{"texts", "seed=1", "groups", defaults.Default, "10 times"},
+		{"forecast", "seed=1", "data.horizon", defaults.User, ""},
+		{"forecast", "data.horizon=null", "data.horizon", defaults.Default, "shortest cycle"},
 		{"planned", "seed=1", "scale.planned", defaults.Plan, "soonest"},
 	} {
 		all := resolve.Settings(resolved(t, root, ownJobs()[c.job], c.set).Spec)

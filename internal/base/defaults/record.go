@@ -10,8 +10,9 @@ type Record struct {
 	Mark
 	// Chosen has the settings that the user has not named, by path.
 	Chosen map[string]Setting
-	// Reasons are those that rules have given in the current stage, for a path and all below it.
-	Reasons map[string]string
+	// Reasons are those that rules have given in the current stage, for a path and all below it. One without
+	// an origin gets that of the stage.
+	Reasons map[string]Setting
 	// Notes say what else has changed because of a setting that the user has named.
 	Notes []string
 }

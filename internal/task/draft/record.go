@@ -17,10 +17,16 @@ func (d *Draft) Defaults() defaults.Table { return defaults.Of(d.Spec).Version.T
 
 // Because gives the reason for what the draft sets at or below a path. Other settings get that of their stage.
 func (d *Draft) Because(path, format string, args ...any) {
+	d.Attribute(path, "", fmt.Sprintf(format, args...))
+}
+
+// Attribute is Because for a value that the stage only passes on, from the user or the start model.
+func (d *Draft) Attribute(path string, origin defaults.Origin, reason string) {
 	record := defaults.Of(d.Spec)
-	reasons := map[string]string{}
+	reasons := map[string]defaults.Setting{}
 	maps.Copy(reasons, record.Reasons)
-	reasons[path] = fmt.Sprintf(format, args...)
+	reasons[path] = defaults.Setting{Origin: origin, Reason: reason}
+
 	record.Reasons = reasons
 	d.Spec = WithRecord(d.Spec, record)
 }

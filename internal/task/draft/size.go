@@ -49,7 +49,7 @@ func (d *Draft) setSize(s sizer) Size {
 		d.Because("workers.max", "every worker needs a lane")
 	}
 
-	d.Because("global_batch", "for %d training records: from %d up to %d, while the job keeps %d steps", s.records, s.Batch, max(s.MaxBatch, s.Batch), s.EnoughSteps)
+	d.Because("global_batch", "for %d training records: %d, or up to %d if that leaves %d steps", s.records, s.Batch, max(s.MaxBatch, s.Batch), s.EnoughSteps)
 	if size.Batch > size.Usual {
 		d.Because("global_batch", "%d, widened for the %d lanes", size.Usual, size.Lanes)
 	}

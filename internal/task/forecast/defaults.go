@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -192,6 +193,10 @@ func (f *forecaster) setHorizon() (first, last int) {
 		first = last
 	}
 	f.Replace("data.horizon", list{first, last})
+	f.Because("data.horizon", "for numbers, the shortest cycle of the calendar, up to a tenth of a series; otherwise one step")
+	if f.Has("data.horizon") {
+		f.Attribute("data.horizon", defaults.User, "written as its first and last step")
+	}
 	return first, last
 }
 
@@ -202,6 +207,7 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 		switch {
 		case !f.Has(path):
 			f.Set(path, object{"last": each})
+			f.Because(path, "%d %% of the %d rows of the median series, and at least one forecast", heldOutPercent, f.median())
 			rows += each
 		case given.From != "": // about as many as by default
 			rows += each
@@ -222,6 +228,7 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {
 		f.SetAll("data", object{"scaling": "window", "season": season})
+		f.Because("data.season", "the period found in the targets of the training rows; 1 if they have none")
 		if f.Auto.OneLine && last-first < maxSmoothed { // the ONNX export of a job file must go on reading the window alone
 			f.Set("data.smoothing", true)
 		}
@@ -235,12 +242,14 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	if window = min(window, maxWindow, (rows-last)/2); window > season {
 		window -= window % season
 	}
+	f.Because("data.window", "four horizons or the short cycles, from about %d to %d rows, if the series are long enough", minWindow, maxWindow)
 	steps := last - first + 1
 	if f.Set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
 		return // nothing fits ahead
 	}
 	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 { // fewer rows are missing targets, not future inputs
 		f.Set("data.known", s.Known)
+		f.Because("data.known", "these columns have values after the last target")
 	}
 	var calendar []string
 	span := s.Interval * float64(rows)
@@ -254,6 +263,7 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	}
 	if len(calendar) > 0 {
 		f.Set("data.calendar", calendar)
+		f.Because("data.calendar", "the training rows repeat these cycles")
 	}
 }
 
