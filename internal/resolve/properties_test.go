@@ -125,6 +125,9 @@ func TestOneMoreSettingSurprisesNobody(t *testing.T) {
 		{"chats", "epochs=300", "global_batch=127", "global_batch lanes schedule", ""},
 		{"wide", "", "workers.records=4", "lanes workers", "workers.records raises lanes from 4 to 8, which"},
 		{"chats", "", "workers.min=32", "epochs global_batch lanes optimizer schedule workers", "global_batch from 16 to 32, which the defaults of lr and epochs follow"},
+		{"table", "workers.records=2", "lanes=16", "", ""},
+		{"table", "", "checkpoint.keep=2", "checkpoint", "--set checkpoint.every=500"},
+		{"planned", "", "lanes=4", "", "--set 'scale.adjust=[lanes]'"},
 		{"table", "", "data.test.fraction=0.2", "data", "--set data.test.stratify=true"},
 		{"table", "", "data.test={fraction: 0.2, stratify: false}", "data", ""},
 	} {
@@ -186,5 +189,13 @@ func TestDefaultsOfRelease06(t *testing.T) {
 		if s.Has("precision") || s.Has("calibrate") || s.Has("optimizer.muon") || s.Data.Rules() > 4 {
 			t.Errorf("%s has later defaults:\n%s", name, s.Canonical())
 		}
+	}
+}
+
+func TestUnknownDefaultsAreNamed(t *testing.T) {
+	t.Parallel()
+	notes := resolved(t, newRoot(t), ownJobs()["table"]+"# lockstep: defaults 99\n").Notes()
+	if !strings.Contains(fmt.Sprint(notes), "defaults 99, which need a newer release") {
+		t.Errorf("the notes are %q", notes)
 	}
 }

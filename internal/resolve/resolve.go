@@ -2,6 +2,7 @@ package resolve
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
@@ -76,8 +77,14 @@ type resolver struct {
 
 func newResolver(spec *job.Spec, root string) *resolver {
 	record := defaults.Of(spec)
+	stated := record.Version
 	record.Mark = markOf(spec)
-	return &resolver{spec: draft.WithRecord(spec, record), root: root}
+
+	d := &draft.Draft{Spec: draft.WithRecord(spec, record)}
+	if stated > record.Version {
+		d.Note(fmt.Sprintf("the job names defaults %d, which need a newer release of lockstep; it gets defaults %d", stated, record.Version))
+	}
+	return &resolver{spec: d.Spec, root: root}
 }
 
 // run runs stages, and records what each has chosen.

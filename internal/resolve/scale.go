@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -147,8 +148,8 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 		d.Replace("workers.max", d.Lanes)
 	}
 	if open := d.Scale.Adjust; len(open) > 0 && len(c.named) > 0 {
-		d.Note(fmt.Sprintf("scale keeps the named %s, so its plan for %s may differ; list them in scale.adjust to let it change them",
-			strings.Join(c.named, ", "), strings.Join(open, ", ")))
+		d.Note(fmt.Sprintf("scale keeps the named %s, so its plan for %s may differ; %s lets it change all",
+			strings.Join(c.named, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
 	}
 	d.Replace("scale.adjust", nil)
 	d.Replace("scale.planned", c.machines)

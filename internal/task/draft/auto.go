@@ -224,7 +224,7 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		a.SetWhole("early_stop", object{"patience": max(epochs/3, 3)})
 		a.Because("early_stop", "a third of the epochs, and at least 3")
 	}
-	a.Set("checkpoint", object{"every": max(stepsPerEpoch, 500)})
+	a.SetWhole("checkpoint", object{"every": max(stepsPerEpoch, 500)})
 	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
 }
 

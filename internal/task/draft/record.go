@@ -66,7 +66,7 @@ func (d *Draft) NoteReplaced(path string, usual any) {
 		if own["fraction"] == nil || own["group"] != nil || own["time"] != nil || fields["fraction"] == nil {
 			return
 		}
-	case "early_stop":
+	case "early_stop", "checkpoint":
 		if own == nil {
 			return
 		}

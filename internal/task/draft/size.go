@@ -56,6 +56,8 @@ func (d *Draft) setSize(s sizer) Size {
 	d.Because("lanes", "the batch in parts of %d, for at most as many workers", (size.Batch+size.Lanes-1)/size.Lanes)
 	if size.Batch != unlimited.Batch || size.Lanes != unlimited.Lanes {
 		size.Unlimited = &unlimited
+	}
+	if size.Lanes != unlimited.Lanes {
 		d.noteLimits(size)
 	}
 	return size
