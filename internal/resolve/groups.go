@@ -2,11 +2,13 @@ package resolve
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -28,7 +30,25 @@ func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 	d := r.draft()
 	d.Set("groups", groups(r.spec, r.ungrouped.Plan, r.headFactor()))
 	d.Because("groups", "new layers have %g times the learning rate, and vectors no weight decay", r.headFactor())
+	if d.Has("groups") && r.headFactor() > 1 && !raisesSomeRate(r.spec) && r.hasNewLayers() && !defaults.Of(r.spec).Resolved {
+		d.Note(fmt.Sprintf("groups is named, so new layers do not get the default lr_factor of %g; "+
+			"to keep that, copy the groups that `lockstep validate --resolved` shows for the job without them", r.headFactor()))
+	}
 	return d.Apply()
+}
+
+// raisesSomeRate reports whether one of the job's groups learns faster than the rest.
+func raisesSomeRate(spec *job.Spec) bool {
+	return slices.ContainsFunc(spec.Net.Groups, func(g nn.Group) bool { return g.LRFactor > 1 })
+}
+
+func (r *resolver) hasNewLayers() bool {
+	for _, t := range r.ungrouped.Plan.Tensors() {
+		if _, isNew := origin(r.spec, t.Name); isNew {
+			return true
+		}
+	}
+	return false
 }
 
 // headFactor returns the factor of the learning rate of new layers.

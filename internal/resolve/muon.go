@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -52,14 +53,21 @@ func (r *resolver) muon(context.Context) (*job.Spec, error) {
 	}
 
 	rate := draft.ScaleRate(maxMuonRate, math.Sqrt(min(muonWidth/float64(j.width()), 1)))
-	d := j.tunedMuon(draft.Overlay(j.Spec.Net.Optimizer.Fields, object{"lr": rate}))
+	d := j.defaultMuon(draft.Overlay(j.Spec.Net.Optimizer.Fields, object{"lr": rate}))
 	d.Because("optimizer.muon.lr", "%g up to a width of %d, and less beyond; the network has %d", maxMuonRate, muonWidth, j.width())
 	steps, _ := j.Length()
 	d.NoteReplaced("schedule", object{"cosine": object{"warmup": steps / 20}})
+	return d.Apply()
+}
+
+// defaultMuon is tunedMuon with a warm-up, unless the job names a schedule.
+func (j *Fitted) defaultMuon(fields object) *draft.Draft {
+	d := j.tunedMuon(fields)
 	if !j.Spec.Has("schedule") {
+		steps, _ := j.Length()
 		d.Replace("schedule.cosine.warmup", steps/20)
 	}
-	return d.Apply()
+	return d
 }
 
 // noteUntunedMuon says what a job lacks because it names Muon's rate. One with betas and a schedule is tuned by hand.
@@ -78,8 +86,13 @@ func (j *Fitted) noteUntunedMuon() *job.Spec {
 	if d.Net.Schedule.Kind == "cosine" && d.Net.Schedule.Fields["hold"] == nil {
 		lost = append(lost, "hold")
 	}
+
+	tuned, err := j.defaultMuon(d.Net.Optimizer.Fields).Apply()
+	if err != nil { // the job's other settings rule them out
+		return j.Spec
+	}
 	d.Note("optimizer.muon.lr is named, so the job does not get Muon's tuned " + strings.Join(lost, ", ") +
-		"; `lockstep validate --explain` shows them for the job without lr")
+		"; to keep those, use " + remedy.Set("optimizer", tuned.Value("optimizer")) + " and " + remedy.Set("schedule", tuned.Value("schedule")))
 	return d.Spec
 }
 

@@ -119,7 +119,10 @@ func TestOneMoreSettingSurprisesNobody(t *testing.T) {
 	root := newRoot(t)
 	for _, c := range []struct{ job, base, added, changes, note string }{
 		{"muon", "", "optimizer.muon.lr=0.02", "optimizer schedule", "lr is named, so the job does not get Muon's tuned momentum, beta1, beta2, schedule;"},
-		{"wide", "optimizer=adamw global_batch=32 lanes=4", "groups=[]", "groups", ""},
+		{"wide", "optimizer=adamw global_batch=32 lanes=4", "groups=[]", "groups", "new layers do not get the default lr_factor of 10;"},
+		{"texts", "", "groups[0].lr_factor=7", "groups", ""},
+		{"texts", "", "groups=[{match: 'classifier.*', lr_factor: 7}]", "groups", ""},
+		{"table", "", "optimizer.adam.lr=0.005", "optimizer", "the default adamw and its ema, lr, weight_decay;"},
 		{"chats", "", "global_batch=16", "", ""},
 		{"chats", "lanes=64", "global_batch=64", "", ""},
 		{"chats", "epochs=300", "global_batch=127", "global_batch lanes schedule", ""},
@@ -197,5 +200,20 @@ func TestUnknownDefaultsAreNamed(t *testing.T) {
 	notes := resolved(t, newRoot(t), ownJobs()["table"]+"# lockstep: defaults 99\n").Notes()
 	if !strings.Contains(fmt.Sprint(notes), "defaults 99, which need a newer release") {
 		t.Errorf("the notes are %q", notes)
+	}
+}
+
+func TestRemedyRestoresMuonsSettings(t *testing.T) {
+	t.Parallel()
+	root, text := newRoot(t), ownJobs()["muon"]
+	usual := resolved(t, root, text).Spec
+
+	overrides := []string{usual.Copy("optimizer.muon.lr").Override()}
+	notes := defaults.Of(resolved(t, root, text, overrides...).Spec).Notes
+	for _, found := range regexp.MustCompile("`--set '(.*?)'`").FindAllStringSubmatch(fmt.Sprint(notes), -1) {
+		overrides = append(overrides, found[1])
+	}
+	if changed := changedPaths(usual, resolved(t, root, text, overrides...).Spec); len(changed) > 0 {
+		t.Errorf("%q changes %v", overrides, changed)
 	}
 }

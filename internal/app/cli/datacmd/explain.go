@@ -23,8 +23,13 @@ func printExplained(out io.Writer, spec *job.Spec) error {
 		return err
 	}
 
+	printSideEffects(out, spec)
+	return nil
+}
+
+// printSideEffects says what else the settings that a job names have changed.
+func printSideEffects(out io.Writer, spec *job.Spec) {
 	for _, note := range defaults.Of(spec).Notes {
 		fmt.Fprintln(out, "\n"+note)
 	}
-	return nil
 }

@@ -67,6 +67,8 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if !f.Completed && !f.IsData() {
 		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or model: auto", f.Path))
 	}
+	printSideEffects(f.Warnings(), spec)
+
 	if spec, err = movedTo(spec, root, filepath.Dir(out)); err != nil {
 		return err
 	}

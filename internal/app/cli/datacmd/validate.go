@@ -88,6 +88,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			case explain:
 				return printExplained(out, c.Spec)
 			case resolved:
+				printSideEffects(f.Warnings(), c.Spec)
 				_, err := display.Raw(out).Write(resolve.Text(c.Spec))
 				return err
 			}
