@@ -174,7 +174,7 @@ func (p *pinner) inheritOptions(e *finetune.Entry) {
 	given := func(field string) bool { return p.Has(e.Path + "." + field) }
 	inherits := func(fields ...string) {
 		for _, field := range fields {
-			p.Attribute(e.Path+"."+field, defaults.StartModel, "the job starts as that model ended")
+			p.Attribute(e.Path+"."+field, defaults.StartModel, "as in the job that trained it")
 		}
 	}
 

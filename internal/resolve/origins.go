@@ -45,6 +45,9 @@ func (s stage) record(before, after *job.Spec) *job.Spec {
 			given := reasonFor(field.Path, record.Reasons)
 			field.Origin = cmp.Or(given.Origin, s.origin)
 			field.Reason = cmp.Or(given.Reason, s.reason) + changedElements(before, field.Path)
+			if s.origin == defaults.Plan && old[field.Path] != "" {
+				field.Reason = "instead of " + old[field.Path] + "; " + field.Reason
+			}
 			record.Chosen[field.Path] = field
 		}
 	}

@@ -165,13 +165,15 @@ func TestOrigins(t *testing.T) {
 		{"texts", "optimizer={adam: 0.01}", "optimizer.adam.clip_norm", defaults.Default, "usual"},
 		{"chats", "seed=1", "optimizer.adamw.lr", defaults.Default, "times 1.4 for the batch of 16"},
 		{"table", "workers.min=8", "lanes", defaults.Default, "workers.min"},
-		{"continued", "seed=1", "epochs", defaults.StartModel, "as that model ended"},
+		{"continued", "seed=1", "epochs", defaults.StartModel, "the job that trained it"},
 		{"encoder", "seed=1", "model[0].pretrained.model", defaults.User, ""},
 		{"encoder", "model.pooling=first", "model[0].pretrained.pooling", defaults.User, ""},
-		{"texts", "start.weights=texts.safetensors", "model[0].pretrained.output", defaults.StartModel, "as that model ended"},
+		{"texts", "start.weights=texts.safetensors", "model[0].pretrained.output", defaults.StartModel, "the job that trained it"},
 		{"texts", "seed=1", "groups", defaults.Default, "10 times"},
 		{"forecast", "seed=1", "data.horizon", defaults.User, ""},
 		{"forecast", "data.horizon=null", "data.horizon", defaults.Default, "shortest cycle"},
+		{"table", "workers.min=64", "epochs", defaults.Default, "64 lanes widen"},
+		{"wide", "scale={machines: 8, cores: 1, network: 10Gbit}", "lanes", defaults.Plan, "instead of 4"},
 		{"planned", "seed=1", "scale.planned", defaults.Plan, "soonest"},
 	} {
 		all := resolve.Settings(resolved(t, root, ownJobs()[c.job], c.set).Spec)

@@ -33,7 +33,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).adoptStart, defaults.StartModel, "its weights need the network that they were trained in"},
 	}
 	pinning = []stage{
-		{(*resolver).inherit, defaults.StartModel, "the job starts as that model ended"},
+		{(*resolver).inherit, defaults.StartModel, "as in the job that trained it"},
 		{(*resolver).pin, defaults.Default, "follows from the files of the pretrained model"},
 	}
 	reading = []stage{

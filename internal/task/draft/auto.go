@@ -138,7 +138,7 @@ func (a *AutoJob) setSplit(path string, fraction float64, stratify bool) {
 		fields["stratify"] = true
 	}
 	a.SetWhole(path, fields)
-	a.Because(path, "held out at random, at most about %d records", MaxHeldOut)
+	a.Because(path, "the usual size of this split, at most about %d records", MaxHeldOut)
 	a.Because(path+".stratify", "keeps the proportions of the classes")
 }
 
@@ -201,6 +201,9 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		epochs = steps / stepsPerEpoch
 		a.Set("epochs", epochs)
 		a.Because("epochs", "about %d steps, in %d to %d epochs; an epoch has %d", t.Steps, t.MinEpochs, t.MaxEpochs, stepsPerEpoch)
+		if size.Batch > size.Usual {
+			a.Because("epochs", "up to %.2g times the usual ones, because the %d lanes widen the batch", size.stretch(), size.Lanes)
+		}
 	}
 
 	if t.Average && steps > 20 && a.Net.LocalSteps == nil { // over a tenth of the steps, and at most 100
