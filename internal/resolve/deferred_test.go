@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -68,6 +69,17 @@ func TestOverridesCountTheLayersOfTheFinalModel(t *testing.T) {
 	j := resolved(t, root, "data: {train: t.csv, target: y}\n", "model[2].dense.units=4")
 	if j.Spec.Value("model[2].dense") != int64(4) || !strings.Contains(fmt.Sprint(j.Warnings()), "values are rare") {
 		t.Errorf("got the warnings %v, and\n%s", j.Warnings(), j.Spec.Canonical())
+	}
+}
+
+func TestOverridesReachIntoTheLayersOfAStartModel(t *testing.T) {
+	t.Parallel()
+	root, text := newRoot(t), ownJobs()["continued"]
+	layers := resolved(t, root, text).Spec.Net.Model
+	path := layers[slices.IndexFunc(layers, func(n nn.Node) bool { return n.Kind == "dropout" })].Path
+
+	if got := resolved(t, root, text, path+"=0.35").Spec.Value(path); got != 0.35 {
+		t.Errorf("%s is %v", path, got)
 	}
 }
 

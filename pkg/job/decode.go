@@ -259,7 +259,7 @@ func (d *decoder) check(s *Spec) {
 	case w.Min > w.Max:
 		d.fail("workers.min", "%d is more than workers.max, %d", w.Min, w.Max)
 	case s.Lanes > 0 && w.Min > s.Lanes:
-		d.fail("workers.min", "%d is more than the %d lanes; every worker needs a lane", w.Min, s.Lanes)
+		d.fail("workers.min", "%d is more than the %d lanes; every worker needs a lane, so use %s", w.Min, s.Lanes, remedy.Set("lanes", w.Min))
 	case s.Lanes > 0 && w.Max > s.Lanes && !s.NeedsPlan():
 		d.fail("workers.max", "%d is more than the %d lanes; every worker needs a lane", w.Max, s.Lanes)
 	}

@@ -41,10 +41,13 @@ func otherKind(root *node, path []seg) string {
 	return element.entries[0].key
 }
 
-// needsDefault reports whether a path leads into an automatic model, or into a list that the job lacks.
+// needsDefault reports whether a path leads into the layers of an automatic or a continued model, or into a list that the job lacks.
 func (r Reader) needsDefault(root *node, path []seg) bool {
 	if len(path) > 1 && path[0].key == "model" && root.field("model") != nil && isAuto(root) {
 		return path[1].index >= 0 || isPretrainedOption(path[1].key)
+	}
+	if len(path) > 2 && path[0].key == "model" && takesStartModel(root) && (path[1].index > 0 || path[2].key != kindPretrained) {
+		return true
 	}
 
 	index := slices.IndexFunc(path, func(s seg) bool { return s.index >= 0 })

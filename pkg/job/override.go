@@ -2,6 +2,7 @@ package job
 
 import (
 	"cmp"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -13,6 +14,9 @@ func (s Setting) Override() string {
 	return s.Path + "=" + b.String()
 }
 
+// foreignPath matches the spellings of other tools for the learning rate and for a layer.
+var foreignPath = regexp.MustCompile(`^(optimizer\.lr$|model\.\d)`)
+
 // parseOverride reads "path=value" as an entry whose key is the path. The value is YAML; null removes the field.
 func parseOverride(set string, ps *problems) (entry, bool) {
 	at := place{line: 1, column: 1, set: set}
@@ -23,7 +27,7 @@ func parseOverride(set string, ps *problems) (entry, bool) {
 	}
 
 	key := strings.TrimSpace(path)
-	if overridePath(key) == nil {
+	if overridePath(key) == nil || foreignPath.MatchString(key) {
 		ps.add(at, `%q is not a path; paths look like "optimizer.adam.lr" or "model[3].dropout"`, path)
 		return entry{}, false
 	}

@@ -137,3 +137,12 @@ func TestPathsInAJobFile(t *testing.T) {
 		t.Errorf("a misspelt path gives %v", err)
 	}
 }
+
+func TestPathsOfOtherToolsGetExamples(t *testing.T) {
+	for _, set := range []string{"optimizer.lr=0.1", "model.3.dense=64"} {
+		_, err := Decode("job.yaml", []byte(openJob), []string{set})
+		if err == nil || !strings.Contains(err.Error(), "paths look like") {
+			t.Errorf("%s: %v", set, err)
+		}
+	}
+}
