@@ -38,7 +38,8 @@ func changedPaths(a, b *job.Spec) map[string][2]string {
 // newNotes returns the lines that only the second job shows.
 func newNotes(a, b *prepare.Job) []string {
 	return slices.DeleteFunc(b.Notes(), func(note string) bool {
-		return slices.Contains(a.Notes(), note) || !slices.Contains(defaults.Of(b.Spec).Notes, note)
+		text, warns := strings.CutPrefix(note, "warning: ")
+		return !warns || slices.Contains(a.Notes(), note) || !slices.Contains(defaults.Of(b.Spec).Notes, text)
 	})
 }
 

@@ -103,7 +103,9 @@ func (j *Job) Notes() []string {
 	if j.Start != nil {
 		notes = append(notes, j.Start.Lines()...)
 	}
-	notes = append(notes, defaults.Of(j.Spec).Notes...)
+	for _, note := range defaults.Of(j.Spec).Notes {
+		notes = append(notes, "warning: "+note)
+	}
 	for _, note := range []string{j.PrecisionNote(), j.ScaleNote(), j.MemoryNote()} {
 		if note != "" {
 			notes = append(notes, note)

@@ -59,7 +59,7 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 	end()
 	if err == nil {
 		for _, note := range defaults.Of(spec).Notes { // the coordinator gets the job after these stages
-			fmt.Fprintln(f.Warnings(), note)
+			fmt.Fprintln(f.Warnings(), "warning:", note)
 		}
 	}
 	return spec, request, err

@@ -49,7 +49,7 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 		}
 		for _, note := range defaults.Of(j.Spec).Notes {
 			if !slices.Contains(defaults.Of(spec).Notes, note) { // Read has shown those
-				fmt.Fprintln(log, note)
+				fmt.Fprintln(log, "warning:", note)
 			}
 		}
 		if note := j.PrecisionNote(); note != "" { // the coordinator gets it as named

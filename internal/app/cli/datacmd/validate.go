@@ -101,6 +101,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
 	cmd.Flags().BoolVar(&explain, "explain", false, "print only the settings of the job, each with its origin and the reason for it")
 	cmd.Flags().StringVar(&gradients, "gradients", "", "write the loss and the gradients of the first batch to this safetensors file")
+	cmd.MarkFlagsMutuallyExclusive("resolved", "explain")
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
 }
