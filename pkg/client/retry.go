@@ -85,7 +85,7 @@ func (c *Client) patienceAfter(failure error, limit time.Duration) time.Duration
 		limit = c.patience
 	}
 	if failure != nil && refusesCertificate(failure) {
-		return min(limit, defaultPatience)
+		return min(limit, c.patience)
 	}
 	return limit
 }
