@@ -14,11 +14,15 @@ import lockstep
 JOB = "{name: net, data: {format: csv, train: table.csv, target: y}, model: [dense], loss: mse, optimizer: {sgd: 0.01}, epochs: 2, global_batch: 8, lanes: 1}"
 
 
+def write_job() -> None:
+    Path("table.csv").write_text("x,y\n" + "".join(f"{x % 5 / 2},{x % 7 / 2}\n" for x in range(64)))
+    Path("job.yaml").write_text(JOB)
+
+
 @pytest.fixture
 def idle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     """A coordinator without a worker, and the files of a job."""
-    Path("table.csv").write_text("x,y\n" + "".join(f"{x % 5 / 2},{x % 7 / 2}\n" for x in range(64)))
-    Path("job.yaml").write_text(JOB)
+    write_job()
     with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster:
         cluster.kill("w1")
         cluster.leader()
@@ -74,3 +78,18 @@ def test_wait_outlasts_the_patience(idle: Cluster, capsys: pytest.CaptureFixture
         idle.kill("c1")
         idle.start("c1")
         assert job.download("model.safetensors").stat().st_size
+
+
+def test_a_revoked_user_does_not_wait(tmp_path: Path) -> None:
+    write_job()
+    with closing(Cluster(tmp_path, coordinators=1, tls=True)) as cluster:
+        cluster.kill("w1")
+        cluster.leader()
+        run("certs", "--role=admin", "ada")
+        address = cluster.addresses["c1"]
+
+        with lockstep.Client(address, timeout=TIMEOUT, patience=1, reconnect_timeout=TIMEOUT, **cluster.certificates("anna")) as client:
+            job = client.submit("job.yaml")
+            run("cluster", "revoke", "anna", "-c", address, *cluster._tls_flags("ada"))
+            with pytest.raises(lockstep.Unreachable, match="certificates"):
+                job.wait(timeout=TIMEOUT / 2)

@@ -129,7 +129,7 @@ class Connection:
         """Yield the items of attempts until one ends without an error.
 
         It gives up once every coordinator has failed, and nothing was yielded for the time of patience. With follows, the id
-        of a job or a search, it waits for reconnect_timeout instead, and says so.
+        of a job or a search, it waits for reconnect_timeout instead, and says so, unless the certificate is refused.
         """
         failures: dict[str, str] = {}  # by address, since the last item
         failing_since, reported = 0.0, False
@@ -154,7 +154,7 @@ class Connection:
 
             if failures.keys() == set(self.addresses):
                 silence = time.monotonic() - failing_since
-                if not follows and silence >= self._patience:
+                if silence >= self._patience and (not follows or _refuses_certificate(failures)):
                     raise Unreachable(self._explain(failures))
                 if follows and silence >= self.reconnect_timeout:
                     raise Unreachable(self._explain_loss(follows, failures))
@@ -181,6 +181,11 @@ class Connection:
             f"stopped waiting for {followed}: no coordinator answered for {self.reconnect_timeout:g} s (reconnect_timeout); "
             f"it is not cancelled, so repeat this call once the cluster is back{_lines(failures)}"
         )
+
+
+def _refuses_certificate(failures: dict[str, str]) -> bool:
+    """Report whether a coordinator has sent a TLS alert. In TLS 1.3 that follows the handshake, and gRPC calls it a failure to unwrap."""
+    return any("Unwrap failed" in text or "_ALERT_" in text for text in failures.values())
 
 
 def _lines(failures: dict[str, str]) -> str:
