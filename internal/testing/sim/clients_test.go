@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -192,6 +193,9 @@ func (r *clientRun) whileAbsent(incidents []incident) {
 		j := r.expect(r.id, "the job does not say that it waits for its client", waitsForClient)
 		if before != nil && len(before.Members) == 0 && j.Generation != before.Generation {
 			r.t.Fatalf("the suspended job has taken workers without its client: %v", j)
+		}
+		if holds := !strings.HasPrefix(j.Reason, "suspended"); holds != (len(jobjson.AtWork(j)) > 0) {
+			r.t.Fatalf("users see the workers %v for a job that is %s", jobjson.AtWork(j), j.Reason)
 		}
 		before = j
 	}

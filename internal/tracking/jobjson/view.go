@@ -226,9 +226,9 @@ func State(s pb.JobState) string {
 }
 
 // AtWork returns the workers that a job has now: the members of its last generation, if it
-// runs.
+// runs, or waits for its client without being suspended.
 func AtWork(j *pb.Job) []*pb.Member {
-	if j.GetState() != pb.JobState_JOB_STATE_RUNNING {
+	if j.GetState() != pb.JobState_JOB_STATE_RUNNING && !strings.HasPrefix(j.GetReason(), "waiting for its client") {
 		return nil
 	}
 	return j.GetMembers()
