@@ -36,12 +36,17 @@ type ClientWait struct {
 	For time.Duration
 	// Silent is the time since the client's last call, or 0 if the client is connected.
 	Silent time.Duration
+	// NoAttachKey is true if a repeated call would queue another job.
+	NoAttachKey bool
 }
 
 // Reason tells users what the job waits for.
 func (w ClientWait) Reason() string {
 	if w.Silent == 0 {
 		return fmt.Sprintf("%s: the callback after epoch %d has not returned", awaitsClient, w.Epoch+1)
+	}
+	if w.NoAttachKey {
+		return fmt.Sprintf("%s, after epoch %d: cancel and then resume the job to finish it without its callback", awaitsLostClient, w.Epoch+1)
 	}
 	return fmt.Sprintf("%s, after epoch %d: repeat the call that started the job to attach to it, or cancel the job", awaitsLostClient, w.Epoch+1)
 }

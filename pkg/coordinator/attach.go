@@ -49,8 +49,9 @@ func (a *attendance) addLocked(id string, streams int) {
 }
 
 // claim gives the caller the first of some jobs that has lost its client. If there is none, undecided reports
-// whether one is still in its grace period.
-func (a *attendance) claim(jobs []*cluster.Job, elected time.Time) (orphan *cluster.Job, undecided bool) {
+// whether one is still in its grace period. The stream of a silent client does not count: if its machine has lost
+// power, the connection takes many minutes to time out.
+func (a *attendance) claim(jobs []*cluster.Job, elected time.Time, clients *clientWaits) (orphan *cluster.Job, undecided bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -58,7 +59,7 @@ func (a *attendance) claim(jobs []*cluster.Job, elected time.Time) (orphan *clus
 		at := a.jobs[j.ID]
 		age := time.Since(j.SubmittedAt).Abs() // by the clock of another leader, perhaps
 		switch {
-		case at.streams > 0:
+		case at.streams > 0 && !clients.silent(j, time.Now()):
 		case min(time.Since(at.changed), time.Since(elected), age) < attachGrace:
 			undecided = true
 		default:
@@ -106,7 +107,7 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 		}
 
 		unfinished := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool { return j.Phase.Ended() || j.Supervised != op.Supervised })
-		orphan, undecided := s.attendance.claim(unfinished, l.since)
+		orphan, undecided := s.attendance.claim(unfinished, l.since, &l.clients)
 		if orphan != nil {
 			return orphan, nil
 		}

@@ -115,6 +115,30 @@ func TestAttachOnlyAfterTheClientIsGone(t *testing.T) {
 	})
 }
 
+func TestAttachDespiteTheStreamOfASilentClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newGroup(t, 1).program(client.Config{})
+		noCallback := func(r *pb.SubmitRequest) { r.Supervised = false }
+		id := p.submit().JobId
+		p.watch(id)
+		p.watch(p.submit(noCallback).JobId)
+		time.Sleep(clientTTL + attachGrace)
+
+		if answer := p.submit(noCallback); answer.Attached {
+			t.Errorf("a client without a callback need not poll: %v", answer)
+		}
+		if answer := p.submit(); answer.JobId != id {
+			t.Fatalf("beside a client that does not poll: %v", answer)
+		}
+
+		go func() { _ = p.Supervise(t.Context(), id, "", nil) }() // no epoch ends before the test
+		time.Sleep(clientTTL + attachGrace)
+		if answer := p.submit(); answer.Attached {
+			t.Errorf("beside a client that polls: %v", answer)
+		}
+	})
+}
+
 func TestAttachResumesWithTheCallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1)

@@ -104,6 +104,12 @@ func (w *clientWaits) fetched(j *cluster.Job, epoch int32, now time.Time) {
 	})
 }
 
+// silent reports whether a job is supervised, and its client has stopped polling.
+func (w *clientWaits) silent(j *cluster.Job, now time.Time) bool {
+	wait, _ := w.of(j, now)
+	return wait.Silent > 0
+}
+
 // of returns the wait of a job, if it has lasted longer than a quick callback.
 func (w *clientWaits) of(j *cluster.Job, now time.Time) (wait cluster.ClientWait, waits bool) {
 	if !supervised(j) {
@@ -111,7 +117,7 @@ func (w *clientWaits) of(j *cluster.Job, now time.Time) (wait cluster.ClientWait
 	}
 
 	w.with(j, now, func(c *jobClient) {
-		wait = cluster.ClientWait{Epoch: c.epoch, For: now.Sub(c.since)}
+		wait = cluster.ClientWait{Epoch: c.epoch, For: now.Sub(c.since), NoAttachKey: j.AttachKey == ""}
 		waits = !c.since.IsZero() && wait.For >= quickCallback
 		if silent := now.Sub(c.heard); silent >= clientTTL {
 			wait.Silent = silent

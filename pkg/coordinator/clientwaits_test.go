@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +45,18 @@ func TestPollsThatWakeASuspendedJob(t *testing.T) {
 		w.polled(j, c.decided, now)
 		if _, waits := w.of(j, now); waits == c.wakes {
 			t.Errorf("after %s, the job waits: %t", name, waits)
+		}
+	}
+}
+
+func TestAttachingIsAdvisedOnlyIfItWorks(t *testing.T) {
+	for key, advice := range map[string]string{"key": "repeat the call", "": "cancel and then resume"} {
+		var w clientWaits
+		j, now := &cluster.Job{Supervised: true, Phase: cluster.Running, AttachKey: key}, time.Unix(1, 0)
+		w.offered(j, 1, now)
+
+		if wait, _ := w.of(j, now.Add(clientTTL)); !strings.Contains(wait.Reason(), advice) {
+			t.Errorf("with the key %q: %s", key, wait.Reason())
 		}
 	}
 }
