@@ -1,12 +1,16 @@
 package connect
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
 // reportOutage implements client.Config.OnOutage. The Python package passes these lines on by their first words.
@@ -22,6 +26,34 @@ func (s *Session) reportOutage(cause error) {
 	fmt.Fprintln(s.log(), "lockstep: waiting for the cluster to return:", display.OneLine(cause.Error()))
 }
 
+// isOutage reports whether waiting may cure an error.
+func isOutage(err error) bool {
+	return errors.Is(err, client.ErrUnreachable) && !strings.Contains(err.Error(), "tls: ")
+}
+
+// AwaitCluster returns nil once the outage is over that has caused a failure within Follow. It waits as long as the
+// calls that follow a job, and returns other failures at once.
+func (s *Session) AwaitCluster(ctx context.Context, c *client.Client, failure error) error {
+	limited, limit := ctx, cmp.Or(s.ReconnectTimeout, s.Patience)
+	if limit > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithCancel(ctx) // a deadline could expire at the coordinator first, with another error
+		defer cancel()
+
+		left := limit - cmp.Or(s.Patience, talkPatience) // the failed call has waited too
+		defer time.AfterFunc(left, cancel).Stop()
+	}
+
+	err := failure
+	for isOutage(err) {
+		_, err = c.Nodes(limited)
+	}
+	if err != nil && limited.Err() != nil {
+		return cmp.Or(ctx.Err(), failure)
+	}
+	return err
+}
+
 // followedError is the error of a client that has given up on a job or a search.
 type followedError interface {
 	error
@@ -31,7 +63,7 @@ type followedError interface {
 // lostHint says how to get back to what a client has followed until an outage, or returns "".
 func lostHint(err error) string {
 	lost, ok := errors.AsType[followedError](err)
-	if !ok || strings.Contains(err.Error(), "tls: ") {
+	if !ok || !isOutage(err) {
 		return ""
 	}
 

@@ -5,7 +5,6 @@ package crossval
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
-	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -115,12 +113,10 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 		return Summary{}, err
 	}
 	err := v.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
-		var previous string
 		for _, f := range folds {
-			if err := v.train(ctx, c, f, root, previous); err != nil {
+			if err := v.train(ctx, c, f, root); err != nil {
 				return fmt.Errorf("fold %d: %w", f.Number, err)
 			}
-			previous = f.Job
 			if v.Finished != nil {
 				v.Finished(f)
 			}
@@ -130,24 +126,10 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 	return summarize(folds), err
 }
 
-// queue submits a fold. In an outage, it waits for the cluster by following the job of the previous fold, if there is one.
-func (v *CrossValidation) queue(ctx context.Context, c *runner.Conn, f *Fold, root, previous string) (*pb.SubmitResponse, error) {
-	for outages := 0; ; outages++ {
-		answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
-		if !errors.Is(err, client.ErrUnreachable) || previous == "" || outages == runner.SendAgain {
-			return answer, err
-		}
-
-		if _, err := runner.Follow(ctx, c.Client, previous); err != nil {
-			return nil, err
-		}
-	}
-}
-
 // train runs a fold as a job, records it as a run, and downloads its model if that is needed.
-func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root, previous string) error {
+func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root string) error {
 	began := time.Now()
-	answer, err := v.queue(ctx, c, f, root, previous)
+	answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
 	if err != nil {
 		return err
 	}

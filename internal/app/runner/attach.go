@@ -1,10 +1,12 @@
 package runner
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/user"
 
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -38,3 +40,20 @@ func account() string {
 
 // Attaches reports whether a later call may take over the jobs of this connection.
 func (c *Conn) Attaches() bool { return c.Local == nil && c.on.Attach != AttachNever }
+
+// submitThroughOutages uploads and submits a job. A call that attaches starts over after an outage, and so gets
+// the job that the cluster may have queued just before.
+func (c *Conn) submitThroughOutages(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	root := request.GetDataRoot()
+	for outages := 0; ; outages++ {
+		answer, err := c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
+		if err == nil || !c.Attaches() || outages == SendAgain {
+			return answer, err
+		}
+
+		if err := c.on.Session.AwaitCluster(ctx, c.Client, err); err != nil {
+			return nil, err
+		}
+		request.DataRoot = root // an upload has replaced it
+	}
+}

@@ -166,7 +166,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	}
 
 	c.on.Attach.mark(request)
-	answer, err := c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
+	answer, err := c.submitThroughOutages(ctx, spec, request)
 	if answer.GetAttached() { // the Python package passes this line on by its first words
 		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the unfinished job of the same call\n", answer.GetJobId())
 	}
