@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -46,6 +47,9 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 				if err != nil {
 					return err
 				}
+				if keepsCallback(j) {
+					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %s still waits for its client; to finish it without its callback, cancel it and then resume it\n", j.GetId())
+				}
 				if asJSON {
 					return display.JSONLine(cmd.OutOrStdout(), jobjson.JobOf(j))
 				}
@@ -57,6 +61,12 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 	cliflag.Session(&s, cmd.Flags())
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
+}
+
+// keepsCallback reports whether a job waits for its client even after resume, which frees only a suspended job whose client is gone.
+func keepsCallback(j *pb.Job) bool {
+	suspension, detail, waits := strings.Cut(j.GetReason(), "waiting for its client")
+	return waits && (suspension == "" || !strings.Contains(detail, "not connected"))
 }
 
 // eachJob calls do for each job, also after the cluster has refused one, and returns all refusals.
