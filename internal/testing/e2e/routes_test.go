@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -18,6 +20,9 @@ func (p *printed) request(t *testing.T, address, route, id, body string) {
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
+	}
+	if strings.HasPrefix(body, "--boundary") {
+		r.Header.Set("Content-Type", "multipart/form-data; boundary=boundary")
 	}
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -49,6 +54,11 @@ func (p *printed) clusterRoutes(c *cluster, succeeded, cancelled string) {
 	p.request(c.t, c.addresses[0], "POST /api/jobs", "", string(submission))
 	p.request(c.t, c.addresses[0], "POST /api/jobs/{id}/resume", cancelled, "")
 	p.request(c.t, c.addresses[0], "POST /api/jobs/{id}/cancel", cancelled, "")
+
+	hash := sha256.Sum256([]byte("text"))
+	form := fmt.Sprintf("--boundary\r\nContent-Disposition: form-data; name=\"%x:4:0:4\"\r\n\r\ntext\r\n--boundary--", hash)
+	p.request(c.t, c.addresses[0], "POST /api/files/missing", "", fmt.Sprintf(`[{"sha256": "%x", "size": 4}]`, hash))
+	p.request(c.t, c.addresses[0], "POST /api/files", "", form)
 }
 
 // withRuns runs the commands, and calls the routes, that show the runs in dir.

@@ -206,15 +206,23 @@ func TestProxyFindsACoordinator(t *testing.T) {
 	}
 }
 
-// Other sites may not submit or cancel jobs, neither directly nor through Proxy.
+// Other sites may not cancel jobs or upload files, neither directly nor through Proxy.
 func TestOtherSitesChangeNothing(t *testing.T) {
-	direct := Handler(Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: cluster{}})
+	testOrigins(t, "/api/jobs/a/cancel", "")
+	testOrigins(t, "/api/files/missing", "[]")
+	testOrigins(t, "/api/files", formField(nil, 0, 0)+formEnd)
+}
+
+func testOrigins(t *testing.T, path, body string) {
+	t.Helper()
+	direct := Handler(Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: cluster{}, Files: &memoryFiles{content: map[string][]byte{}}})
 	there := httptest.NewServer(direct)
 	defer there.Close()
 	for name, h := range map[string]http.Handler{"direct": direct, "proxy": Proxy([]string{there.Listener.Addr().String()}, nil, nil)} {
 		for origin, want := range map[string]int{"http://127.0.0.1:7480": http.StatusOK, "https://example.org": http.StatusForbidden, "null": http.StatusForbidden} {
-			r := httptest.NewRequest("POST", "/api/jobs/a/cancel", nil)
+			r := httptest.NewRequest("POST", path, strings.NewReader(body))
 			r.Host = "127.0.0.1:7480"
+			r.Header.Set("Content-Type", "multipart/form-data; boundary=boundary") // any site's form can send this
 			r.Header.Set("Origin", origin)
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)
