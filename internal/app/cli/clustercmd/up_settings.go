@@ -74,7 +74,7 @@ func addSettings(cmd *cobra.Command) upSettings {
 	for old, name := range aliases {
 		config.Alias(s.flags, old, name)
 	}
-	s.coordinator.Lookup("data-roots").Usage = "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: with --listen none, so data are uploaded; else all)"
+	s.coordinator.Lookup("data-roots").Usage = "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: with --listen only the folder data in --dir, so other files are uploaded; else all)"
 	s.worker.Lookup("cache-size").Usage = "size limit of the caches of all workers together, in GiB; without it each worker has its own default"
 	cmd.SetUsageFunc(s.usage)
 	return s
