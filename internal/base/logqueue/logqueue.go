@@ -15,8 +15,10 @@ import (
 const (
 	// maxBytes bounds the queue. That is several thousand lines.
 	maxBytes = 1 << 20
+	// tailBytes is what Flush keeps for an output that is too slow for the whole queue.
+	tailBytes = 4 << 10
 	// Flush counts polls instead of reading the clock, so a process that is starved of CPU time gets longer.
-	flushPolls = 1000
+	flushPolls = 500
 	pollEvery  = 2 * time.Millisecond
 )
 
@@ -65,11 +67,9 @@ func (w *Writer) Write(p []byte) (int, error) {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for len(w.queue) > 0 && w.size+len(p) > maxBytes {
-		w.dropped += countLines(w.popLocked())
-	}
 	w.queue = append(w.queue, bytes.Clone(p))
 	w.size += len(p)
+	w.trimLocked(maxBytes)
 
 	if !w.draining {
 		w.draining = true
@@ -78,8 +78,19 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Flush waits until all is written, but only for about two seconds.
+// Flush waits until all is written, but only for about two seconds. Halfway it skips to the last lines.
 func (w *Writer) Flush() {
+	w.awaitDrain()
+
+	w.mu.Lock()
+	w.trimLocked(tailBytes)
+	w.mu.Unlock()
+
+	w.awaitDrain()
+}
+
+// awaitDrain waits until all is written, or for about a second.
+func (w *Writer) awaitDrain() {
 	for range flushPolls {
 		w.mu.Lock()
 		draining := w.draining
@@ -113,6 +124,13 @@ func (w *Writer) drain() {
 		}
 	}
 	w.draining = false
+}
+
+// trimLocked drops the oldest entries until the rest fits into limit bytes. The newest always stays.
+func (w *Writer) trimLocked(limit int) {
+	for len(w.queue) > 1 && w.size > limit {
+		w.dropped += countLines(w.popLocked())
+	}
 }
 
 func (w *Writer) popLocked() []byte {

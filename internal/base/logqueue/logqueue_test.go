@@ -6,17 +6,20 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // sink blocks until open is closed, and fails while err is set.
 type sink struct {
-	open chan struct{}
-	err  error
-	text strings.Builder
+	open  chan struct{}
+	delay time.Duration // of each write
+	err   error
+	text  strings.Builder
 }
 
 func (s *sink) Write(p []byte) (int, error) {
 	<-s.open
+	time.Sleep(s.delay)
 	if s.err != nil {
 		return 0, s.err
 	}
@@ -39,7 +42,6 @@ func TestBlockedOutputLosesTheOldestLines(t *testing.T) {
 				want = append(want, line...)
 			}
 		}
-		w.Flush() // gives up
 
 		close(out.open)
 		w.Flush()
@@ -64,6 +66,39 @@ func TestFailedWritesAreCounted(t *testing.T) {
 		w.Flush()
 		if got, want := out.text.String(), string(plainNotice(3))+"d\ne\n"; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestSlowOutputGetsTheLastLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := &sink{open: make(chan struct{}), delay: 10 * time.Millisecond}
+		close(out.open)
+		w := New(out)
+		for i := range 1000 {
+			fmt.Fprintf(w, "%100d\n", i)
+		}
+		fmt.Fprintln(w, "why it ended")
+		w.Flush()
+
+		got := out.text.String()
+		if !strings.HasSuffix(got, "why it ended\n") || !strings.Contains(got, string(plainNotice(w.Dropped()))) {
+			t.Errorf("the last line or the notice is missing: %q", strings.Fields(got))
+		}
+	})
+}
+
+func TestFlushGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := &sink{open: make(chan struct{})}
+		defer close(out.open)
+		w := New(out)
+		fmt.Fprintln(w, "line")
+
+		began := time.Now()
+		w.Flush()
+		if took := time.Since(began); took != 2*time.Second {
+			t.Errorf("it has waited %s", took)
 		}
 	})
 }
