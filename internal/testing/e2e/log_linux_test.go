@@ -2,12 +2,17 @@ package e2e
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -95,5 +100,43 @@ func testUnreadLog(t *testing.T, log *os.File, dropped string) {
 	for _, cmd := range []*exec.Cmd{server, worker, coordinator} {
 		noError(t, cmd.Process.Signal(syscall.SIGTERM))
 		noError(t, cmd.Wait())
+	}
+}
+
+// expiringCertificate returns the flags for a self-signed certificate that ends in an hour.
+func expiringCertificate(t *testing.T) []string {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	noError(t, err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	noError(t, err)
+
+	file := func(kind string, der []byte) string {
+		path := filepath.Join(t.TempDir(), "me.pem")
+		noError(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		return path
+	}
+	return []string{"--tls-ca", file("CERTIFICATE", cert), "--tls-cert", file("CERTIFICATE", cert), "--tls-key", file("PRIVATE KEY", private)}
+}
+
+// The client that downloads the model of a job has warnings of its own.
+func TestServeOfAJobDoesNotWaitForItsLog(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	args := append([]string{"serve", "net-1", "--coordinators", freeAddresses(t, 1)[0]}, expiringCertificate(t)...)
+
+	blocked := exec.CommandContext(ctx, program("lockstep"), args...)
+	blocked.Stderr = unreadPipe(t, false)
+	noError(t, blocked.Start())
+
+	out, err := exec.CommandContext(ctx, program("lockstep"), args...).CombinedOutput()
+	if !strings.Contains(string(out), "warning: your certificate") {
+		t.Errorf("no warning: %v\n%s", err, out)
+	}
+
+	err = blocked.Wait()
+	if blocked.ProcessState.ExitCode() < 1 {
+		t.Errorf("serve has not ended by itself: %v", err)
 	}
 }

@@ -148,6 +148,9 @@ func (s *serving) run(cmd *cobra.Command) error {
 	defer signal.Stop(hangups)
 
 	s.conf.Log = log.New(cmd.ErrOrStderr(), "lockstep: ", log.LstdFlags|log.Lmsgprefix)
+	s.cluster.Log = cmd.ErrOrStderr()
+	s.use.job.Log = cmd.ErrOrStderr()
+
 	switch _, err := os.Stat(s.use.path); {
 	case s.use.isPublished():
 		s.conf.Open = s.use.openModel
