@@ -149,7 +149,7 @@ func (c *Client) statusError(resp *http.Response, repo string) error {
 	case code == "RepoNotFound":
 		return fmt.Errorf("%w: the model does not exist or is private%s; check the name, or %s", ErrNotFound, says, remedy)
 	case status == http.StatusUnauthorized && c.cfg.Token != "":
-		return fmt.Errorf("%w: your token is rejected%s, and no public model has this name; %s", ErrAccess, says, remedy)
+		return fmt.Errorf("%w: your token is rejected%s, and the model is gated, private or does not exist; %s", ErrAccess, says, remedy)
 	case denied(resp):
 		return fmt.Errorf("%w (%s): the model is private or does not exist%s; check the name, or %s", ErrAccess, resp.Status, says, remedy)
 	case status == http.StatusNotFound:
