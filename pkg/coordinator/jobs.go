@@ -69,6 +69,9 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	if job.Reason = reason; l.readOnly && !j.Phase.Ended() {
 		job.Warnings = append(job.Warnings, l.c.forward.leaderless())
 	}
+	if warning := l.c.files.DataWarning(j); warning != "" {
+		job.Warnings = append(job.Warnings, warning)
+	}
 	if wait, waits := l.clients.of(j, time.Now()); waits && j.Phase == cluster.Running {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
 		job.RecordsPerSecond = 0

@@ -99,8 +99,8 @@ func losses(r *pb.ReportResponse) (lines []string) {
 		lines = append(lines, fmt.Sprintf("the checkpoints of %s, unless a worker has them: start their workers, or they train from the beginning", strings.Join(r.MissingCheckpoints, ", ")))
 	}
 	if len(r.MissingDatasets) > 0 {
-		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`, for each version that `lockstep data list` shows, the oldest first",
-			strings.Join(r.MissingDatasets, ", ")))
+		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`, for each version that `lockstep data list` shows. "+
+			"What you add last becomes the newest version, so end with the current files", strings.Join(r.MissingDatasets, ", ")))
 	}
 	return lines
 }

@@ -111,12 +111,18 @@ func TestRestoreNamesLostDataAndReusesNoVersion(t *testing.T) {
 	pin := strings.TrimSpace(lockstep(t, "data", "add", "points", filepath.Dir(pointsJob(t, 9)), from))
 
 	says("the data of net-1, net-2,", "cluster", "restore", backup)
+	fresh.until("the jobs say what they lack", func() bool {
+		jobs := lockstep(t, "jobs", "--json", to)
+		return strings.Contains(jobs, "its uploaded files are missing") && strings.Contains(jobs, "its dataset points@1 are missing")
+	})
 	says("uploaded the files of points@1 again", "data", "add", "points", filepath.Dir(job))
+	fresh.until("the warning ends", func() bool { return !strings.Contains(lockstep(t, "jobs", "net-2", to), "are missing") })
 	says("nothing changed", "data", "add", "points", filepath.Dir(job))
 	says("the data of net-1, unless", "cluster", "report")
 
 	lockstep(t, "data", "add", "points", filepath.Dir(pointsJob(t, 10)), to)
 	says("has no version 2", "submit", job, "--set", "data.name="+pin)
+	says("so points@2 may be lost", "submit", job, "--set", "data.name="+pin)
 }
 
 // A restored search continues once its data are uploaded again, and has the trials of a local search.

@@ -138,13 +138,22 @@ func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 	return nil
 }
 
-// unknownData says that there is no such dataset, and what there is instead.
+// unknownData says that there is no such dataset or version, and why if the cluster may have forgotten it.
 func unknownData(state *cluster.State, name string, version int) string {
 	ref := cluster.DataRef(name, version)
 	if slices.ContainsFunc(state.Recovery().Lost, func(t cluster.JobTrace) bool { return t.ID == ref }) {
 		return fmt.Sprintf("%s was lost when the cluster went back in time: restore a later backup, or add its files with `lockstep data add %s PATH` and name the new version", ref, name)
 	}
 
+	text := absentData(state, name, version)
+	if version > 0 && len(state.Recovery().Findings) > 0 && !state.DataRemoved(ref) {
+		text += fmt.Sprintf(" (the cluster has gone back in time, as by a restore, so %s may be lost)", ref)
+	}
+	return text
+}
+
+// absentData says what the cluster has instead of a dataset or version.
+func absentData(state *cluster.State, name string, version int) string {
 	var names []string
 	for _, d := range state.DataSets() {
 		if d.Name != name {

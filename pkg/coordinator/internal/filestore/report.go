@@ -1,6 +1,8 @@
 package filestore
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -37,6 +39,18 @@ func (s *Store) ReportMissing(state *cluster.State, r *pb.ReportResponse) {
 			r.MissingDatasets = append(r.MissingDatasets, d.Name)
 		}
 	}
+}
+
+// DataWarning says that this node has looked in vain for the upload of an unfinished job, or returns "". It reads no disk.
+func (s *Store) DataWarning(j *cluster.Job) string {
+	_, err := s.copies.result(j.DataRoot)
+	switch {
+	case j.Phase.Ended() || !errors.Is(err, blobstore.ErrAbsent):
+		return ""
+	case j.Data != "":
+		return fmt.Sprintf("the files of its dataset %s are missing: add them again with `lockstep data add`", j.Data)
+	}
+	return "its uploaded files are missing: submit a job with the same files"
 }
 
 // wasInterrupted reports whether a job was unfinished when the cluster went back in time, and still is, or has failed.
