@@ -135,6 +135,23 @@ func TestBrowserContinuesAnUpload(t *testing.T) {
 	b.submit("large.tar cannot be read, or has changed")
 }
 
+func TestBrowserSaysHowToContinueAFailedUpload(t *testing.T) {
+	b, _ := openForm(t, "a.csv", &memoryFiles{before: func(context.Context, *pb.FileChunk) error { return errors.New("it is down") }})
+	b.choose("files", "a.csv", map[string][]byte{"a.csv": []byte("a,b\n")})
+	b.submit("it is down\nSubmit again to continue the upload.")
+}
+
+func TestBrowserStopsASubmission(t *testing.T) {
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: slowCluster{jobs: make(chan *pb.SubmitRequest, 1)}})
+	b.run(`location.hash = '#/submit'`)
+	b.wait(`document.querySelector('textarea')`)
+	b.submit("Submitting")
+
+	b.run(`document.querySelector('.result button').click()`)
+	b.shows(".result", "Stopped.")
+	b.wait(`!document.querySelector('fieldset').disabled`)
+}
+
 func TestBrowserSuggestsAJobFile(t *testing.T) {
 	b, _ := openForm(t, "hf://owner/model", &memoryFiles{})
 	b.choose("files", "My Flats.csv", map[string][]byte{"My Flats.csv": []byte("\ufeffrooms;\"area; net\";\"the \"\"rent\"\"\"\r\n1;2;3\r\n")})

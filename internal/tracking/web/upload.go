@@ -139,7 +139,7 @@ func (b *batch) nextField() (err error) {
 
 // brokenOff does not wrap its cause, which may be io.EOF.
 func brokenOff(cause error) error {
-	return errors.New("the upload broke off (" + cause.Error() + "); submit again to continue it")
+	return errors.New("the upload broke off: " + cause.Error())
 }
 
 // bodyOf returns the body of a request, which fails after limit bytes or after idleTimeout without any.

@@ -47,6 +47,8 @@ export const problems = (error) => [...error.matchAll(/^job\.yaml:(\d+):(\d+): (
 // remarks returns the rest of an error, without its places and the lines that it quotes.
 const remarks = (error) => error.replace(/^(job\.yaml:\d+:\d+: | *\d* \|).*\n?/gm, '').trim();
 
+const stopButton = (controller) => h('button', { type: 'button', onclick: () => controller.abort() }, 'Stop');
+
 class SubmitPage {
   suggested = example; // a job file that the user has not written, so it may be replaced
 
@@ -97,14 +99,13 @@ class SubmitPage {
     this.target.hidden = !columns.length;
   }
 
-  // follow shows the progress of a submission until the function that it returns is called.
-  follow(request) {
-    let waiting = true;
+  // follow shows the progress of a submission in an element, until the function that it returns is called.
+  follow(request, text) {
     const timer = setInterval(async () => {
       const p = await ask(`api/submissions/${request}`).catch(() => null); // send reports the errors that matter
-      if (waiting && p?.doing) this.result.replaceChildren(`The cluster is ${p.doing}${p.done ? `: ${p.done.toLocaleString('en')}` : ''}${p.total ? ` of ${p.total.toLocaleString('en')}` : ''}…`);
+      if (p?.doing) text.replaceChildren(`The cluster is ${p.doing}${p.done ? `: ${p.done.toLocaleString('en')}` : ''}${p.total ? ` of ${p.total.toLocaleString('en')}` : ''}…`);
     }, 1000);
-    return () => { waiting = false; clearInterval(timer); };
+    return () => clearInterval(timer);
   }
 
   // offer lists the datasets that a job file can name.
@@ -151,10 +152,20 @@ class SubmitPage {
 
   // post checks or submits the job file. data has the fields that say where its files are.
   async post(check, data) {
-    this.result.replaceChildren(check ? 'Checking the file and its data…' : 'Submitting…');
+    const running = new AbortController();
+    const text = h('span', {}, check ? 'Checking the file and its data…' : 'Submitting…');
+    this.result.replaceChildren(h('div', { className: 'progress buttons' }, stopButton(running), text));
+
     const request = `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
-    const stop = this.follow(request);
-    return ask('api/jobs', { file: this.text.value, request_id: request, check, ...data }).finally(stop);
+    const stop = this.follow(request, text);
+    try {
+      return await ask('api/jobs', { file: this.text.value, request_id: request, check, ...data }, running.signal);
+    } catch (error) {
+      if (!running.signal.aborted) throw error;
+      throw new Error(check ? 'Stopped.' : 'Stopped. If the job was queued just before, it is listed under Cluster.');
+    } finally {
+      stop();
+    }
   }
 
   // postWithFiles first lists no files, so that a mistake in the job file, a quota or a role costs no upload.
@@ -181,7 +192,7 @@ class SubmitPage {
       bar.value = total ? done / total : 1;
       text.textContent = `${doing}: ${bytes(done)} of ${bytes(total)}`;
     };
-    this.result.replaceChildren(h('div', { className: 'progress buttons' }, bar, h('button', { type: 'button', onclick: () => running.abort() }, 'Stop'), text));
+    this.result.replaceChildren(h('div', { className: 'progress buttons' }, bar, stopButton(running), text));
     window.addEventListener('beforeunload', (e) => e.preventDefault(), { signal: running.signal });
 
     try {

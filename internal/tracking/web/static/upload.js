@@ -77,7 +77,8 @@ async function sendAll(files, show, signal) {
       return;
     } catch (error) {
       const refused = !missing && error.status < 500; // for lack of room or rights
-      if (refused || signal.aborted || failures === maxFailures) throw error;
+      if (refused || signal.aborted) throw error;
+      if (failures === maxFailures) throw new Error(`${error.message}\nSubmit again to continue the upload.`, { cause: error });
       await new Promise((resolve) => setTimeout(resolve, pause));
     }
   }
@@ -125,6 +126,6 @@ async function post(form, sent, patience, signal) {
   clearTimeout(deadline);
   signal.removeEventListener('abort', abort);
 
-  if (!request.status) throw new Error(`${noAnswer} Submit again to continue the upload.`);
+  if (!request.status) throw new Error(noAnswer);
   valueOf(request.status, request.responseText);
 }
