@@ -100,6 +100,15 @@
 // The relative RMS error of a product of random matrices is about 1.3 %, also with outlier channels. A NaN or Inf
 // makes its row or column of C NaN in GemmMixed, and the gradient of its lane in GemmLanesMixed.
 //
+// # Outlier channels
+//
+// Rotation spreads a huge input channel, but keeps the norm to which the error is relative. Gemm.Outliers takes such
+// channels out of an int8 or mixed product. B is quantized as without them, so one copy serves any choice of channels:
+//
+//	with TransB  Gemm multiplies these columns of A and B, with C and the bias. The quantized product reads
+//	             them as 0 in A, accumulates on that result, and applies the activation
+//	without      Gemm computes these columns of C, which replace those of the quantized product
+//
 // # Arguments
 //
 // Slices may begin anywhere and may be longer than needed. Unless a comment allows it, a

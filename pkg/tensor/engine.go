@@ -51,6 +51,7 @@ type Engine struct {
 	columnJob   columnJob
 	int8        int8Jobs
 	mixed       mixedJobs
+	outliers    outlierJobs
 	windowJob   windowJob
 	pixelJob    pixelJob
 	convJobs

@@ -13,6 +13,8 @@ type Gemm struct {
 	Act Act
 	// Lda, Ldb, Ldc are the distances of stored rows; 0 is the length of a row.
 	Lda, Ldb, Ldc int
+	// Outliers, if not nil, names channels that GemmInt8, GemmInt8Mixed and GemmMixed do not quantize.
+	Outliers *Outliers
 }
 
 // narrowColumns is the largest number of columns of C for which elements are strided sums

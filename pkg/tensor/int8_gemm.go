@@ -21,10 +21,7 @@ func (e *Engine) GemmInt8Mixed(c, a []float32, b *Int8Matrix, g Gemm) {
 
 func (e *Engine) gemmInt8(op string, c, a []float32, b *Int8Matrix, form *int8Form, g Gemm) {
 	g.complete()
-	rows, cols := g.K, g.N
-	if g.TransB {
-		rows, cols = cols, rows
-	}
+	rows, cols := g.storedB()
 	if g.TransA {
 		fail(op, "a must not be transposed")
 	}
@@ -33,6 +30,11 @@ func (e *Engine) gemmInt8(op string, c, a []float32, b *Int8Matrix, form *int8Fo
 	}
 	sizeC, sizeA, _ := g.check(op, len(c), len(a), rows*cols)
 	apart(op, c[:sizeC], a[:sizeA], g.Bias)
+
+	if len(g.outliers()) > 0 {
+		e.int8WithOutliers(op, c, a, *b, form, &g)
+		return
+	}
 	e.multiplyInt8(c, a, b, form, &g)
 }
 

@@ -21,6 +21,11 @@ func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 	}
 	sizeC, sizeA, sizeB := g.check(op, len(c), len(a), len(b))
 	apart(op, c[:sizeC], a[:sizeA], b[:sizeB], g.Bias)
+
+	if len(g.outliers()) > 0 {
+		e.mixedWithOutliers(op, c, a, b, &g)
+		return
+	}
 	e.multiplyMixed(c, a, b, &g)
 }
 
@@ -75,13 +80,15 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 		}
 		e.placeTerms(pieceCount(g.M, down), p.N)
 		ofB := mixedRows{src: b[cols.from:], step: g.Ldb, n: p.N, k: g.K, ofB: true, transposed: !g.TransB}
+		var zeroed []int
 		if g.TransB {
 			ofB.src = b[cols.from*g.Ldb:]
+			zeroed = g.outliers()
 		}
 		for i := range down {
 			rows := interval{0, g.M}.piece(i, down)
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
-			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K}})
+			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed}})
 			ofB.n = 0 // it stays for the next slab of A
 			e.multiplyTerms()
 		}

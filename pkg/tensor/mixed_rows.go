@@ -8,7 +8,8 @@ type mixedRows struct {
 	src        []float32
 	step, n, k int
 	ofB        bool
-	transposed bool // src is (k, n)
+	transposed bool  // src is (k, n)
+	zeroed     []int // elements of each row that count as 0
 	term       *mixedTerm
 	parts      int
 }
@@ -88,7 +89,7 @@ func (r *mixedRows) quantize(w *worker, dst, src []float32, step int, units []fl
 	depth := int8Blocks(r.k) * Int8Block
 	for first, batch := 0, min(max(batchElements/depth, 1), batchRows); first < len(units); first += batch {
 		n := min(batch, len(units)-first)
-		rows := w.rotateRows(src[first*step:], step, n, r.k)
+		rows := w.rotateRows(src[first*step:], step, n, r.k, r.zeroed)
 		for i := range n {
 			tops[i] = w.rowTop(rows[i*depth:][:depth], r.ofB)
 		}
@@ -155,7 +156,7 @@ func greatestOf(magnitudes []float32) float32 {
 }
 
 // rotateRows returns n rows of k elements times the signs, padded with zeros to whole blocks, and rotated.
-func (w *worker) rotateRows(src []float32, step, n, k int) []float32 {
+func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float32 {
 	s, depth := &w.mixed, int8Blocks(k)*Int8Block
 	if len(s.signs) < k {
 		s.signs = grow(nil, k)
@@ -170,6 +171,9 @@ func (w *worker) rotateRows(src []float32, step, n, k int) []float32 {
 		v.p, v.x, v.y = start(row), start(src[i*step:]), start(s.signs)
 		w.k.opMul(v)
 		clear(row[k:])
+		for _, at := range zeroed {
+			row[at] = 0
+		}
 	}
 	r.rows = int8Rows{dst: start(s.rotated), dstStep: 4 * Int8Block, src: start(s.rotated), srcStep: 4 * Int8Block, factors: start(r.ones[:]), n: n * depth / Int8Block}
 	w.k.int8.rotate(&r.rows)
