@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -43,7 +44,8 @@ func deviationOf(ctx context.Context, lower, text, dir string, sets ...string) (
 		if err != nil {
 			return d, err
 		}
-		trained, err := r.train()
+		steps, _ := r.Length()
+		trained, err := r.trainFor(steps)
 		if err == nil {
 			d.losses[i], err = r.testLoss(trained)
 		}
@@ -57,13 +59,19 @@ func deviationOf(ctx context.Context, lower, text, dir string, sets ...string) (
 			return d, err
 		}
 	}
-	var difference, norm float64
-	for i, g := range gradients[0] {
-		apart := float64(gradients[1][i] - g)
-		difference, norm = difference+float64(apart*apart), norm+float64(float64(g)*float64(g))
-	}
-	d.gradient = math.Sqrt(difference / norm)
+	difference, squares := squaredError(gradients[1], gradients[0])
+	d.gradient = math.Sqrt(difference / squares)
 	return d, nil
+}
+
+// squaredError returns |got - want|² and |want|².
+func squaredError(got, want []float32) (difference, squares float64) {
+	for i, x := range want {
+		apart := float64(got[i] - x)
+		difference += float64(apart * apart)
+		squares += float64(float64(x) * float64(x))
+	}
+	return difference, squares
 }
 
 // accuracyRun is a job with its data.
@@ -91,13 +99,12 @@ func newAccuracyRun(ctx context.Context, eng *tensor.Engine, text, dir string, s
 	return r, nil
 }
 
-func (r *accuracyRun) train() (*nn.Trainer, error) {
+func (r *accuracyRun) trainFor(steps int) (*nn.Trainer, error) {
 	t, err := nn.NewTrainer(r.eng, r.Plan, r.Rows(1), 1)
 	if err != nil {
 		return nil, err
 	}
 	t.Init()
-	steps, _ := r.Length()
 	batches, perEpoch := r.trainSet.BatchReader(r.Train.Dealer), r.StepsPerEpoch()
 	loop := trainloop.Of(t, trainloop.Source{Lanes: []int{0}})
 	for step := 0; step < steps && err == nil; step++ {
@@ -124,13 +131,13 @@ func (r *accuracyRun) testLoss(t *nn.Trainer) (float64, error) {
 	return loss, err
 }
 
-// gradient returns the gradient of the first batch for some weights, as floats.
-func (r *accuracyRun) gradient(weights []nn.Tensor) (all []float32, err error) {
+// variant returns a trainer for a changed job that starts from the tensors of a model.
+func (r *accuracyRun) variant(weights []nn.Tensor, change func(*nn.Spec)) (*nn.Trainer, error) {
 	spec := r.Spec.Network(r.StepsPerEpoch())
-	spec.Exact = false
+	change(&spec)
 	plan, err := nn.NewPlan(spec, r.Plan.Input())
 	if err == nil {
-		plan, err = plan.StartFrom(weights)
+		plan, err = plan.StartFrom(slices.DeleteFunc(slices.Clone(weights), isOutlierTensor))
 	}
 	if err != nil {
 		return nil, err
@@ -140,6 +147,15 @@ func (r *accuracyRun) gradient(weights []nn.Tensor) (all []float32, err error) {
 		return nil, err
 	}
 	t.Init()
+	return t, nil
+}
+
+// gradient returns the gradient of the first batch for some weights, as floats.
+func (r *accuracyRun) gradient(weights []nn.Tensor) (all []float32, err error) {
+	t, err := r.variant(weights, func(s *nn.Spec) { s.Exact = false })
+	if err != nil {
+		return nil, err
+	}
 	b, err := r.trainSet.BatchReader(r.Train.Dealer).Read([]int{0}, 0, 0)
 	if err == nil {
 		err = t.Gradient(b, nil)

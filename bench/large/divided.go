@@ -23,16 +23,22 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 	workers := flags.String("workers", "1,4", "numbers of workers, with commas")
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
 	pairs := flags.Int("pairs", 5, "of steps")
+	editions := flags.Bool("editions", false, "compare with mixed precision in edition 9, instead of float32")
 	return func(ctx context.Context, w io.Writer) error {
 		chosen, err := choose(flags.Args(), "minilm", "distilbert", "smollm2")
 		if err != nil {
 			return err
 		}
-		fmt.Fprint(w, "\n| network | batch | workers | speed of a worker's step, mixed over float32 |\n| --- | ---: | ---: | ---: |\n")
+
+		ratio, sets := "mixed over float32", [2]string{"precision=float32", "precision=mixed"}
+		if *editions {
+			ratio, sets = "edition 10 over 9", [2]string{"edition=9", "edition=10"}
+		}
+		fmt.Fprintf(w, "\n| network | batch | workers | speed of a worker's step, %s |\n| --- | ---: | ---: | ---: |\n", ratio)
 		for _, n := range chosen {
 			t, err := newTask(ctx, n.withBatch(*batch), n.withBatch(*batch).plan(shortJob))
 			if err == nil {
-				err = t.writeDivided(ctx, w, strings.Split(*workers, ","), max(*pairs, 1))
+				err = t.writeDivided(ctx, w, sets, strings.Split(*workers, ","), max(*pairs, 1))
 			}
 			if err != nil {
 				return err
@@ -44,10 +50,10 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 }
 
 // writeDivided writes a row for each number of workers.
-func (t task) writeDivided(ctx context.Context, w io.Writer, workers []string, pairs int) (err error) {
+func (t task) writeDivided(ctx context.Context, w io.Writer, sets [2]string, workers []string, pairs int) (err error) {
 	var both [2]*trainer
-	for i, precision := range []string{"float32", "mixed"} {
-		if both[i], err = newTrainer(ctx, t, 1, "precision="+precision, "steps=1000"); err != nil {
+	for i, set := range sets {
+		if both[i], err = newTrainer(ctx, t, 1, "precision=mixed", set, "steps=1000"); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, both[i].close()) }()

@@ -15,6 +15,7 @@
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
 //	go run ./bench/large published [MODEL…]   losses and gradients of published models in mixed precision against float32
+//	go run ./bench/large outliers [MODEL:MODE…]  the error of their gradients, without and with outlier channels
 //	go run ./bench/large divided [NETWORK…]   the gain of mixed precision on one worker, and on one of several
 //
 // A NETWORK may also be a group of networks.go. Each command lists its flags with -h. peer.py runs
@@ -63,10 +64,12 @@ func main() {
 		table.Main("Accuracy of int8", compareAccuracy)
 	case "published":
 		table.Main("Published models in mixed precision", comparePublished)
+	case "outliers":
+		table.Main("Outlier channels", compareOutliers)
 	case "divided":
 		table.Main("Mixed precision on a part of the batch", compareDivided)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cores|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy|published|divided [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cores|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy|published|outliers|divided [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

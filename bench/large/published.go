@@ -26,27 +26,36 @@ global_batch: 2
 steps: 15`
 )
 
+type publishedJob struct{ model, mode, settings string }
+
+func publishedJobs() []publishedJob {
+	return []publishedJob{
+		{"openai-community/gpt2", "lora", publishedTokens},
+		{"openai-community/gpt2", "full", publishedTokens},
+		{"distilbert/distilbert-base-uncased", "full", publishedTexts},
+		{"google-bert/bert-base-uncased", "full", publishedTexts},
+		{"FacebookAI/roberta-base", "full", publishedTexts},
+		{"answerdotai/ModernBERT-base", "full", publishedTexts},
+		{"google/vit-base-patch16-224", "full", publishedPhotos},
+		{"HuggingFaceTB/SmolLM2-360M-Instruct", "lora", publishedTokens},
+	}
+}
+
+func (m publishedJob) text(seed int) string {
+	return fmt.Sprintf("name: published\nmodel: {pretrained: \"hf://%s\", mode: %s}\nlanes: 1\nseed: %d\n%s\n", m.model, m.mode, seed, m.settings)
+}
+
 // comparePublished fine-tunes published models, whose outlier features random weights lack, in both precisions.
 func comparePublished(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	data := flags.String("data", ".", "the folder with text/ag-news, text/tinyshakespeare and images/clothing-96px")
 	seed := flags.Int("seed", 1, "of the jobs")
 	return func(ctx context.Context, w io.Writer) error {
 		fmt.Fprint(w, "\n| model | mode | test loss, float32 | test loss, mixed | difference | gradient's error |\n| --- | --- | ---: | ---: | ---: | ---: |\n")
-		for _, m := range []struct{ model, mode, settings string }{
-			{"openai-community/gpt2", "lora", publishedTokens},
-			{"openai-community/gpt2", "full", publishedTokens},
-			{"distilbert/distilbert-base-uncased", "full", publishedTexts},
-			{"google-bert/bert-base-uncased", "full", publishedTexts},
-			{"FacebookAI/roberta-base", "full", publishedTexts},
-			{"answerdotai/ModernBERT-base", "full", publishedTexts},
-			{"google/vit-base-patch16-224", "full", publishedPhotos},
-			{"HuggingFaceTB/SmolLM2-360M-Instruct", "lora", publishedTokens},
-		} {
+		for _, m := range publishedJobs() {
 			if flags.NArg() > 0 && !slices.Contains(flags.Args(), path.Base(m.model)) {
 				continue
 			}
-			text := fmt.Sprintf("name: published\nmodel: {pretrained: \"hf://%s\", mode: %s}\nlanes: 1\nseed: %d\n%s\n", m.model, m.mode, *seed, m.settings)
-			d, err := deviationOf(ctx, "mixed", text, *data)
+			d, err := deviationOf(ctx, "mixed", m.text(*seed), *data)
 			if err != nil {
 				return fmt.Errorf("%s: %w", m.model, err)
 			}

@@ -53,7 +53,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).muon, defaults.Default, "tuned for Muon, where the job names no rate"},
 		{(*resolver).precision, defaults.Default, "this network is wide enough to gain from int8 products"},
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
-		{(*resolver).edition, defaults.Default, "the oldest that computes the job"},
+		{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"},
 	}
 	return completing, pinning, reading, training
 }

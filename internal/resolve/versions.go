@@ -49,11 +49,29 @@ func (r *resolver) dataRules(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// edition leaves the first edition unnamed, because workers of release 0.7 do not know the field.
+// edition gives a new job the edition of outlier channels, if it would have any. It leaves the first edition
+// unnamed, because workers of release 0.7 do not know the field.
 func (r *resolver) edition(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if d.Has("edition") && d.Edition == edition.First {
 		d.Replace("edition", nil)
+		return d.Apply()
 	}
-	return d.Apply()
+	if d.Has("edition") || defaults.Of(r.spec).Resolved || !r.defaults().OutlierChannels || !d.Net.Int8 && !d.Net.Mixed {
+		return r.spec, nil
+	}
+
+	d.Set("edition", edition.OutlierChannels.Since())
+	spec, err := d.Apply()
+	if err != nil {
+		return nil, err
+	}
+	j, err := r.fit(spec, r.data)
+	if err != nil {
+		return nil, err
+	}
+	if !j.Plan.HasOutlierChannels() {
+		return r.spec, nil
+	}
+	return spec, nil
 }

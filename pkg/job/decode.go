@@ -158,6 +158,7 @@ func (d *decoder) spec() *Spec {
 	if s.Net.Model, s.Pretrained = d.model(); hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
 	}
+	s.Net.OutlierChannels = s.hasOutlierChannels()
 	if stop := d.Mapping("early_stop"); stop != nil {
 		s.Net.EarlyStop = &nn.Node{Kind: "early_stop", Path: "early_stop", Fields: stop}
 	}

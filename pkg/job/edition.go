@@ -20,3 +20,10 @@ func checkEdition(root *node, ps *problems) bool {
 		stated, buildinfo.Number, edition.Newest)
 	return false
 }
+
+// hasOutlierChannels returns the value of nn.Spec.OutlierChannels. Random initial weights have no outliers to find.
+func (s *Spec) hasOutlierChannels() bool {
+	given := len(s.Pretrained) > 0 || s.Start.Weights != ""
+	traits := edition.Job{QuantizedStart: given && (s.Net.Int8 || s.Net.Mixed)}
+	return edition.OutlierChannels.In(s.Edition) && edition.OutlierChannels.Touches(traits)
+}

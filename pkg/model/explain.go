@@ -119,7 +119,7 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 	}
 	defer m.pool.lock()()
 	at := func(place explain.Place) (*explain.Explainer, error) {
-		return explain.New(m.pool.wide.engine, m.parts.Job.Network(1), dataset.InputOf(m.parts.Data), m.pool.params.Tensors(), place, k)
+		return explain.New(m.pool.wide.engine, m.parts.Job.Network(1), dataset.InputOf(m.parts.Data), m.weights(), place, k)
 	}
 	if _, err = m.Picture(); err == nil {
 		e.Explainer, err = at(explain.Pictures)

@@ -37,12 +37,17 @@ func (m *Model) WriteONNX(w io.Writer) error {
 	return exporter.Write(w, m.parts.Plan, tensors, metadata)
 }
 
-// contents returns the weights and what a file says beside them. If widen is set, all weights are float32.
-func (m *Model) contents(widen bool) ([]safetensors.Tensor, map[string]string, error) {
+// contents returns the weights and what a file says beside them. For other programs, all weights are float32.
+func (m *Model) contents(foreign bool) ([]safetensors.Tensor, map[string]string, error) {
 	m = cmp.Or(m.pairs, m)
+	all := m.pool.params.Tensors()
+	if foreign {
+		all = withoutOutliers(all)
+	}
+
 	var tensors []safetensors.Tensor
-	for _, t := range m.pool.params.Tensors() {
-		if widen {
+	for _, t := range all {
+		if foreign {
 			loaded, err := t.Load()
 			if err != nil {
 				return nil, nil, err

@@ -25,12 +25,13 @@ type HuggingFaceOptions struct {
 // timm or sentence-transformers; docs/guides/export.md says what is in it. The folder must be empty or
 // absent. A pretrained model among other layers is refused.
 func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
+	measured := m.ExportDifference() // first, so that memory holds the original weights only once
 	tensors, err := m.originals()
 	if err != nil {
 		return err
 	}
 	out := huggingface.Model{Name: m.Name(), Job: m.parts.Job, Fit: m.parts.Data.Fit, Tensors: tensors,
-		Head: m.heads[0].meaning(m.parts.Data), Adapter: o.Adapter, Base: o.Base}
+		Head: m.heads[0].meaning(m.parts.Data), Adapter: o.Adapter, Base: o.Base, Difference: measured}
 	out.Quantized = out.Job.Net.Int8 || out.Job.Net.Mixed && m.parts.Plan.Int8Weights() > 0
 	if table, ok := m.parts.Job.Data.Options.(*dataset.CSV); ok && table.Prompts != nil {
 		out.Prompts = m.Prompts()

@@ -62,7 +62,7 @@ func newGGUF(parts Parts, matrices gguf.Type) (*GGUF, error) {
 		return nil, err
 	}
 	fit := parts.Data.Fit
-	m := llamacpp.Model{Entry: entries[0], Tensors: parts.Weights, Type: matrices, Prompt: p.Text("a"), AnswerEnd: p.AnswerEnd(),
+	m := llamacpp.Model{Entry: entries[0], Tensors: withoutOutliers(parts.Weights), Type: matrices, Prompt: p.Text("a"), AnswerEnd: p.AnswerEnd(),
 		Model: ollama.Model{Tokenizer: p.Tokenizer(), System: fit.System, Arguments: tokenizer.JSON(fit.TemplateArguments), EndTokens: p.EndTokens()}}
 	if m.Template, err = language.FittedChat(m.Tokenizer, fit); err != nil {
 		return nil, err

@@ -59,6 +59,9 @@ type Model struct {
 	pairs   *Model    // has all towers, if this model is one of them or has another prompt
 	options Options
 	file    *File // that Open has read; nil for a model of New
+
+	measured         sync.Once // guards exportDifference
+	exportDifference string
 }
 
 // Parts are what a Model is made of, for programs that do not get them from one file.

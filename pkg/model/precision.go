@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
@@ -77,9 +78,17 @@ func saysInt8(f *delta.File) bool {
 	return strings.Contains(job, "\nprecision: int8\n") || strings.Contains(job, "\nprecision: mixed\n")
 }
 
-// originals returns the tensors of the model as its file has them, all in memory.
+// withoutOutliers returns the tensors of a model file that a network in float32 reads.
+func withoutOutliers(tensors []nn.Tensor) []nn.Tensor {
+	return slices.DeleteFunc(slices.Clone(tensors), func(t nn.Tensor) bool { return t.Name == nn.OutlierTensor })
+}
+
+// weights returns the parameters and buffers of the model.
+func (m *Model) weights() []nn.Tensor { return withoutOutliers(m.pool.params.Tensors()) }
+
+// originals returns the weights of the model as its file has them, all in memory.
 func (m *Model) originals() (all []nn.Tensor, err error) {
-	all = m.pool.params.Tensors()
+	all = m.weights()
 	for i := 0; i < len(all) && err == nil; i++ {
 		all[i], err = all[i].Load()
 	}

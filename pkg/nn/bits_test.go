@@ -87,7 +87,7 @@ func digests(t *testing.T, isa string) string {
 		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
 	}
 	var got strings.Builder
-	fmt.Fprintf(&got, "%-24s %d\n", editionText, edition.Newest)
+	fmt.Fprintf(&got, "%-24s %d\n", editionText, edition.First) // no network here asks for a later difference
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n := all[name]
 		tr, err := NewTrainer(newEngineOf(t, tensor.Config{ISA: isa, Threads: 1}), mustPlan(t, n.spec, n.in), 8, 2)

@@ -18,6 +18,7 @@ type Parameters struct {
 // NewParameters returns a store of the tensors of a model file, whose names and shapes must be
 // exactly those of Plan.Tensors. Their data are not copied. A bfloat16 weight of dense, attention and
 // embedding layers stays bfloat16; other tensors are widened. Plan.Int8Tensors are quantized.
+// An OutlierTensor may come with them. It alone decides the outlier channels, whatever the Spec says.
 func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 	s, err := graph.NewStore(plan.g, tensors)
 	if err != nil || plan.Int8Weights() == 0 {
@@ -34,7 +35,17 @@ func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 // InitialParameters returns a store of the values with which training starts, for inference. It
 // uses the tensors of Plan.StartFrom as NewParameters would.
 func InitialParameters(eng *tensor.Engine, plan *Plan) (*Parameters, error) {
-	return plan.parameters(graph.InitialStore(eng, plan.g))
+	s, err := plan.parameters(graph.InitialStore(eng, plan.g))
+	if err != nil {
+		return nil, err
+	}
+
+	if plan.HasOutlierChannels() && plan.Int8Weights() > 0 {
+		if _, err := s.chooseOutliers(eng); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
 }
 
 func (p *Plan) parameters(s *graph.Store, err error) (*Parameters, error) {
@@ -45,7 +56,7 @@ func (p *Plan) parameters(s *graph.Store, err error) (*Parameters, error) {
 }
 
 // Tensors returns views of the content of a model file: the parameters and buffers in the order
-// of the model, named "0.weight" and so on.
+// of the model, named "0.weight" and so on. A copy of the OutlierTensor follows, if the model has one.
 func (s *Parameters) Tensors() []Tensor { return s.store.Tensors() }
 
 // Pack copies up to 512 MiB of the float32 weights into the form that products read, which makes small

@@ -29,6 +29,7 @@ type Trainer struct {
 	replicas *Replicas // nil without local steps
 	norm     float64   // of the settled gradient
 	division division
+	outliers graph.Channels // those of the initial weights
 
 	calibration *calibration // nil unless the moving average has running statistics
 	scaled      *graph.Store // the model during AtTemperature; otherwise nil
@@ -46,7 +47,7 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 	}
 	mem := new(tensor.Arena)
 	t := &Trainer{plan: plan, params: graph.AllocateParameters(plan.g, mem), stats: training.NewStats(plan.g), epoch: training.NewEpochStats(plan.g)}
-	if err := t.params.Quantize(eng); err != nil {
+	if err := t.quantize(eng); err != nil {
 		return nil, err
 	}
 	t.opt, t.monitor = training.NewOptimizer(eng, t.params, mem), training.NewMonitor(t.params, mem)
@@ -54,6 +55,21 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 		return nil, err
 	}
 	return t, nil
+}
+
+// quantize makes the int8 form of the initial weights, and chooses their outlier channels. That may read
+// files, so Init cannot do it.
+func (t *Trainer) quantize(eng *tensor.Engine) (err error) {
+	if !t.plan.HasOutlierChannels() {
+		return t.params.Quantize(eng)
+	}
+
+	t.params.Init(eng)
+	if err := t.params.Quantize(eng); err != nil {
+		return err
+	}
+	t.outliers, err = (&Parameters{t.params, t.plan}).chooseOutliers(eng)
+	return err
 }
 
 // Resize makes the trainer one for other batches, as NewTrainer would, without a second copy of its state.

@@ -14,7 +14,7 @@ import (
 // place in the model.
 func (t *Trainer) Init() {
 	t.params.Init(t.exec.run.Eng)
-	t.loaded()
+	_ = t.loaded(t.outliers) // NewTrainer has read the files
 	t.frozen.initial = true
 	t.opt.Reset()
 	t.grad.Reset()
@@ -28,10 +28,11 @@ func (t *Trainer) Init() {
 	}
 }
 
-// loaded must be called when frozen parameters may have changed.
-func (t *Trainer) loaded() {
+// loaded must be called when frozen parameters or outlier channels may have changed.
+func (t *Trainer) loaded(channels graph.Channels) error {
 	t.exec.run.Cache.Clear()
-	_ = t.params.Quantize(t.exec.run.Eng) // NewTrainer has read the files
+	t.params.SetChannels(channels)
+	err := t.params.Quantize(t.exec.run.Eng)
 	t.params.PackFrozen(t.exec.run.Eng)
 	t.frozen.initial = false
 	for _, variant := range []*graph.Store{t.opt.EMA, t.monitor.Best} {
@@ -39,6 +40,19 @@ func (t *Trainer) loaded() {
 			variant.UseFrozen(t.params)
 		}
 	}
+	return err
+}
+
+// load copies tensors into views that include the frozen parameters.
+func (t *Trainer) load(to, from []Tensor) error {
+	channels, err := t.plan.g.Precision().ReadChannels(from)
+	if err != nil {
+		return err
+	}
+	if err := t.params.Load(to, from); err != nil {
+		return err
+	}
+	return t.loaded(channels)
 }
 
 // model returns the store of ParamTensors.
@@ -61,9 +75,8 @@ func (t *Trainer) ParamTensors() []Tensor { return t.model().Tensors() }
 // SetParams copies the tensors of a model file into the parameters. The names and shapes
 // must be exactly those of ParamTensors; otherwise nothing changes.
 func (t *Trainer) SetParams(from []Tensor) error {
-	err := t.params.Load(t.params.Tensors(), from)
+	err := t.load(t.params.Tensors(), from)
 	if err == nil {
-		t.loaded()
 		t.opt.RestartAverage()
 	}
 	return err
@@ -72,7 +85,7 @@ func (t *Trainer) SetParams(from []Tensor) error {
 // State returns everything that decides how training continues: parameters, optimizer
 // state, exponents, the number of updates, and the consequences of evaluations. The
 // tensors are views: writing to them changes the state. Those of frozen parameters from
-// Plan.StartFrom belong to the plan and must not be written.
+// Plan.StartFrom belong to the plan and must not be written. The OutlierTensor is a copy.
 func (t *Trainer) State() []Tensor { return t.state(true) }
 
 // Checkpoint returns State without the frozen parameters. One tensor, "frozen.sha256", stands for
@@ -92,7 +105,7 @@ func (t *Trainer) Checkpoint() []Tensor {
 }
 
 func (t *Trainer) state(frozen bool) []Tensor {
-	all := append(t.params.Named("", frozen), t.opt.AverageTensors(frozen)...)
+	all := slices.Concat(t.params.Named("", frozen), t.params.OutlierTensors(), t.opt.AverageTensors(frozen))
 	if t.replicas != nil {
 		all = append(all, t.replicas.tensors()...)
 	}
@@ -157,11 +170,7 @@ func (t *Trainer) SetState(from []Tensor) error {
 func (t *Trainer) setState(from []Tensor) error {
 	i := slices.IndexFunc(from, func(f Tensor) bool { return f.Name == frozenName })
 	if i < 0 {
-		err := t.params.Load(t.State(), from)
-		if err == nil {
-			t.loaded()
-		}
-		return err
+		return t.load(t.State(), from)
 	}
 	to, rest := t.state(false), slices.Delete(slices.Clone(from), i, i+1)
 	if _, err := graph.MatchTensors(to, rest); err != nil {
@@ -170,8 +179,19 @@ func (t *Trainer) setState(from []Tensor) error {
 	if !slices.Equal(from[i].I32, t.initialHash()) && !slices.Equal(from[i].I32, t.releasedHash()) {
 		return errors.New("nn: the checkpoint was trained with other frozen weights; restore the weights that the job started from")
 	}
+	channels, err := t.plan.g.Precision().ReadChannels(rest)
+	if err != nil {
+		return err
+	}
+
 	if !t.frozen.initial {
 		t.Init()
+	}
+	if t.params.SetChannels(channels) { // this trainer was made after ForgetStart, or the other had SetParams
+		if err := t.loaded(channels); err != nil {
+			return err
+		}
+		t.frozen.initial = true
 	}
 	return t.params.Load(to, rest)
 }

@@ -208,6 +208,9 @@ func read(s *job.Start, root string, digest hash.Hash, d depth) (tensors []safet
 	if err = cmp.Or(err, startmodel.CheckReader(metadata)); err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
 	}
+
+	// A job chooses the outlier channels of its start weights anew.
+	tensors = slices.DeleteFunc(tensors, func(t safetensors.Tensor) bool { return t.Name == nn.OutlierTensor })
 	for i, t := range tensors {
 		if d < withElements && t.F32 != nil {
 			tensors[i].F32 = []float32{}

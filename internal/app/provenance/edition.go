@@ -68,6 +68,7 @@ func Traits(j *prepare.Job) edition.Job {
 		Format:             s.Data.Format,
 		Lanes:              s.Lanes,
 		Mixed:              s.Net.Mixed,
+		QuantizedStart:     (s.Net.Int8 || s.Net.Mixed) && (len(s.Pretrained) > 0 || s.Start.Weights != ""),
 		QuantizedGradients: s.Net.GradientBits != 0,
 		LocalSteps:         s.Net.LocalSteps != nil,
 		SingleRecordBatch:  endsWithOne(j.Train) || endsWithOne(j.Refit),

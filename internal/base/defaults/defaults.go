@@ -44,6 +44,8 @@ type Table struct {
 	MixedFamilies []string
 	// MixedTokens is the number of tokens in a worker's step that repay quantizing the trained weights.
 	MixedTokens float64
+	// OutlierChannels gives edition 10 to the jobs whose quantized products it makes more accurate.
+	OutlierChannels bool
 
 	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
 	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
@@ -73,6 +75,7 @@ func (v Version) Table() Table {
 		t.SizesAsIfUnnamed = true
 		t.PrecisionIgnoresWorkers = true
 		t.InheritsMetrics = true
+		t.OutlierChannels = true
 		t.GroupsEndDefaults = false
 	}
 	return t

@@ -14,6 +14,7 @@ const (
 	GroupNormScales
 	SingleRecordStatistics
 	LargeScores
+	OutlierChannels
 
 	count
 )
@@ -74,6 +75,11 @@ func table() [count]row {
 			release: "0.7", until: 8,
 			change:  "log_softmax and kl_divergence normalize scores beyond ±16,384",
 			touches: func(j Job) bool { return j.Kinds["log_softmax"] || j.Kinds["kl_divergence"] },
+		},
+		OutlierChannels: {
+			release: "0.8", until: 9, kept: true,
+			change:  "quantized products compute the largest input channels of given weights in float32",
+			touches: func(j Job) bool { return j.QuantizedStart },
 		},
 	}
 }

@@ -5,6 +5,7 @@
 //	1 to 4   0.1 and 0.2, whose models do not record their job
 //	5 to 8   0.3 to 0.6; their jobs are computed as those of edition 9
 //	9        from 0.7 on
+//	10       from 0.8 on
 //
 // # Changing a result
 //
@@ -22,7 +23,7 @@ const (
 	// First is the oldest edition that this program computes, and the edition of a resolved job that names none.
 	First = 9
 	// Newest is the newest edition that this program computes.
-	Newest = 9
+	Newest = 10
 )
 
 // Job has the properties of a job that decide which differences touch it.
@@ -36,6 +37,8 @@ type Job struct {
 	Mixed              bool
 	QuantizedGradients bool
 	LocalSteps         bool
+	// QuantizedStart means that it starts from given weights, and has the precision int8 or mixed.
+	QuantizedStart bool
 	// SingleRecordBatch means that some step may have only one record.
 	SingleRecordBatch bool
 }
@@ -45,6 +48,9 @@ func (d Difference) In(edition int) bool {
 	row := table()[d]
 	return !row.kept || edition > row.until
 }
+
+// Since returns the first edition that has only the new way.
+func (d Difference) Since() int { return table()[d].until + 1 }
 
 // Touches reports whether the difference can change the result of a job.
 func (d Difference) Touches(j Job) bool { return table()[d].touches(j) }

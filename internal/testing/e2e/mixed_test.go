@@ -70,7 +70,7 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5, 6]}}\n")
 	lockstep := commandsIn(t, dir)
-	hubtest.Write(t, dir, "old.yaml", regexp.MustCompile(`(?m)^(precision|calibrate|# lockstep): .*\n`).ReplaceAllString(lockstep("validate job.yaml --resolved"), ""))
+	hubtest.Write(t, dir, "old.yaml", regexp.MustCompile(`(?m)^(precision|edition|calibrate|# lockstep): .*\n`).ReplaceAllString(lockstep("validate job.yaml --resolved"), ""))
 	loss := func(command string) float64 {
 		var r struct{ Loss, Result float64 }
 		noError(t, json.Unmarshal([]byte(lockstep(command+" --json")), &r))

@@ -102,10 +102,13 @@ func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFold
 		}
 	}
 	if m.Plan().Int8Weights() > 0 && (toONNX != "" || toFolder != "" || u.precision != "") {
-		_, err = fmt.Fprintln(cmd.OutOrStdout(), "note: exports have the original weights, not int8 ones; other programs give the results of --precision float32")
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), "note:", int8Note, m.ExportDifference())
 	}
 	return err
 }
+
+// int8Note comes before the result of Model.ExportDifference.
+const int8Note = "exports have the original weights, not int8 ones; other programs give the results of --precision float32."
 
 // exportFolder writes a Hugging Face folder.
 func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFaceOptions) (err error) {

@@ -1,6 +1,7 @@
 package modelcmd
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
@@ -25,6 +28,7 @@ func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 		return err
 	}
 	convert := func(o model.GGUFOptions) (*model.GGUF, error) { return model.NewGGUF(parts, o) }
+	measure := func() []string { return u.int8Notes(cmd.Context(), parts) }
 	if parts.Data == nil {
 		m, err := u.open(cmd.Context())
 		if err != nil {
@@ -32,6 +36,7 @@ func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 		}
 		defer m.Close()
 		convert = m.GGUF
+		measure = func() []string { return differenceNotes(m.Model) }
 	}
 	g, err := convert(model.GGUFOptions{Type: strings.ToLower(matrices)})
 	if err != nil {
@@ -45,9 +50,37 @@ func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 	if err := outfile.Replace(modelfile, atomicfile.Bytes([]byte(text))); err != nil {
 		return err
 	}
+	notes = append(notes, measure()...)
 	written := fmt.Sprintf("%s: written; run it with `llama-server -m %[1]s`, or `ollama create NAME -f %s`", path, modelfile)
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(slices.Concat([]string{written}, notes, g.Notes), "\nnote: "))
 	return err
+}
+
+// int8Notes returns the measured difference of a model in int8 from its exports. It loads the model only if memory is ample.
+func (u modelUse) int8Notes(ctx context.Context, streamed model.Parts) []string {
+	plan, err := streamed.Job.CheckInput(dataset.InputOf(streamed.Data), 1)
+	if err != nil || plan.Int8Weights() == 0 {
+		return nil
+	}
+	const bytesPerWeight = 8 // in int8 and in float32, with a margin
+	if bytesPerWeight*float64(plan.Int8Weights()) > float64(machine.Memory()) {
+		return []string{int8Note + " Memory is too small to measure the difference."}
+	}
+
+	m, err := u.open(ctx)
+	if err != nil {
+		return []string{fmt.Sprintf("%s The difference was not measured: %v.", int8Note, err)}
+	}
+	defer m.Close()
+	return differenceNotes(m.Model)
+}
+
+// differenceNotes is int8Notes for a model that is loaded.
+func differenceNotes(m *model.Model) []string {
+	if measured := m.ExportDifference(); measured != "" {
+		return []string{int8Note + " " + measured}
+	}
+	return nil
 }
 
 // modelfileName returns a name that is free or has this text already. Users edit Modelfiles, and did not name this one.

@@ -27,6 +27,9 @@ func (e *export) addCard() error {
 	fmt.Fprintf(&b, "tags: [lockstep]\n---\n\n# %s\n\nMade with lockstep from %s, with %s. The license of the base model applies.\n", e.Name, origin, training[e.entry.Mode])
 	if e.Quantized {
 		b.WriteString("\nThe frozen weights were quantized to int8 during training. This folder has the original ones, so its outputs differ slightly from those of lockstep.\n")
+		if e.Difference != "" {
+			b.WriteString(e.Difference + "\n")
+		}
 	}
 	if len(e.Metrics) > 0 {
 		fmt.Fprintf(&b, "\n## Results\n\nOn %d records:\n\n| metric | value |\n| --- | --- |\n", e.Records)

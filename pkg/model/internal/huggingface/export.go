@@ -45,6 +45,8 @@ type Model struct {
 	EndTokens []int32
 	// Quantized means that frozen weights were in int8 during training.
 	Quantized bool
+	// Difference says how much that changes the outputs; it may be empty.
+	Difference string
 	// Adapter writes LoRA as a PEFT adapter instead of merging it.
 	Adapter bool
 	// Base, unless it is "", replaces the job's name for the pretrained model.

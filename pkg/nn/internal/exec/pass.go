@@ -80,7 +80,7 @@ func (p *Pass) over(of *graph.Value) {
 	e, v := p.E, p.view()
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
 	v.Values, v.BF16, v.Int8, v.Buffers = p.Params.Values, p.Params.BF16, p.Params.Int8, p.Params.Buffers
-	v.Packed = p.Params.Packed
+	v.Packed, v.Outliers = p.Params.Packed, p.Params.Outliers
 	if v.Engine, v.Share = e.Eng, nil; e.Back != nil {
 		v.Share, v.Shared = e.Back.Share, e.Back.shared
 	}

@@ -141,7 +141,7 @@ func (p trainingFitter) checkStateNames() {
 	if p.KeepBest {
 		prefixes = append(prefixes, "best.")
 	}
-	reserved := map[string]bool{}
+	reserved := map[string]bool{OutlierTensor: true}
 	for name := range strings.FieldsSeq("__metadata__ sha256 frozen.sha256 exponents statistics.exponents epoch.statistics early_stop schedule.plateau optimizer.updates outer.roots outer.optimizer") {
 		reserved[name] = true
 	}

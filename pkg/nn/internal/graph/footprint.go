@@ -213,6 +213,9 @@ func (p Footprint) weightBytes(prm *Param) (bytes float64) {
 	if prm.Int8 {
 		bytes = float64(tensor.Int8Bytes(prm.Shape[0], prm.Size()/prm.Shape[0]))
 	}
+	if prm.Int8 && prm.wide() && p.Spec.OutlierChannels {
+		bytes += float64(4 * outlierChannels * prm.Shape[0])
+	}
 	switch start := p.Start[prm.FullName]; {
 	case prm.Shared && prm.Int8 && (p.IsOutline && !prm.filters || start.Stream != nil): // the original stays in its file
 		return bytes

@@ -1,6 +1,7 @@
 package graph
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
@@ -50,39 +51,66 @@ func (p Precision) Int8Weights() (n int) {
 // their rows, so that a piece stays in the caches.
 const quantizePiece = 1 << 20
 
-// quantize returns a matrix in int8, or filters as rows with their channels last. Only a tensor with a Stream can fail.
-func quantize(eng *tensor.Engine, t Tensor) (*tensor.Int8Matrix, error) {
+// quantized is what layers read of a parameter in int8.
+type quantized struct {
+	matrix   *tensor.Int8Matrix // filters are rows, with their channels last
+	outliers tensor.Outliers
+}
+
+// complete adds what q lacks for a tensor with these outlier channels, in one pass. Only a tensor with a Stream can fail.
+func (q *quantized) complete(eng *tensor.Engine, t Tensor, channels []int) error {
+	hasMatrix := q.matrix != nil
+	if hasMatrix && slices.Equal(q.outliers.Channels, channels) {
+		return nil
+	}
+
 	rows, cols, taps := t.Shape[0], shapes.Size(t.Shape[1:]), shapes.Size(t.Shape[2:])
-	filter := make([]float32, cols)
-	m, done := tensor.NewInt8Matrix(rows, cols), 0
+	if !hasMatrix {
+		q.matrix = tensor.NewInt8Matrix(rows, cols)
+	}
+	q.outliers = tensor.Outliers{Channels: channels, Weights: make([]float32, len(channels)*rows)}
+
+	filter, done := make([]float32, cols), 0
 	each := min(max(quantizePiece/cols/tensor.Int8Block, 1)*tensor.Int8Block, eng.Threads()*tensor.Int8Block, rows)
-	return m, pieces(t, each*cols, func(piece []float32) {
+	return pieces(t, each*cols, func(piece []float32) {
 		for at := 0; at < len(piece) && taps > 1; at += cols {
 			copy(filter, piece[at:])
 			eng.Transpose(piece[at:][:cols], filter, cols/taps, taps)
 		}
-		eng.QuantizeInt8(m, piece, done, len(piece)/cols)
+		if !hasMatrix {
+			eng.QuantizeInt8(q.matrix, piece, done, len(piece)/cols)
+		}
+
+		for i, channel := range channels {
+			for r := range len(piece) / cols {
+				q.outliers.Weights[i*rows+done+r] = piece[r*cols+channel]
+			}
+		}
 		done += len(piece) / cols
 	})
 }
 
-// Quantize makes the int8 form of the parameters that have one. It must follow every change of their
-// values. Those of Plan.Start are quantized once, so only the first call reads files and can fail.
-func (s *Store) Quantize(eng *tensor.Engine) (err error) {
+// Quantize makes the int8 form of the parameters that have one. It must follow every change of their values or
+// outlier channels. It remembers those of Plan.Start with their first channels, so a return to them reads no file and cannot fail.
+func (s *Store) Quantize(eng *tensor.Engine) error {
 	for j, p := range s.Plan.Params {
 		if !p.Int8 {
 			continue
 		}
+
 		t := s.Tensor("", j)
 		initial := p.Shared && sameNumbers(t, s.Plan.Start[p.FullName])
-		if s.Int8[j] = s.initialInt8[j]; initial && s.Int8[j] != nil {
-			continue
+		var q quantized
+		if initial {
+			q = s.initial[j]
 		}
-		if s.Int8[j], err = quantize(eng, t); err != nil {
+		if err := q.complete(eng, t, s.Outliers[j].Channels); err != nil {
 			return err
 		}
-		if initial {
-			s.initialInt8[j] = s.Int8[j]
+
+		s.Int8[j], s.Outliers[j] = q.matrix, q.outliers
+		if initial && s.initial[j].outliers.Channels == nil {
+			s.initial[j] = q
 		}
 	}
 	return nil

@@ -21,6 +21,7 @@ type Spec struct {
 	Lanes, GlobalBatch                  int
 	GradientBits                        int
 	Tested, InTurns, Exact, Int8, Mixed bool
+	OutlierChannels                     bool
 }
 
 // Recipe is nn.FittedRecipe without the recipe itself.

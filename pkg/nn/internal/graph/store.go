@@ -17,8 +17,10 @@ type Store struct {
 	Buffers [][]float32 // per Plan.Buffers
 
 	// Int8 has, per Plan.Params, the quantized form that layers read instead of the values: see Quantize.
-	Int8, initialInt8 []*tensor.Int8Matrix
-	streams           []Stream // per Plan.Params: the values of those that stay in their file
+	Int8     []*tensor.Int8Matrix
+	Outliers []tensor.Outliers // per Plan.Params; variants share the slice
+	initial  []quantized       // per Plan.Params: the form of Plan.Start
+	streams  []Stream          // per Plan.Params: the values of those that stay in their file
 
 	// Packed has, per Plan.Params, a copy of the values for the forward product, or nil.
 	Packed []*tensor.Packed
@@ -30,14 +32,20 @@ type Store struct {
 
 // NewStore returns a store of the tensors of a model file, without copying them.
 func NewStore(plan *Plan, tensors []Tensor) (*Store, error) {
-	found, err := MatchTensors(plan.Tensors(), tensors)
+	found, err := MatchTensors(plan.Tensors(), slices.DeleteFunc(slices.Clone(tensors), isOutlierTensor))
+	if err != nil {
+		return nil, err
+	}
+	channels, err := plan.Precision().ReadChannels(tensors)
 	if err != nil {
 		return nil, err
 	}
 	if err := plan.loadStreams(found); err != nil {
 		return nil, err
 	}
+
 	s := emptyParameters(plan)
+	s.SetChannels(channels)
 	for j, p := range plan.Params {
 		s.set(j, p.readable(found[p.FullName]))
 	}
@@ -56,6 +64,7 @@ func (s *Store) For(plan *Plan) (*Store, error) {
 	other, err := NewStore(plan, s.Tensors())
 	if err == nil {
 		copy(other.Int8, s.Int8)
+		copy(other.Outliers, s.Outliers)
 		copy(other.Packed, s.Packed)
 	}
 	return other, err
@@ -83,7 +92,7 @@ func InitialStore(eng *tensor.Engine, plan *Plan) (*Store, error) {
 func emptyParameters(plan *Plan) *Store {
 	n := len(plan.Params)
 	return &Store{Plan: plan, Values: make([][]float32, n), BF16: make([][]uint16, n), Buffers: make([][]float32, len(plan.Buffers)),
-		Int8: make([]*tensor.Int8Matrix, n), initialInt8: make([]*tensor.Int8Matrix, n), streams: make([]Stream, n),
+		Int8: make([]*tensor.Int8Matrix, n), Outliers: make([]tensor.Outliers, n), initial: make([]quantized, n), streams: make([]Stream, n),
 		Packed: make([]*tensor.Packed, n)}
 }
 
@@ -97,11 +106,12 @@ func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
 }
 
 // Variant returns a store with trained parameters of its own and the given buffers. It shares
-// the frozen parameters of s.
+// the frozen parameters and the outlier channels of s.
 func (s *Store) Variant(mem *tensor.Arena, buffers []float32) *Store {
 	v := emptyParameters(s.Plan)
 	v.sliceParams(mem.Float32(s.Plan.Trained))
 	v.sliceBuffers(buffers)
+	v.Outliers = s.Outliers
 	v.UseFrozen(s)
 	return v
 }
@@ -226,9 +236,9 @@ func (s *Store) Load(to, from []Tensor) error {
 }
 
 // Tensors is that of nn.Parameters.
-func (s *Store) Tensors() []Tensor { return s.Named("", true) }
+func (s *Store) Tensors() []Tensor { return append(s.Named("", true), s.OutlierTensors()...) }
 
-// Named returns Tensors with a prefix before their names, with or without the frozen parameters.
+// Named returns the parameters and buffers with a prefix before their names, with or without the frozen parameters.
 func (s *Store) Named(prefix string, frozen bool) (all []Tensor) {
 	s.Plan.eachTensor(func(j int) {
 		if frozen || s.Plan.Params[j].Factor > 0 {

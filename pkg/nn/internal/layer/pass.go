@@ -98,6 +98,11 @@ func (p *Pass) quantized(j int) *tensor.Int8Matrix { return p.v.Int8[p.v.Node.Pa
 // gemm is Engine.Gemm with parameter j as B, which may be stored as bfloat16 or int8, or packed.
 // It is GemmMixed or GemmInt8Mixed during training in mixed precision.
 func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
+	if watch := p.v.Room.WatchInput; watch != nil && *p.v.Err == nil { // after an error, a is undefined
+		watch(p.v.Node.Params[j], a[:g.M*g.K])
+	}
+
+	g.Outliers = &p.v.Outliers[p.v.Node.Params[j]]
 	if b := p.quantized(j); b != nil && p.v.MixedInt8 {
 		p.Engine().GemmInt8Mixed(c, a, b, g)
 	} else if b != nil {

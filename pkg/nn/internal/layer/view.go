@@ -31,6 +31,7 @@ type View struct {
 	Values, Buffers [][]float32
 	BF16            [][]uint16
 	Int8            []*tensor.Int8Matrix
+	Outliers        []tensor.Outliers
 	Packed          []*tensor.Packed
 	Grads           []tensor.Grad
 
@@ -73,6 +74,8 @@ type Room struct {
 	Offsets  []int // memory for View.Offsets
 	// Kept is what a loss keeps from batch to batch.
 	Kept any
+	// WatchInput, unless it is nil, sees the rows that a forward pass multiplies by a matrix of the model.
+	WatchInput func(param int, rows []float32)
 
 	packed     tensor.Packed
 	frame      autodiff.Frame

@@ -105,6 +105,7 @@ class File:
                 (length,) = struct.unpack("<Q", file.read(8))
                 header = json.loads(file.read(min(length, path.stat().st_size)))
                 self.metadata: dict[str, str] = header.pop("__metadata__", {})
+                header.pop("lockstep.outlier_channels", None)  # not a weight
                 self.entries = {name: entry for name, entry in header.items() if entry["dtype"] == "F32"}
             except (struct.error, ValueError, AttributeError, TypeError, KeyError):
                 raise Error(f"{path} is not a safetensors file; name a model that lockstep has trained") from None

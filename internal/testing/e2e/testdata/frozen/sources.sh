@@ -160,3 +160,5 @@ freeze continued 'data: {train: texts.csv, columns: {reply: ignore, score: ignor
 
 # From release 0.8 on.
 short colour 'data: {format: images, train: photos, size: 16}' "${pixels[@]}" 'augment: [{colour: {brightness: 0.2, contrast: 0.2, saturation: 0.2}}]'
+short outliers-lora "$chats" 'model: {pretrained: wider-llama}' 'precision: mixed'
+short outliers-full "$chats" 'model: {pretrained: wider-llama, mode: full}' 'precision: mixed'

@@ -1,0 +1,41 @@
+package resolve_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
+	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 32, false)
+	for _, c := range []struct {
+		name, root, text, sets string
+		want                   int
+	}{
+		{"LoRA", wide, tunedLlama, "", 10},
+		{"full", wide, tunedLlama, "model.mode=full", 10},
+		{"int8", wide, tunedLlama, "precision=int8", 10},
+		{"opted out", wide, tunedLlama, "edition=9", 9},
+		{"float32", wide, tunedLlama, "precision=float32", 9},
+		{"narrow", narrow, tunedLlama, "precision=mixed", 9},
+		{"from scratch", wide, ownGPT, "scale.machines=2", 9},
+		{"trial of an old search", wide, string(defaults.Mark{Version: defaults.Release07}.AddTo([]byte(tunedLlama))), "", 9},
+	} {
+		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
+		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != is10 || j.Plan.HasOutlierChannels() != is10 {
+			t.Errorf("%s: want edition %d, got\n%s", c.name, c.want, j.Spec.Canonical())
+		}
+
+		for _, text := range [][]byte{j.Spec.Canonical(), resolve.Text(j.Spec)} {
+			stored, err := job.Decode("stored.yaml", text, nil)
+			noError(t, err)
+			if again := resolveScaled(t, c.root, stored).Spec.Canonical(); !bytes.Equal(again, j.Spec.Canonical()) {
+				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, text, again)
+			}
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// sampleText is what a language model reads for the comparison with its export.
+const sampleText = "The library opens at nine, but the first readers were waiting on the steps long before that. One of them " +
+	"wanted to know why the river freezes later than the lake. The librarian thought for a moment, climbed to the second floor, " +
+	"and came back with three books and a map from 1924. \"Moving water mixes,\" she said, \"so all of it has to cool down " +
+	"before any ice can form.\" He thanked her, found a table by the window, and read until it was dark outside."
+
+// ExportDifference measures how far the outputs of a model in int8 are from those of its exports, which have the
+// original weights, and says so in a sentence. It returns "" for a model in float32. A language model reads a paragraph of
+// English, any other a random record. The first call loads the original weights for a moment, if they fit into memory.
+func (m *Model) ExportDifference() string {
+	if m.parts.Plan.Int8Weights() == 0 {
+		return ""
+	}
+
+	m.measured.Do(func() {
+		var err error
+		if m.exportDifference, err = m.compareWithFloat32(); err != nil {
+			m.exportDifference = fmt.Sprintf("The difference was not measured: %v.", err)
+		}
+		machine.Reclaim(4 * float64(m.parts.Plan.Int8Weights()))
+	})
+	return m.exportDifference
+}
+
+func (m *Model) compareWithFloat32() (string, error) {
+	if 4*float64(m.parts.Plan.Int8Weights()) > freeMemory()*3/4 {
+		return "", errors.New("the original weights may not fit into memory")
+	}
+	plan, err := m.parts.planIn(Float32)
+	if err != nil {
+		return "", err
+	}
+	original, err := nn.NewParameters(plan, m.weights())
+	if err != nil {
+		return "", err
+	}
+
+	record, tokens, err := m.sampleRecord()
+	if err != nil {
+		return "", err
+	}
+	want, err := m.outputOf(original, record, tokens)
+	if err != nil {
+		return "", err
+	}
+	got, err := m.outputOf(m.pool.params, record, tokens)
+	if err != nil {
+		return "", err
+	}
+
+	if tokens == 0 {
+		return fmt.Sprintf("On a random record, the outputs differ by %.2f %% of their norm.", 100*relativeDistance(got, want)), nil
+	}
+	divergence, same := compareLogits(got, want, len(want)/tokens)
+	return fmt.Sprintf("On a sample text, the KL divergence is %.2g per token, and the likeliest token is the same at %d of %d positions.",
+		divergence/float64(tokens), same, tokens), nil
+}
+
+// sampleRecord returns the record of the comparison and, for a language model, its number of tokens.
+func (m *Model) sampleRecord() (*nn.Batch, int, error) {
+	p, err := m.prompter()
+	if err != nil {
+		return nil, 0, err
+	}
+	if p == nil {
+		return m.parts.Plan.RandomRecord(-1), 0, nil // not one of those that chose the outlier channels
+	}
+
+	text := p.Text(sampleText)
+	text = text[:min(len(text), m.contextLength())]
+	return &nn.Batch{Inputs: []nn.Column{{I32: text, Offsets: []int{0, len(text)}}}}, len(text), nil
+}
+
+// outputOf applies some weights to the result of sampleRecord.
+func (m *Model) outputOf(params *nn.Parameters, record *nn.Batch, tokens int) (y []float32, err error) {
+	if tokens > 0 {
+		if params, err = params.WithLength(tokens); err != nil {
+			return nil, err
+		}
+	}
+
+	err = m.pool.lend(func(r *runner) error {
+		e, err := nn.NewExecutor(r.engine, params, 1, 1)
+		if err != nil {
+			return err
+		}
+		y, err = e.Predict(record, 1)
+		return err
+	})
+	return y, err
+}
+
+// relativeDistance returns |got - want| / |want|.
+func relativeDistance(got, want []float32) float64 {
+	var distance, norm float64
+	for i, x := range want {
+		distance = math.Hypot(distance, float64(got[i]-x))
+		norm = math.Hypot(norm, float64(x))
+	}
+	return distance / max(norm, math.SmallestNonzeroFloat32)
+}
+
+// compareLogits returns the sum of KL(want || got) over rows of logits, and the number of rows with the same likeliest class.
+func compareLogits(got, want []float32, classes int) (divergence float64, same int) {
+	for at := 0; at < len(want); at += classes {
+		p, q := want[at:][:classes], got[at:][:classes]
+		if slices.Index(p, slices.Max(p)) == slices.Index(q, slices.Max(q)) {
+			same++
+		}
+
+		totalP, totalQ := logSumExp(p), logSumExp(q)
+		for i := range p {
+			logP, logQ := float64(p[i])-totalP, float64(q[i])-totalQ
+			divergence += float64(math.Exp(logP) * (logP - logQ))
+		}
+	}
+	return divergence, same
+}
+
+func logSumExp(logits []float32) float64 {
+	top, sum := float64(slices.Max(logits)), 0.0
+	for _, x := range logits {
+		sum += math.Exp(float64(x) - top)
+	}
+	return top + math.Log(sum)
+}
