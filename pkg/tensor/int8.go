@@ -3,6 +3,7 @@ package tensor
 import (
 	"math"
 	words "math/bits"
+	"slices"
 	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -40,6 +41,8 @@ func NewInt8Matrix(rows, cols int) *Int8Matrix {
 	if size >= largePage {
 		machine.PreferLargePages(w.tiles)
 	}
+	machine.Interleave(slices.Clip(w.tiles))
+
 	for j := range w.colFactors {
 		w.colFactors[j] = bentSign(j)
 	}

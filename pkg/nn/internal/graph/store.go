@@ -3,6 +3,7 @@ package graph
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
@@ -100,6 +101,7 @@ func emptyParameters(plan *Plan) *Store {
 func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
 	s := emptyParameters(plan)
 	s.sliceParams(mem.Float32(plan.Size - plan.shared))
+	machine.Interleave(s.Flat)
 	s.sliceBuffers(mem.Float32(plan.BufferSize))
 	s.share(plan.Start)
 	return s
