@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -137,7 +136,7 @@ func (r *accuracyRun) variant(weights []nn.Tensor, change func(*nn.Spec)) (*nn.T
 	change(&spec)
 	plan, err := nn.NewPlan(spec, r.Plan.Input())
 	if err == nil {
-		plan, err = plan.StartFrom(slices.DeleteFunc(slices.Clone(weights), isOutlierTensor))
+		plan, err = plan.StartFrom(weights)
 	}
 	if err != nil {
 		return nil, err

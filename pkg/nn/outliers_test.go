@@ -106,6 +106,28 @@ func TestAModelKeepsItsOutlierChannels(t *testing.T) {
 	})
 }
 
+func TestWeightsMoveBetweenEditions(t *testing.T) {
+	rest := [][]any{l("dense", "units", 128), l("silu"), l("dense", "units", 64)}
+	with, without := outlierPlan(t, rest, nil), outlierPlan(t, rest, func(s *Spec) { s.OutlierChannels = false })
+	for _, plans := range [][2]*Plan{{with, without}, {without, with}, {with, with}} {
+		tensors := newTrainer(t, plans[0], 8, 2).ParamTensors()
+		tensors[0].F32[0] = 0.125
+
+		started := newTrainer(t, succeeded(plans[1].StartFrom(tensors))(t), 8, 2)
+		loaded := newTrainer(t, plans[1], 8, 2)
+		if err := loaded.SetParams(tensors); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, trainer := range []*Trainer{started, loaded} {
+			got := trainer.ParamTensors()
+			if last := got[len(got)-1].Name; got[0].F32[0] != 0.125 || (last == OutlierTensor) != (plans[1] == with) {
+				t.Errorf("the first weight is %g, and the last tensor %s", got[0].F32[0], last)
+			}
+		}
+	}
+}
+
 // The digests are those of edition 10, and never change.
 func TestOutlierChannelsHaveOneResult(t *testing.T) {
 	digests := map[string]string{"head": "0627ffe7dffe", "lora": "aee06905506a", "trained": "d695576deddd", "attention": "111564f05495"}

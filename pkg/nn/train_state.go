@@ -73,9 +73,10 @@ func (t *Trainer) model() *graph.Store {
 func (t *Trainer) ParamTensors() []Tensor { return t.model().Tensors() }
 
 // SetParams copies the tensors of a model file into the parameters. The names and shapes
-// must be exactly those of ParamTensors; otherwise nothing changes.
+// must be exactly those of ParamTensors; otherwise nothing changes. Only the OutlierTensor is optional:
+// without it the trainer keeps its channels, and a trainer without channels ignores it.
 func (t *Trainer) SetParams(from []Tensor) error {
-	err := t.load(t.params.Tensors(), from)
+	err := t.load(t.params.Tensors(), t.params.MatchOutliers(from))
 	if err == nil {
 		t.opt.RestartAverage()
 	}

@@ -148,3 +148,16 @@ func (s *Store) OutlierTensors() []Tensor {
 	}
 	return []Tensor{{Name: OutlierTensor, Shape: []int{len(all) / outlierChannels, outlierChannels}, F32: all}}
 }
+
+// MatchOutliers returns the tensors of a model with an OutlierTensor exactly if the store has one, so that
+// weights can move between editions and precisions.
+func (s *Store) MatchOutliers(tensors []Tensor) []Tensor {
+	own := s.OutlierTensors()
+	switch {
+	case own == nil:
+		return slices.DeleteFunc(slices.Clone(tensors), isOutlierTensor)
+	case !slices.ContainsFunc(tensors, isOutlierTensor):
+		return slices.Concat(tensors, own)
+	}
+	return tensors
+}

@@ -54,6 +54,8 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 	for _, t := range tensors {
 		want, ok := shapeOf[t.Name]
 		switch {
+		case isOutlierTensor(t): // a new training chooses its own channels
+			continue
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
 		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !holds(t, shapes.Size(want)):
