@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
@@ -149,7 +150,7 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	// A file that names its reader also states its rules, which earlier releases refuse.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
-	case spec.Net.OutlierChannels: // 0.7 would only report an unknown field or tensor
+	case spec.Net.OutlierChannels || edition.OutlierChannels.In(spec.Edition): // 0.7 would only report an unknown field or tensor
 		return "0.8"
 	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")): // 0.6 quantizes these tensors
 		return "0.7"

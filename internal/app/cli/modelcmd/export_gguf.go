@@ -63,7 +63,7 @@ func (u modelUse) int8Notes(ctx context.Context, streamed model.Parts) []string 
 		return nil
 	}
 	const bytesPerWeight = 8 // in int8 and in float32, with a margin
-	if bytesPerWeight*float64(plan.Int8Weights()) > float64(machine.Memory()) {
+	if memory := machine.Memory(); memory > 0 && bytesPerWeight*float64(plan.Int8Weights()) > float64(memory) {
 		return []string{int8Note + " Memory is too small to measure the difference."}
 	}
 
