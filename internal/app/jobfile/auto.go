@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -161,9 +162,9 @@ func (a *Auto) appendSplits(text []byte, data source) []byte {
 	switch split := SplitBy(a.Group, a.SplitTime); {
 	case len(split) == 0:
 	case data.test == nil:
-		split["fraction"], data.test = 0.2, split
+		split["fraction"], data.test = defaults.Newest.Table().TestFraction, split
 	default:
-		split["fraction"], data.validation = 0.1, split
+		split["fraction"], data.validation = defaults.Newest.Table().ValidationFraction, split
 	}
 	text = appendField(text, "  train", data.train, true)
 	text = appendField(text, "  test", data.test, data.test != nil)
