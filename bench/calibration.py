@@ -66,7 +66,7 @@ def run(folder: Path, name: str, command: list[str]) -> float:
     if not done.exists():
         start = sum(os.times()[2:4])
         with log.open("w") as out:
-            process = subprocess.run([*command, "--threads", "1"], cwd=folder, stdout=out, stderr=out)
+            process = subprocess.run([*command, "--threads", "1"], check=False, cwd=folder, stdout=out, stderr=out)
         if process.returncode != 0:
             raise SystemExit(f"{name} has failed: see {log}")
         done.write_text(str(sum(os.times()[2:4]) - start))
