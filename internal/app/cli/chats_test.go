@@ -75,7 +75,7 @@ func TestFormattedChats(t *testing.T) {
 
 func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
 	tier.From(t, tier.CI)
-	const other, closed = "with other markup", "use `--set data.enable_thinking=true`"
+	const other, closed = "with other markup", "use `data.enable_thinking: true`"
 	for _, c := range []struct{ family, text, want string }{
 		{"qwen3", askedInChatML + "b", ""},
 		{"smollm2", askedInChatML + "b", ""},
