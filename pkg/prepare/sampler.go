@@ -63,7 +63,7 @@ func (j *Job) checkBatchSizes(sizes []int) error {
 		return nn.Error{Path: field, Msg: fmt.Sprintf("%s has %d records, but the loss is defined only for batches of %v; %s, or add that size to %s",
 			what, records, sizes, advice, draft.BatchLossField)}
 	}
-	drop, enlarge := "use " + remedy.Set("drop_last", true), "give it at least global_batch records"
+	drop, enlarge := "use "+remedy.Set("drop_last", true), "give it at least global_batch records"
 	steps, _ := j.Length()
 	return cmp.Or(
 		check(j.Train, 0, "global_batch", "a training batch", "use such a global_batch with at least as many records"),
