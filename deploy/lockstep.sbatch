@@ -77,8 +77,9 @@ train() {
 	done
 	id=$("$lockstep" jobs --json | grep -o '"id": *"[^"]*"' | head -1 | cut -d'"' -f4) || true
 	[ -n "$id" ] || id=$("$lockstep" submit "$@")
-	"$lockstep" watch "$id"
-	"$lockstep" download "$id" --out "$state.safetensors"
+	# The coordinator ends with this script, and not every site kills the processes that a job leaves behind.
+	"$lockstep" watch "$id" --reconnect-timeout 5m
+	"$lockstep" download "$id" --reconnect-timeout 5m --out "$state.safetensors"
 }
 train "$@" & # in the background, so that signals are handled at once
 train_pid=$!

@@ -142,7 +142,8 @@ func (r randomRuns) submitTwice(ctx context.Context, dir string) (cells string, 
 	known := map[string]bool{}
 	newFiles(data, known)
 	for _, seed := range []string{"seed=1", "seed=2"} {
-		submit := r.command(ctx, dir, "submit", "--set", seed, "--upload", "always", "--watch", "--coordinators", cluster.Coordinators()[0])
+		submit := r.command(ctx, dir, "submit", "--set", seed, "--upload", "always", "--watch",
+			"--reconnect-timeout", "1m", "--coordinators", cluster.Coordinators()[0])
 		submit.Env = append(submit.Env, secure.Environ(cluster.Security())...)
 		if err := submit.Run(); err != nil {
 			return "", err

@@ -71,7 +71,7 @@ func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) erro
 	watching, ended := context.WithCancel(ctx)
 	polled := make(chan error)
 	go func() { polled <- r.poll(watching, d, s.submitted.Steps, s.cores) }()
-	out, err := output(d.client(ctx, "watch", job, "--json"))
+	out, err := output(d.client(ctx, "watch", job, "--json", "--reconnect-timeout", "1m"))
 	r.succeeded = time.Now()
 	ended()
 	if err = errors.Join(err, <-polled); err != nil {
