@@ -13,7 +13,7 @@ import (
 )
 
 // CoerceRemedy ends the warning about invalid values.
-const CoerceRemedy = "list the column in data.coerce to take them as missing"
+const CoerceRemedy = "list the column in coerce to take them as missing"
 
 // Config describes the table that a Profiler is given.
 type Config struct {
