@@ -10,7 +10,7 @@ import (
 
 // How a Reconcile adds named datasets.
 
-// dataTrace is what a Memo says about a version of a dataset. Of one that was removed it has only the number.
+// dataTrace records a version of a dataset in a Memo. A removed version has only its number.
 type dataTrace struct {
 	Name    string      `json:"name"`
 	Version DataVersion `json:"version"`

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Mark says which defaults a job gets, and whether it has them already. The zero value is that of an unmarked job.
+// Mark says which defaults a job gets, and whether it has them already. An unmarked job has the zero value.
 //
 // In a job file it is a comment, because workers and coordinators of release 0.7 refuse unknown fields.
 type Mark struct {

@@ -30,7 +30,7 @@ const (
 type Job struct {
 	// Kinds has the kinds of its layers, operations, losses and optimizer.
 	Kinds map[string]bool
-	// Format is that of its data; csv for all tables.
+	// Format names the format of its data: csv for all tables.
 	Format string
 	Lanes  int
 

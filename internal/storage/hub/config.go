@@ -16,7 +16,7 @@ type Config struct {
 	CacheDir  string // the folder that holds the models--* folders
 	Endpoint  string // the URL of the hub; default https://huggingface.co
 	Token     string // an access token; it is sent to Endpoint only
-	FromLogin bool   // Token is that of `hf auth login`, and not of HF_TOKEN
+	FromLogin bool   // Token comes from `hf auth login`, not from HF_TOKEN
 	Offline   bool   // use the cache and make no request
 
 	Attempts        int           // consecutive failures without progress that end a download; default 5
