@@ -41,7 +41,7 @@ def main() -> None:
     optimizer = torch.optim.AdamW(model.parameters(), 1e-4, fused=True)
     print(f"{sum(lengths) / len(lengths):.0f} tokens on average")
     for name, fill in (("the job", 0.8), ("the job, if it computed its padding", 0)):
-        with tempfile.TemporaryDirectory() as folder, mock.patch("lockstep.torch._lengths._MAX_FILL", fill):
+        with tempfile.TemporaryDirectory() as folder, mock.patch("lockstep.torch._feed._lengths._MAX_FILL", fill):
             job = lockstep.torch.save(folder, model, loader, optimizer=optimizer, epochs=1)
             print(f"| {name} | {(seconds(job, 3) - seconds(job, 1)) / 2:.1f} |")
     for _ in range(2):  # the first warms up

@@ -15,8 +15,8 @@ import torch
 from cluster import run
 from torch import Tensor
 
-from lockstep.torch._graph import Layer, Traced, of_weight, stored
-from lockstep.torch._operators import Lowering
+from lockstep.torch._lower._graph import Layer, Traced, of_weight, stored
+from lockstep.torch._lower._operators import Lowering
 from lockstep.torch._weights import File, Weight, write
 
 

@@ -16,7 +16,7 @@ import lockstep
 import lockstep.torch
 from lockstep.torch import _weights
 from lockstep.torch._epochs import Epoch, Epochs
-from lockstep.torch._schedule import Schedule
+from lockstep.torch._recipe._schedule import Schedule
 
 
 class Script:

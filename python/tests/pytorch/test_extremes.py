@@ -13,7 +13,8 @@ from sweep import Case, compute, differences
 from torch import Tensor
 from torch.nn import functional as F
 
-from lockstep.torch import _operators, _random
+from lockstep.torch._lower import _operators
+from lockstep.torch._lower.rules import _noise
 
 aten = torch.ops.aten
 Functions = dict[str, Callable[..., Tensor]]
@@ -268,7 +269,7 @@ def test_agrees_with_pytorch(name: str, swept: Any) -> None:
 
 
 def test_every_rule_has_a_case(swept: Any) -> None:
-    assert not sorted(set(_operators.RULES) - swept[1] - set(_random.RULES))  # test_random.py has those
+    assert not sorted(set(_operators.RULES) - swept[1] - set(_noise.RULES))  # test_random.py has those
 
 
 def test_constants_are_not_quantized() -> None:

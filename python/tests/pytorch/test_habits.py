@@ -13,9 +13,9 @@ from torch.optim import lr_scheduler as lr
 from torch.utils.data import ConcatDataset, DataLoader, Dataset, Subset
 
 import lockstep.torch
-from lockstep.torch._capture import Step
-from lockstep.torch._reference import seeded_loss
-from lockstep.torch._schedule import Schedule
+from lockstep.torch._capture._export import Step
+from lockstep.torch._compare._reference import seeded_loss
+from lockstep.torch._recipe._schedule import Schedule
 
 X = torch.arange(48.0).view(4, 4, 3).sin()
 

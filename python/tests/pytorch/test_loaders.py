@@ -25,7 +25,7 @@ from tqdm import tqdm
 import lockstep
 import lockstep.torch
 from lockstep import _scratch
-from lockstep.torch import _data, _reading
+from lockstep.torch._feed import _arrays, _reading
 from lockstep.torch._training import Training
 
 X = torch.arange(66.0).view(22, 3).sin()
@@ -144,7 +144,7 @@ def test_records_that_are_batches() -> None:
 
 
 def test_distinct_integers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_data, "_MAX_VALUES", 2)
+    monkeypatch.setattr(_arrays, "_MAX_VALUES", 2)
     assert read([torch.arange(-1, 99)]).train.integers == {"x": {-1, 0, 98}}
 
 

@@ -10,7 +10,7 @@ from torch.nn import functional as F
 from torch.utils.data import TensorDataset
 
 import lockstep.torch
-from lockstep.torch import _random
+from lockstep.torch._lower.rules import _noise
 
 pytestmark = pytest.mark.filterwarnings("ignore:in eval mode", "ignore:data.target")
 
@@ -51,7 +51,7 @@ class Counter(nn.Module):
 
 
 def test_every_rule_draws_as_pytorch_does() -> None:
-    assert set(_random.RULES) <= set(DRAWS)
+    assert set(_noise.RULES) <= set(DRAWS)
     torch.manual_seed(0)
     module, data = Counter(), TensorDataset(torch.ones(100, 500), torch.zeros(100))
     optimizer = torch.optim.SGD(module.parameters(), 1)

@@ -13,8 +13,8 @@ from torch.utils.data import TensorDataset
 
 import lockstep
 import lockstep.torch
-from lockstep.torch._schedule import Schedule
-from lockstep.torch._table import tables
+from lockstep.torch._recipe._schedule import Schedule
+from lockstep.torch._recipe._table import tables
 
 
 def groups(module: nn.Sequential, **own: Any) -> list[dict[str, Any]]:

@@ -2,10 +2,10 @@
 
     lockstep.torch.fit(module, loader, loss=nn.CrossEntropyLoss(), optimizer=optimizer, epochs=5)
 
-The batches of the loader (_loader) are written as arrays (_reading), whose padding the job skips (_lengths, _packing).
-torch.export captures the module and the loss (_capture). The graph runs on one traced record (_lower), where a table of
-operators (_operators) builds layers. Those become an ordinary job (_network, _job), of which one step is compared with
-PyTorch (_compare). docs/guides/pytorch.md in the repository is the manual.
+The folders are the stages. torch.export captures the module and the loss (_capture). The graph runs on one traced record,
+where a table of operators builds layers (_lower). With the optimizer and its schedule (_recipe) those become an ordinary
+job (_job), of which one step is compared with PyTorch (_compare). The job then gets the batches of the loader (_feed).
+docs/guides/pytorch.md in the repository is the manual.
 """
 
 try:

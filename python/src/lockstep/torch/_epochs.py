@@ -12,10 +12,10 @@ from torch import Tensor, nn
 from lockstep._errors import Error
 from lockstep._train import Supervisor
 from lockstep._warnings import warn
-from lockstep.torch._layout import checksum
-from lockstep.torch._loader import parts_of
-from lockstep.torch._modes import in_modes, modes_of
-from lockstep.torch._schedule import Schedule, settings_of
+from lockstep.torch._capture._modes import in_modes, modes_of
+from lockstep.torch._feed._layout import checksum
+from lockstep.torch._feed._loader import parts_of
+from lockstep.torch._recipe._schedule import Schedule, settings_of
 from lockstep.torch._weights import File, named_tensors
 
 _ROUNDING = 2e-6  # of a loss

@@ -15,12 +15,12 @@ from lockstep._model import Model
 from lockstep._scratch import scratch
 from lockstep._train import supervised
 from lockstep._warnings import warn
-from lockstep.torch._capture import Loss
+from lockstep.torch._capture._export import Loss
 from lockstep.torch._epochs import Callback, Epochs
+from lockstep.torch._feed._loader import Data
+from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._job import JOB_FILE, Job
-from lockstep.torch._loader import Data
-from lockstep.torch._optimizer import mark_used
-from lockstep.torch._randomness import snapshot
+from lockstep.torch._recipe._optimizer import mark_used
 from lockstep.torch._training import SchedulerStep, StepFunction, Training
 from lockstep.torch._weights import LOSS, File, named_tensors
 

@@ -15,21 +15,24 @@ from torch.export import ExportedProgram
 from lockstep._errors import Error, InvalidJob
 from lockstep._scratch import scratch
 from lockstep._warnings import warn
-from lockstep.torch import _compare, _inspection, _overrides, _packing, _weights
-from lockstep.torch._batch import Sizes
-from lockstep.torch._capture import FunctionStep, Step, capture, has_one_size, origin, sample_for
-from lockstep.torch._data import Arrays
-from lockstep.torch._lengths import Lengths
-from lockstep.torch._loss import BuiltIn
-from lockstep.torch._lower import lower
-from lockstep.torch._modes import in_modes, modes_of, switch_parts
-from lockstep.torch._network import Network, ordered
-from lockstep.torch._operators import name_of
-from lockstep.torch._optimizer import Optimizer, check_optimizer
-from lockstep.torch._randomness import job_seed
-from lockstep.torch._reading import Splits
-from lockstep.torch._reference import reference, restored, seeded_loss
-from lockstep.torch._schedule import Schedule, plain_optimizer
+from lockstep.torch import _weights
+from lockstep.torch._capture import _inspection
+from lockstep.torch._capture._batch import Sizes
+from lockstep.torch._capture._export import FunctionStep, Step, capture, has_one_size, origin, sample_for
+from lockstep.torch._capture._modes import in_modes, modes_of, switch_parts
+from lockstep.torch._compare import _overrides, _step
+from lockstep.torch._compare._reference import reference, restored, seeded_loss
+from lockstep.torch._feed._arrays import Arrays
+from lockstep.torch._feed._lengths import Lengths
+from lockstep.torch._feed._reading import Splits
+from lockstep.torch._feed._seeds import job_seed
+from lockstep.torch._lower import _packing
+from lockstep.torch._lower._loss import BuiltIn
+from lockstep.torch._lower._model import lower
+from lockstep.torch._lower._network import Network, ordered
+from lockstep.torch._lower._operators import name_of
+from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
+from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._training import Training
 from lockstep.torch._weights import Weight
 
@@ -129,7 +132,7 @@ class Job:
         if network.batch_sizes:
             self._check_batches(network.batch_sizes)
         for level in (0.5, 0.001, 0.999) if masks else (0.5,):
-            _compare.check_padding(self.step, self._data, len(self._sample[0]), self._tensors, level)
+            _step.check_padding(self.step, self._data, len(self._sample[0]), self._tensors, level)
         if network.lengths:
             with suppress(Error):  # zeros in place of the padding can also make the loss NaN
                 if self._difference(network, self._sample) is None:
@@ -145,7 +148,7 @@ class Job:
             if isinstance(self._training.changed().get(f"data.{name}"), float):
                 raise InvalidJob(f"overrides: data.{name} changes the last batch, whose size the loss needs; split the data, and give {name}=")
         if not self._data.shuffled:
-            with _compare.revealed(self._tensors):
+            with _step.revealed(self._tensors):
                 _inspection.check_order(self.step, self._sample, self._tensors)
         for name, split in list(self._data.arrays.items())[1:]:
             if self._sizes(split.records)[0] not in sizes:
@@ -183,12 +186,12 @@ class Job:
 
     def _difference(self, network: Network, records: list[torch.Tensor]) -> str | None:
         with self._sample_job(network, records, len(records[0])) as job:
-            return _compare.compare(_compare.gradients(job), self.step, records, self._tensors, self._trained)
+            return _step.compare(_step.gradients(job), self.step, records, self._tensors, self._trained)
 
     @contextmanager
     def _sample_job(self, network: Network, records: list[torch.Tensor], batch: int) -> Iterator[Path]:
         """Yield a job on some records, without randomness. Meanwhile the module has its weights."""
-        with scratch() as folder, _compare.revealed(self._tensors):
+        with scratch() as folder, _step.revealed(self._tensors):
             sample = Arrays(Path(folder, "train"), list(self._data.train.files), "")
             sample.append(records)
             sample.finish(sample.shapes)

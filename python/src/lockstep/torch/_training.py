@@ -11,7 +11,7 @@ from torch import nn, optim
 
 from lockstep._errors import InvalidJob
 from lockstep._program import as_flags
-from lockstep.torch._capture import Loss
+from lockstep.torch._capture._export import Loss
 
 StepFunction = Callable[[Any], Any]
 SchedulerStep = Literal["batch", "epoch"]

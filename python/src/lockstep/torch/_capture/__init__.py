@@ -1,0 +1,1 @@
+"""Captures a module and its loss as a graph of PyTorch operators."""

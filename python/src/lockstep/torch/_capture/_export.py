@@ -1,0 +1,294 @@
+"""Captures a module and its loss with torch.export, and says where in the user's code an operator is."""
+
+import contextlib
+import inspect
+import linecache
+import logging
+import os
+import traceback
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from io import StringIO
+from itertools import islice, takewhile
+from pathlib import Path
+from types import FrameType
+from typing import Any, NamedTuple
+
+import torch
+from torch import Tensor, nn
+from torch.export import Dim, ExportedProgram
+from torch.fx import Node
+from torch.fx.traceback import annotate, preserve_node_meta
+from torch.nn import functional
+from torch.overrides import TorchFunctionMode
+
+from lockstep._errors import InvalidJob
+from lockstep.torch._capture._calls import exportable, on_cpu
+from lockstep.torch._capture._fixed import Remedies, Repeat
+from lockstep.torch._private import (
+    DisableTorchFunction,
+    GuardOnDataDependentSymNode,
+    in_custom_function,
+    is_variable,
+    set_grad_enabled,
+    tree_leaves,
+    tree_map_only,
+    without_mask_detection,
+)
+
+Loss = Callable[[Any, Tensor], Tensor]
+
+DEPENDS_ON_DATA = "makes control flow or a shape depend on the data; use torch.where or a mask instead"
+
+ONE_SIZE = "works only for one size of the batch, as with a number in place of x.size(0), or with a loop over the records"
+
+HOOK = "a hook for gradients, which workers cannot run; remove it. The job's optimizer has fields for clipping"
+
+_LIBRARIES = (f"{Path(torch.__file__).parent}{os.sep}", f"{Path(__file__).parents[1]}{os.sep}", contextlib.__file__)
+
+
+class Origin(NamedTuple):
+    """Where an operator was called."""
+
+    line: str = ""  # of the user's source, for messages
+    in_module: bool = False  # and not in the loss
+    detached: bool = False  # in torch.no_grad
+    custom: bool = False  # in the forward pass of an autograd.Function
+    pinned: bool = False  # with fixed shapes: see _fixed
+
+
+class Step(nn.Module):
+    """The loss of a batch, whose last tensor is the target."""
+
+    def __init__(self, module: nn.Module, loss: Loss) -> None:
+        super().__init__()
+        self.module, self.loss = module, loss
+        self.remedies: Remedies | None = None  # during a capture
+        self._names = {id(parameter): name for name, parameter in self.named_parameters()}
+
+    def forward(self, *batch: Tensor) -> Tensor:
+        # A capture replaces the parameters in their modules, but a function may hold the originals.
+        present = dict(self.named_parameters(remove_duplicate=False))
+        mode = _Annotating(batch, self.remedies, {key: present[name] for key, name in self._names.items()})
+        mode.buffers = {id(buffer) for buffer in self.buffers()}
+        with mode:
+            loss = self._compute(batch, mode)
+        mode.check_size()
+        return loss
+
+    def _compute(self, batch: Sequence[Tensor], mode: "_Annotating") -> Tensor:
+        mode.in_module = True
+        output = self.module(*batch[:-1])
+        mode.in_module = False
+        return self.loss(output, batch[-1])
+
+
+class FunctionStep(Step):
+    """The loss that a function returns for the user's batch, or else the module. rebuild makes that batch of its tensors."""
+
+    def __init__(
+        self,
+        module: nn.Module,
+        function: Callable[[Any], Any] | None,
+        rebuild: Callable[[Sequence[Tensor]], Any],
+        optimizer: torch.optim.Optimizer,
+    ) -> None:
+        super().__init__(module, outside(module, optimizer))
+        self.function, self._rebuild = function, rebuild
+
+    def _compute(self, batch: Sequence[Tensor], mode: "_Annotating") -> Tensor:
+        given = self._rebuild(batch)
+        if self.function is not None:
+            return _loss_in(self.function(given))
+        if isinstance(given, Mapping):
+            return _loss_in(self.module(**given))
+        return _loss_in(self.module(given) if isinstance(given, Tensor) else self.module(*given))
+
+
+def outside(module: nn.Module, optimizer: torch.optim.Optimizer) -> nn.ParameterList:
+    """Return the parameters of an optimizer that a module lacks, such as a learned temperature."""
+    own = {id(parameter) for parameter in module.parameters()}
+    listed = [x for group in getattr(optimizer, "param_groups", ()) for x in group["params"]]
+    others = [x for x in listed if isinstance(x, nn.Parameter) and id(x) not in own]
+    if shapes := [list(x.shape) for x in others if x.requires_grad and x.squeeze().dim() > 1]:  # their modules' modes are unknown
+        raise InvalidJob(
+            f"optimizer: it trains a parameter of shape {shapes[0]} that the module lacks; "
+            "give all that is trained as one module, such as nn.ModuleList([encoder, decoder])"
+        )
+    return nn.ParameterList(others)
+
+
+def _loss_in(result: Any) -> Tensor:
+    result = result.get("loss") if isinstance(result, Mapping) else getattr(result, "loss", result)
+    if isinstance(result, tuple | list):
+        scalars = [x for x in result if isinstance(x, Tensor) and not x.dim() and x.requires_grad]
+        result = scalars[0] if len(scalars) == 1 else None
+    if not isinstance(result, Tensor) or any(is_variable(length) or length != 1 for length in result.shape):
+        raise InvalidJob("the step must return one number, the loss; give loss, or a step such as lambda batch: model(**batch).loss")
+    return result
+
+
+class _Annotating(TorchFunctionMode):
+    """Attaches their Origin to the nodes of a graph that is being captured. torch.export itself keeps only lines of forward methods."""
+
+    def __init__(self, batch: Sequence[Tensor], remedies: Remedies | None, parameters: Mapping[int, Tensor]) -> None:
+        super().__init__()
+        self._sizes, self._remedies, self._parameters = [x.shape[0] for x in batch], remedies, parameters
+        self.in_module, self._line, self._calls, self._pinning = False, "", 0, False
+        self.buffers: set[int] = set()  # the ids of those of the step
+
+    def __torch_function__(
+        self, function: Callable[..., Any], _: object, args: tuple[Any, ...] = (), options: dict[str, Any] | None = None
+    ) -> Any:
+        function, args, options = on_cpu(function, args, options or {})
+        if self._remedies is None:
+            if function is functional.batch_norm and options["training"] and args[1] is not None and id(args[1]) not in self.buffers:
+                raise InvalidJob("a batch norm outside the module updates its statistics; call eval() on a teacher, or add it to the module")
+            return function(*args, **options)
+        if function is set_grad_enabled:  # unrecorded, because the nodes of such a block would lose their annotations
+            with DisableTorchFunction():
+                return function(*args)
+        line = _line(traceback.walk_stack(inspect.currentframe()))
+        if function is Tensor.register_hook:
+            raise InvalidJob(f"the forward pass registers {HOOK}{line}")
+        if getattr(function, "__name__", "").endswith("pack_padded_sequence"):
+            raise InvalidJob(f"pack_padded_sequence is not supported; pass the padded batch, and select the outputs by length{line}")
+        if function is Tensor.__len__ and args[0].dim() and is_variable(args[0].shape[0]):
+            for frame, _number in islice(_users_frames(traceback.walk_stack(inspect.currentframe())), 1):
+                self._remedies.replace_len(frame.f_globals)
+        self._line = self._line or line
+        self.check_size()
+        self._line, self._calls = line, self._calls + 1
+        if any(id(x) in self._parameters for x in tree_leaves((args, options))):
+            args, options = tree_map_only(Tensor, lambda x: self._parameters.get(id(x), x), (args, options))
+        return self._record(self._remedies, function, args, options)
+
+    def _record(self, remedies: Remedies, function: Callable[..., Any], args: tuple[Any, ...], options: dict[str, Any]) -> Any:
+        custom, pinned = in_custom_function(), self._pinning or self._calls in remedies.pins
+        with annotate({"origin": Origin(self._line, self.in_module, not torch.is_grad_enabled() and not custom, custom, pinned)}):
+            if pinned:
+                result = remedies.pinned(partial(exportable, function), args, options, _overwrites(function))
+            else:
+                result = exportable(function, remedies.with_symbol(function, args, self._sizes[0]), options)
+        self._pinning |= pinned and isinstance(result, Tensor)
+        return result
+
+    def check_size(self) -> None:
+        """End a capture in which the size of the batch has become a number."""
+        if self._remedies is not None and not all(map(is_variable, self._sizes)):
+            self._remedies.escalate(self._calls)
+            remedy = "" if self._remedies.replaces else "; the last batch is shorter, so use drop_last"
+            raise InvalidJob(f"the module or the loss {ONE_SIZE}{remedy}{self._line}")
+
+
+def _overwrites(function: Callable[..., Any]) -> bool:
+    name = getattr(function, "__name__", "")
+    return name == "__setitem__" or (name.endswith("_") and not name.endswith("__"))
+
+
+def sample_for(step: Step, sample: Callable[[int], list[Tensor]], count: int, sizes: Sequence[int]) -> list[Tensor]:
+    """Return count records, or a whole batch if the step needs that. sizes are those of the batches in training."""
+    with contextlib.suppress(Exception):
+        if step(*(x.clone() for x in sample(count))).isfinite().all():
+            return sample(count)
+    step(*sample(max(sizes)))  # a mistake gets PyTorch's own error
+    try:
+        for size in set(sizes) - {max(sizes)}:
+            step(*sample(size))
+    except Exception as error:
+        raise InvalidJob(f"the module or the loss fails for the last batch, of {size} records; use drop_last: {_described(error)}") from error
+    return sample(max(sizes))
+
+
+def capture(step: Step, like: Sequence[Tensor], records: int, fixed: bool = False) -> ExportedProgram:
+    """Return a graph without mutations. The size of the batch is a symbol, but branches on it are those for this many records.
+
+    fixed means that all batches in training have that size.
+    """
+    with Remedies(records, fixed) as remedies:
+        step.remedies = remedies
+        remedies.callback(setattr, step, "remedies", None)
+        while True:
+            with contextlib.suppress(Repeat):
+                program = _export(step, [torch.empty(records, *x.shape[1:], dtype=x.dtype) for x in like])
+                program.graph_module.meta["one_size"] = remedies.replaces
+                return program
+
+
+def has_one_size(program: ExportedProgram) -> bool:
+    """Report whether a graph equals its step only for the captured size of the batch."""
+    return bool(program.graph_module.meta["one_size"])
+
+
+def _export(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
+    try:
+        with _quiet(), preserve_node_meta(), torch.enable_grad(), without_mask_detection():
+            program = torch.export.export(step, tuple(batch), dynamic_shapes=(tuple({0: Dim.DYNAMIC} for _ in batch),))
+            return program.run_decompositions({torch.ops.aten.instance_norm.default: _instance_norm})
+    except (InvalidJob, Repeat):
+        raise
+    except GuardOnDataDependentSymNode as error:
+        raise InvalidJob(f"the conversion of a tensor to bool or int (aten.item) {DEPENDS_ON_DATA}{_line_of(error)}") from None
+    except Exception as error:
+        raise InvalidJob(f"torch.export cannot capture the module: {_described(error)}") from error
+
+
+@contextlib.contextmanager
+def _quiet() -> Iterator[None]:
+    """Hide what torch.export prints about its internals."""
+    level = logging.root.manager.disable
+    logging.disable(logging.ERROR)
+    try:
+        with warnings.catch_warnings(), contextlib.redirect_stderr(StringIO()):
+            warnings.simplefilter("ignore")
+            yield
+    finally:
+        logging.disable(level)
+
+
+def _instance_norm(x: Tensor, weight: Tensor | None, bias: Tensor | None, *settings: Any) -> Tensor:
+    """Keep the records apart, which PyTorch's decomposition joins into one."""
+    mean, _, _, _, epsilon, _ = settings
+    return torch.group_norm(x, x.shape[1], weight, bias, epsilon) if mean is None else NotImplemented
+
+
+def origin(node: Node) -> Origin:
+    return node.meta.get("custom", {}).get("origin", Origin())
+
+
+def submodules(node: Node) -> list[tuple[str, str]]:
+    """Return the paths and classes of the modules that were running, from the outermost."""
+    return list(node.meta.get("nn_module_stack", {}).values())
+
+
+def in_module(node: Node) -> bool:
+    return origin(node).in_module or any(path.partition(".")[0] == "module" for path, _ in submodules(node))
+
+
+def refusal(node: Node, reason: object) -> InvalidJob:
+    """Return the error for an operator, with its submodule and its line of source."""
+    path, kind = next(reversed(submodules(node)), ("", ""))
+    owner = f"\n  in {path} ({kind.rpartition('.')[2]})" if path else ""
+    return InvalidJob(f"{getattr(node.target, 'overloadpacket', node.target)} {reason}{owner}{origin(node).line}")
+
+
+def _users_frames(frames: Iterable[tuple[FrameType, int]]) -> Iterator[tuple[FrameType, int]]:
+    """Yield the frames within the step that belong neither to torch nor to this package. They begin with the innermost."""
+    for frame, number in takewhile(lambda entry: entry[0].f_code is not Step.forward.__code__, frames):
+        if not frame.f_code.co_filename.startswith(_LIBRARIES):
+            yield frame, number
+
+
+def _line(frames: Iterable[tuple[FrameType, int]]) -> str:
+    for frame, number in _users_frames(frames):
+        return f"\n  at {(file := frame.f_code.co_filename)}:{number}: {linecache.getline(file, number).strip()}"
+    return ""
+
+
+def _described(error: Exception) -> str:
+    return (str(error).strip() or type(error).__name__).splitlines()[0] + _line_of(error)
+
+
+def _line_of(error: Exception) -> str:
+    return _line(reversed(list(traceback.walk_tb(error.__traceback__))))

@@ -1,0 +1,1 @@
+"""Checks that a job computes the same step as PyTorch."""

@@ -1,0 +1,1 @@
+"""Brings a script's batches to its job."""

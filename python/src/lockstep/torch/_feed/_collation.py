@@ -1,0 +1,88 @@
+"""Finds out what the collate_fn of a DataLoader does, by applying it to some records."""
+
+import copy
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.utils.data import DataLoader, IterableDataset, default_collate
+
+from lockstep.torch._feed._layout import Place, batch_axes, fields, same
+from lockstep.torch._feed._seeds import snapshot
+
+_PROBE = 32  # records
+
+
+@dataclass
+class Collation:
+    """The defaults stand for a function about which nothing is known."""
+
+    axes: dict[Place, int] | None = None  # of the batch
+    padding: dict[Place, float] = field(default_factory=dict)  # the values with which it pads
+    separate: bool = False  # the rows of a record do not depend on the other records, except for padding at their end
+    repeats: bool = False  # the records were the same when they were read and collated again
+
+
+def fetch(dataset: Any, indices: Sequence[int]) -> Any:
+    """Read records as a DataLoader does."""
+    many = getattr(dataset, "__getitems__", None)
+    return many(list(indices)) if many else [dataset[i] for i in indices]
+
+
+def examine(loader: DataLoader[Any]) -> Collation:
+    dataset: Any = loader.dataset
+    stream = isinstance(dataset, IterableDataset)
+    if loader.batch_sampler is None or (stream and loader.collate_fn is default_collate):
+        return Collation()
+
+    def read() -> list[Any]:
+        if stream:  # a copy, because reading may use it up
+            return list(islice(copy.deepcopy(dataset), _PROBE))
+        return list(fetch(dataset, np.linspace(0, len(dataset) - 1, _PROBE).astype(int).tolist()))
+
+    restore = snapshot()
+    try:
+        return _examine(lambda records: loader.collate_fn([_own(record) for record in records]), read)
+    except Exception:  # noqa: BLE001 - the user's code need not accept these batches; its real mistakes show when the loader runs
+        return Collation()
+    finally:
+        restore()
+
+
+def _own(x: Any) -> Any:
+    """Copy a record, which a collate_fn may change. deepcopy would copy all of the tensor of which the record is a view."""
+    return copy.deepcopy(x, {id(part): part.clone() for part in fields(x).values() if isinstance(part, Tensor)})
+
+
+def _examine(collate: Callable[[list[Any]], Any], read: Callable[[], list[Any]]) -> Collation:
+    records = read()
+    axes = batch_axes(collate, records[0])
+
+    def rows(some: list[Any]) -> dict[Place, Tensor]:
+        return {at: x.movedim(axes[at], 0) for at, x in fields(collate(some)).items() if at in axes}
+
+    together, again, pairs = rows(records), rows(read()), [rows([record] * 2) for record in records]
+    found = Collation(axes, separate=True, repeats=all(same(x, again[at]) for at, x in together.items()))
+    for at, x in together.items():
+        alone = [pair[at][0] for pair in pairs]
+        if any(row.shape != x.shape[1:] for row in alone):
+            found.padding[at] = _added(x, torch.cat([row.flatten() for row in alone]))
+        found.separate &= same(x, torch.cat([padded(row[None], x.shape[1:], found.padding.get(at, 0)) for row in alone]))
+    return found
+
+
+def _added(batch: Tensor, records: Tensor) -> float:
+    """Return the value that has become more frequent than any other. That also works if the collate_fn sorts or masks."""
+    values, places = torch.cat([batch.flatten(), records]).unique(return_inverse=True)
+    after, before = (part.bincount(minlength=len(values)) for part in places.split([batch.numel(), len(records)]))
+    return values[(after - before).argmax()].item()
+
+
+def padded(batch: Tensor, shape: Sequence[int], value: float) -> Tensor:
+    """Give each record a shape, by padding the ends of its axes."""
+    amounts = [n for have, want in zip(batch.shape[:0:-1], shape[::-1], strict=True) for n in (0, want - have)]
+    return torch.nn.functional.pad(batch, amounts, value=value) if any(amounts) else batch

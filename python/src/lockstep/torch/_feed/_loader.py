@@ -1,0 +1,239 @@
+"""Says how a job gets the batches of a DataLoader, another iterable or a Dataset.
+
+Records that are the same in every epoch are read once, and the job shuffles them if the sampler does. Any other loader
+is run for each epoch, which gives the draws of the job: that keeps random transforms, collators and samplers.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import count, islice
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.utils import data as torch_data
+from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDataset, TensorDataset, default_collate
+
+from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
+from lockstep.torch._feed._collation import Collation, examine, fetch
+from lockstep.torch._feed._layout import checksum, fields, same
+from lockstep.torch._feed._seeds import global_state
+
+Data: TypeAlias = Dataset[Any] | Iterable[Any]
+
+_FIRST = 8  # records of a Dataset that are read twice
+_AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
+_CHUNK_BYTES = 1 << 26
+_NESTING = 8  # wrappers around a dataset or a sampler that are searched
+
+
+class Varies(Exception):
+    """Source.once has met a random number. The caller starts again with Source.draw."""
+
+
+@dataclass
+class Source:
+    """It has once, draw or both."""
+
+    once: Callable[[], Iterable[Any]] | None = None  # returns all records, in batches
+    draw: Callable[[int], Iterable[Any]] | None = None  # returns the batches of an epoch
+    shuffled: bool = False  # the job may put the records into other batches
+    drop_last: bool = False  # once returns records that an epoch leaves out
+    batch_size: int | None = None
+    batches: int | None = None  # of an epoch, if that is known
+    collation: Collation = field(default_factory=Collation)
+
+    def any_epoch(self, epoch: int) -> Iterable[Any]:
+        """Return the batches of an epoch by draw, or else by once."""
+        return self.draw(epoch) if self.draw else self.once() if self.once else ()
+
+
+def has_batches(data: Data, *, in_lists: bool) -> bool:
+    """Tell batches from records. A list may hold either."""
+    if isinstance(data, list | tuple):
+        return in_lists
+    return isinstance(data, Iterable) and not hasattr(type(data), "__getitem__")
+
+
+def of_batches(data: Any, what: str, *, several: bool) -> Source:
+    """several says that more than one epoch is wanted."""
+    if isinstance(data, list | tuple):
+        return Source(once=lambda: data, batches=len(data))
+    loader = _unwrapped(data, what)
+    source = Source(draw=lambda epoch: _epoch(loader, epoch, several))
+    with suppress(TypeError):  # a stream has no length
+        source.batches = len(loader)
+    if type(loader).__iter__ is not DataLoader.__iter__:
+        return source
+    source.collation, batcher = examine(loader), loader.batch_sampler
+    if type(batcher) is not torch_data.BatchSampler or isinstance(loader.dataset, IterableDataset) or source.collation.axes == {}:
+        return source
+    indices, shuffled = _indices(batcher.sampler)
+    source.batch_size, source.shuffled = batcher.batch_size, shuffled and source.collation.separate
+    by_epoch = any(hasattr(part, "set_epoch") for part in (*parts_of(loader.dataset), *parts_of(loader.collate_fn)))
+    if indices and source.collation.repeats and shuffled == source.shuffled and not by_epoch:
+        source.drop_last = batcher.drop_last and shuffled
+        used = permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
+        source.once = lambda: _once(loader, used, batcher.batch_size)
+    return source
+
+
+def continued(source: Source) -> Source:
+    """Return a source whose draws go on where the reader has left the one before, and begin a new pass when the data end."""
+
+    def passes() -> Iterator[Any]:
+        for epoch in count():
+            batch = None
+            for batch in source.any_epoch(epoch):
+                yield batch
+            if batch is None:
+                return
+
+    stream = passes()
+    return Source(draw=lambda _: stream, shuffled=source.shuffled, batch_size=source.batch_size, collation=source.collation)
+
+
+def permuted(indices: Sequence[int]) -> Any:
+    """A lane of a job draws from consecutive records, so sorted ones would not meet in a batch as they do in PyTorch."""
+    order = np.arange(indices.start, indices.stop, indices.step) if isinstance(indices, range) else np.array(indices)
+    np.random.RandomState(0).shuffle(order)
+    return order
+
+
+def parts_of(loader: Any) -> list[Any]:
+    """Return a loader with the objects that decide its batches, also those of a DataLoader that it wraps."""
+    parts = [loader, *(x for x in getattr(loader, "__dict__", {}).values() if isinstance(x, DataLoader))]
+    for _ in range(_NESTING):
+        parts += [getattr(x, name, None) for x in parts for name in ("batch_sampler", "sampler", "dataset", "collate_fn")]
+        parts += [one for x in parts if isinstance(x, torch_data.ConcatDataset) for one in x.datasets]
+        parts = list({id(x): x for x in parts if x is not None}.values())
+    return parts
+
+
+def _unwrapped(loader: Any, what: str) -> Any:
+    """Return the loader of the global batches."""
+    if type(loader).__module__.startswith("tqdm."):
+        loader = loader.iterable
+    if type(loader).__module__.startswith("accelerate."):
+        shards = [loader.batch_sampler, loader.dataset, getattr(loader, "state", None)]
+        if any(getattr(shard, "num_processes", 1) > 1 for shard in shards) or getattr(loader, "skip_batches", 0) > 0:
+            raise InvalidJob(f"{what}: Accelerate gives it only some of the batches; run one process, and skip no batches")
+        loader = getattr(loader, "base_dataloader", loader)
+    batcher: Any = getattr(loader, "batch_sampler", None)
+    sampler: Any = getattr(batcher, "sampler", None)
+    if (replicas := max(getattr(x, "num_replicas", None) or 1 for x in parts_of(loader))) == 1:
+        return loader
+    if (type(loader), type(batcher), type(sampler)) != (DataLoader, torch_data.BatchSampler, DistributedSampler):
+        raise InvalidJob(f"{what}: its sampler has the records of one of {replicas} processes; create it with num_replicas=1")
+    whole = DistributedSampler[int](sampler.dataset, 1, 0, sampler.shuffle, sampler.seed)
+    whole.set_epoch(sampler.epoch)
+    size = replicas * batcher.batch_size
+    if what == "data":
+        warn(f"data has {replicas} replicas, so the loss covers a global batch of {size} records; call fit in only one process")
+    return DataLoader(
+        loader.dataset, size, sampler=whole, drop_last=batcher.drop_last, collate_fn=loader.collate_fn, **_workers(loader)
+    )
+
+
+def _workers(loader: DataLoader[Any]) -> dict[str, Any]:
+    return {name: getattr(loader, name) for name in ("num_workers", "worker_init_fn", "multiprocessing_context")}
+
+
+def _indices(sampler: Any) -> tuple[Sequence[int], bool]:
+    """Return the records that a sampler yields in every epoch, if they are known, and whether it shuffles them."""
+    kind = type(sampler)
+    if kind in (list, tuple, range):
+        return sampler, False
+    if kind is torch_data.SubsetRandomSampler:
+        return [int(i) for i in sampler.indices], True
+    if kind in (torch_data.SequentialSampler, DistributedSampler):
+        return range(len(sampler)), getattr(sampler, "shuffle", False)
+    is_random = kind is torch_data.RandomSampler or kind.__name__ == "SeedableRandomSampler"  # of Accelerate
+    if is_random and not sampler.replacement and len(sampler) == len(sampler.data_source):
+        return range(len(sampler)), True
+    return [], False
+
+
+def _epoch(loader: Any, epoch: int, several: bool) -> Iterator[Any]:
+    """Call set_epoch as a training loop does. If the attribute epoch shows the user's value, count from that and restore it.
+
+    Other objects count from 0. A single draw leaves them alone, because the user's own loop may have set them.
+    """
+    shown = [(part, getattr(part, "epoch", None)) for part in parts_of(loader) if hasattr(part, "set_epoch")]
+    counting = [(part, n if isinstance(n, int) else 0) for part, n in shown if several or epoch or isinstance(n, int)]
+    try:
+        for part, first in counting:
+            part.set_epoch(first + epoch)
+        for batch in loader:  # noqa: UP028 - yield from would close the user's generator
+            yield batch
+    finally:
+        for part, first in counting:
+            part.set_epoch(first)
+
+
+@dataclass
+class _Watched(Dataset[Any]):
+    """Reads a batch, and reports whether that drew random numbers, which the main process cannot see of its workers."""
+
+    dataset: Any
+    collate: Callable[[Any], Any]
+
+    def __getitem__(self, indices: Any) -> tuple[Any, bool]:
+        before, indices = global_state(), indices.tolist() if isinstance(indices, np.ndarray) else indices
+        return self.collate(fetch(self.dataset, indices)), global_state() != before
+
+
+def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterator[Any]:
+    batches = [indices[start : start + size] for start in range(0, len(indices), size)]
+    workers = {} if loader.worker_init_fn else _workers(loader)  # that function may expect its own dataset
+    watched, sums = _Watched(loader.dataset, loader.collate_fn), dict[int, list[int]]()
+    order = [*range(len(batches)), *(i % len(batches) for i in range(min(_AGAIN, 4 * len(batches))))]
+    read = DataLoader(watched, None, sampler=[batches[i] for i in order], collate_fn=tuple, generator=torch.Generator(), **workers)
+    for n, (batch, drew) in enumerate(read):
+        own = list(map(checksum, _tensors(batch))) if order[n] < _AGAIN else []
+        if drew or (own and sums.setdefault(order[n], own) != own):
+            raise Varies
+        if n < len(batches):
+            yield batch
+
+
+def of_records(dataset: Any, what: str) -> Source:
+    if isinstance(dataset, Tensor | np.ndarray | str | Path) or not isinstance(dataset, IterableDataset | Sized):
+        raise TypeError(f"{what}: expected a DataLoader, or a Dataset such as TensorDataset(x, y), got {type(dataset).__name__}")
+    return Source(once=lambda: _chunks(dataset, what), shuffled=True)
+
+
+def _chunks(dataset: Any, what: str) -> Iterator[Any]:
+    if type(dataset) is TensorDataset:
+        size = max(_FIRST, _CHUNK_BYTES * len(dataset) // max(sum(x.nbytes for x in dataset.tensors), 1))
+        yield from (dataset[start : start + size] for start in range(0, len(dataset), size))
+        return
+    stream, before, size, first = isinstance(dataset, IterableDataset), global_state(), _FIRST, list[Tensor]()
+    records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
+    while chunk := list(islice(records, size)):
+        yield (batch := _collated(chunk, what))
+        first = first or _tensors(batch)
+        size = max(1, min(1024, _CHUNK_BYTES * len(chunk) // max(sum(x.nbytes for x in _tensors(batch)), 1)))
+    again = first if stream or not first else _tensors(_collated([dataset[i] for i in range(len(first[0]))], what))
+    if before != global_state() or not all(map(same, first, again)):
+        warn(
+            f"{what} has random transforms, but a Dataset is read only once, so all epochs see the same records; "
+            'give a DataLoader, or replace them by the field augment of the job: overrides={"augment": […]}'
+        )
+
+
+def _tensors(batch: Any) -> list[Tensor]:
+    return [x for x in fields(batch).values() if isinstance(x, Tensor)]
+
+
+def _collated(records: list[Any], what: str) -> Any:
+    try:
+        return default_collate(records)
+    except (RuntimeError, TypeError) as error:
+        raise InvalidJob(
+            f"{what}: all records must be tensors or numbers of the same shapes; pad sequences, and resize images ({error})"
+        ) from None

@@ -1,0 +1,248 @@
+"""Reads the training, validation and test data of a call into the folder of its job."""
+
+import math
+import re
+import shutil
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from torch import Tensor
+
+from lockstep._errors import InvalidJob
+from lockstep._progress import bar
+from lockstep._warnings import warn
+from lockstep.torch._feed import _loader
+from lockstep.torch._feed._arrays import Arrays
+from lockstep.torch._feed._layout import Layout
+from lockstep.torch._feed._loader import Source
+from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._training import Training
+
+_DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
+_CHECK_EVERY = 256  # batches, after which the space is checked again
+_IGNORED = -100  # the label that PyTorch's losses leave out
+
+
+class Splits:
+    """The written records, and how the job uses them."""
+
+    layout: Layout
+
+    def __init__(self, folder: Path, training: Training) -> None:
+        self._folder, self._training = folder, training
+        self.arrays: dict[str, Arrays] = {}  # by split
+        self.order: dict[str, Any] = {}  # the fields shuffle, drop_last and draws
+        self.narrowest: dict[str, list[list[Tensor]]] = {}  # by split and tensor, the batch to which the job adds most padding
+        self.partial = False  # the steps end within the first epoch, whose rest is not read
+        self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
+        source = self._source("train")
+        if not self.batched and training.batch_size is None:
+            raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
+        self._pass_batches = source.batches or 0  # of one pass over the data; 0 if unknown
+        if training.steps_per_epoch:
+            if not self.batched:
+                raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
+            source = _loader.continued(source)
+        self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
+        self._read_training(source)
+        if training.steps_per_epoch and (records := self._pass_records(source)):
+            self._check_epoch(math.ceil(records / self.batch_size))
+        self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
+        if self.epoch_records() < 2:
+            raise InvalidJob(
+                f"data: has {'only one record' if self.epoch_records() else 'no whole batch'}; at least two records are needed"
+            )
+        for split in list(training.splits)[1:]:
+            held = self._source(split)
+            self._write(split, held, held.any_epoch(0))
+            padding = held.collation.padding | padding
+        places = zip(self.layout.axes, self.train.files, strict=True)
+        self.padding = [padding.get(at, self._usual_padding(name)) for at, name in places]
+        self._finish()
+
+    def epoch_records(self) -> int:
+        """Return the number of records that an epoch trains on."""
+        records = self.arrays["train"].records // self.order.get("draws", 1)
+        drops = self._training.changed().get("drop_last", self.order.get("drop_last"))
+        return records - records % self.batch_size if drops else records
+
+    def steps_per_epoch(self) -> int:
+        return max(1, math.ceil(self.epoch_records() / self.batch_size))
+
+    def permute(self) -> None:
+        """Store the training records of a Dataset in a random order, as those of a shuffling DataLoader are."""
+        changed = self._training.changed()
+        by_position = any(key.startswith("data") and re.search(r"\b(skip|take)\b", f"{key} {changed[key]}") for key in changed)
+        if not self.batched and changed.get("shuffle") != "none" and not by_position:
+            self._check_space(self.train.size())
+            self.train.reorder(_loader.permuted(range(self.train.records)))
+
+    def _pass_records(self, source: Source) -> int:
+        """Return the records of one pass over the data, or 0 if unknown. A list has a batch size only once it is read."""
+        return self._pass_batches * (source.batch_size or 0)
+
+    def _check_epoch(self, per_pass: int) -> None:
+        """Warn if steps_per_epoch changes the meaning of another argument. per_pass are the steps of a pass over the data."""
+        if (length := self._training.steps_per_epoch) == per_pass:
+            return
+        meaning = f"counts periods of {length} steps (steps_per_epoch), not passes over the data, which take {per_pass}"
+        if epochs := self._training.setting("epochs"):
+            warn(f"epochs {meaning}; give steps in its place, {epochs * per_pass} for as many passes")
+        if self._training.scheduler_step == "epoch":
+            warn(f'scheduler_step="epoch" {meaning}; for passes, use "batch" with a LambdaLR of step // {per_pass}')
+
+    def _source(self, split: str) -> Source:
+        data = self._training.splits[split]
+        if not _loader.has_batches(data, in_lists=self.batched):
+            return _loader.of_records(data, _what(split))
+        several = split == "train" and (self._training.setting("epochs") or 1) > 1 and self._training.draws != 1
+        return _loader.of_batches(data, _what(split), several=several)
+
+    def _read_training(self, source: Source) -> None:
+        restore, needed = snapshot(), self._needed_batches(source)
+        self.partial = bool(source.draw and needed and needed < (source.batches or 0))
+        if source.once and not self.partial:
+            try:
+                self._write("train", source, source.once())
+                self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
+                return
+            except _loader.Varies:
+                restore()
+                self.arrays, self.narrowest = {}, {}
+        self._draw(source)
+
+    def _needed_batches(self, source: Source) -> int | None:
+        """Return how many batches of the source the steps of the job need at most, if they are limited."""
+        steps = self._training.setting("steps")
+        return steps and steps * max(1, math.ceil(self.batch_size / (source.batch_size or 1)))
+
+    def _draw(self, source: Source) -> None:
+        assert source.draw
+        needed, length = self._needed_batches(source), self._training.steps_per_epoch
+        source.batches = min(filter(None, [source.batches, needed]), default=None) if source.batches else None
+        records = self._write("train", source, source.draw(0), length or self._training.setting("steps"))
+        if length and records != length * self.batch_size:
+            raise InvalidJob(
+                f"steps_per_epoch: needs {length * self.batch_size} records, but the batches of data give {records}; "
+                "give enough batches of one size that divides batch_size"
+            )
+        per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
+        epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
+        # A continued source needs the draws of one pass, or it would lose its later records.
+        least = min(epochs, math.ceil(self._pass_records(source) / records) or epochs) if length else 1
+        draws = min(epochs, self._training.draws or max(least, _DRAWN_BYTES // max(size, 1)))
+        if draws < least:
+            warn(f"draws={draws} repeats the first {draws * records} records, and leaves out the others; draws={least} reads them")
+        elif draws < epochs and not self._training.draws:
+            warn(
+                f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn, and then repeated; "
+                f"draws={epochs} writes all, {epochs * size / 1e9:.0f} GB. The field augment of a job needs no space"
+            )
+        self._check_space((draws - 1) * size)
+        for epoch in range(1, draws):
+            if (drawn := self._write("train", source, source.draw(epoch), length)) != records:
+                raise InvalidJob(
+                    f"data: epoch {epoch + 1} has {drawn} records, but the first has {records}; "
+                    "give a DataLoader whose epochs are equally long, or all batches as one epoch"
+                )
+        self.order = ({} if source.shuffled and draws < epochs else {"shuffle": "none"}) | ({"draws": draws} if draws > 1 else {})
+
+    def _write(self, split: str, source: Source, batches: Iterable[Any], steps: int | None = None) -> int:
+        """Append an epoch to a split, or what some steps need of it, and return the number of its records."""
+        what, sizes, records = _what(split), list[int](), 0
+        with bar(self._training.progress, f"reading {what}", total=source.batches, unit="batch", delay=2, leave=False) as shown:
+            for batch in batches:
+                if split not in self.arrays:
+                    self._begin(split, source, batch)
+                tensors = self.layout.flatten(batch, what)
+                self.arrays[split].append(tensors, ragged=self.batched)
+                sizes.append(len(tensors[0]))
+                records += sizes[-1]
+                if len(sizes) % _CHECK_EVERY == 1:
+                    self._check_rest(split, source, sizes)
+                if split == "train" and self.batched:
+                    self._check_size(source, sizes)
+                if self.batched and sizes[-1]:
+                    self._note(split, source, tensors, sizes[0])
+                shown.update()
+                if steps and records >= steps * self.batch_size:
+                    break
+        if split not in self.arrays:
+            raise InvalidJob(f"{what}: has no records")
+        return records
+
+    def _begin(self, split: str, source: Source, batch: Any) -> None:
+        if split == "train":
+            self.layout = Layout(batch, source.collation.axes or None)
+        names = self.layout.names()
+        if self._training.loss is not None:
+            if not self.layout.is_tuple():
+                raise InvalidJob(
+                    "data: with loss, a record must be a tuple of tensors or numbers: the inputs of the module, and last the target; "
+                    "for other batches give step, a function from a batch to its loss"
+                )
+            if len(names) < 2:
+                raise InvalidJob(
+                    "data: with loss, a record needs an input and a target; give step, a function from a batch to its loss"
+                )
+            names = ["x", "y"] if len(names) == 2 else [*names[:-1], "y"]
+        self.arrays[split] = Arrays(self._folder / split, names, _what(split))
+
+    def _check_size(self, source: Source, sizes: list[int]) -> None:
+        """Check the size of a training batch, the last of sizes."""
+        size = source.batch_size = source.batch_size or sizes[0]
+        self.batch_size = self.batch_size or size
+        if not 0 < sizes[-1] <= size or sizes[-2:-1] not in ([], [size]):
+            raise InvalidJob(
+                f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but in a job only the last of an epoch "
+                "may be short; use drop_last=True or a sampler with one batch size, and a collate_fn that gives one row for each record"
+            )
+
+    def _note(self, split: str, source: Source, batch: list[Tensor], size: int) -> None:
+        """Keep a batch if it is narrow. A short training batch is kept beside those of the full size."""
+        kept, records = self.narrowest.setdefault(split, [batch] * len(batch)), len(batch[0])
+        for i in [i for i, x in enumerate(batch) if x[0].numel() < kept[i][i][0].numel()]:
+            if records == size or split != "train":
+                kept[i] = batch
+            elif records > 1 and not source.drop_last:
+                kept[len(batch) :] = [batch]
+
+    def _check_rest(self, split: str, source: Source, sizes: list[int]) -> None:
+        """Refuse a source whose next batches do not fit on the disk, or that seems endless."""
+        size, records = self.arrays[split].size(), self.arrays[split].records
+        left = source.batches - len(sizes) if source.batches else min(len(sizes), _CHECK_EVERY if source.draw else 1)
+        self._check_space(size // max(records, 1) * sizes[-1] * left)
+        wanted = split == "train" and (self._training.setting("steps") or self._training.steps_per_epoch or self._training.draws)
+        if source.draw and not source.batches and not wanted and size > _DRAWN_BYTES:
+            remedy = "give steps if it is endless, and otherwise draws" if split == "train" else "limit it with itertools.islice"
+            raise InvalidJob(f"{_what(split)}: has no length, and has not ended after {size / 1e9:.1f} GB; {remedy}")
+
+    def _check_space(self, size: int) -> None:
+        if size > (free := shutil.disk_usage(self._folder).free):
+            raise InvalidJob(
+                f"the data need {size / 1e9:.1f} GB, but {self._folder.parent} has {free / 1e9:.1f} GB free; "
+                "limit them with steps or draws, or set TMPDIR to a larger disk"
+            )
+
+    def _usual_padding(self, name: str) -> float:
+        """Guess the padding of a tensor that the collate_fn was not seen to pad. The comparison refuses a wrong guess."""
+        values = self.train.integers.get(name)
+        return _IGNORED if values and (_IGNORED in values or name == "labels") else 0
+
+    def _finish(self) -> None:
+        """Pad all splits alike, and give the training data the integers of all."""
+        shapes = self.train.shapes
+        for split, arrays in self.arrays.items():
+            if list(map(len, arrays.shapes)) != list(map(len, shapes)) or (not self.batched and arrays.shapes != shapes):
+                raise InvalidJob(f"{split}: its records have other shapes than those of data")
+            shapes = [tuple(map(max, a, b)) for a, b in zip(shapes, arrays.shapes, strict=True)]
+        for arrays in self.arrays.values():
+            self._check_space(arrays.growth(shapes))
+            arrays.finish(shapes, self.padding)
+            for name, values in self.train.integers.items():
+                values |= arrays.integers.get(name, set())
+
+
+def _what(split: str) -> str:
+    return "data" if split == "train" else split

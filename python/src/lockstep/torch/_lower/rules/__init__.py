@@ -1,0 +1,1 @@
+"""The rules that build the layers of each operator."""

@@ -1,0 +1,188 @@
+"""Records what an LRScheduler does to its optimizer, by stepping a copy of both."""
+
+import copy
+import inspect
+import warnings
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+import numpy as np
+from torch import Tensor, optim
+from torch.optim import lr_scheduler
+
+from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
+from lockstep.torch._recipe._table import Curve
+
+_GANS = "for a GAN, write a job file with the recipe gan, as docs/guides/tasks.md shows"
+_PLATEAU = 'remove it, pass validation=, and add overrides={"schedule": {"plateau": {"gamma": 0.1, "patience": 2}}}'
+
+
+class Schedule:
+    """The learning rate and the momentum of every parameter group in every step. Only finish changes the user's objects.
+
+    Args:
+        scheduler: may be None.
+        interval: "batch" or "epoch", after which the loop steps the scheduler; None if the user has not said.
+        steps: of the whole job.
+        overrides: the user's, which must not contradict a scheduler.
+    """
+
+    def __init__(
+        self,
+        optimizer: Any,
+        scheduler: Any = None,
+        interval: str | None = None,
+        *,
+        steps: int = 1,
+        steps_per_epoch: int = 1,
+        overrides: Mapping[str, Any] | None = None,
+    ) -> None:
+        self.optimizer, self.scheduler = plain_optimizer(optimizer), _unwrapped(scheduler, "scheduler")
+        self.steps, self._every = steps, 1
+        if scheduler is None:
+            if interval is not None:
+                raise TypeError("scheduler_step: there is no scheduler; pass it as scheduler=")
+            return
+        _check(self.scheduler, self.optimizer, overrides or {})
+        if _interval(self.scheduler, interval, steps, steps_per_epoch) == "epoch":
+            self._every = steps_per_epoch
+        self._values = _record(self.scheduler, self.optimizer, -(-steps // self._every))  # (calls, groups, 2)
+        if lengths := _lengths(self.scheduler) - {None, len(self._values)}:
+            warn(
+                f"scheduler: it is made for {lengths.pop()} steps, but the job steps it {len(self._values)} times; "
+                "if your loop accumulated gradients, give the records of one update as batch_size="
+            )
+
+    def of_group(self, group: int) -> Curve:
+        """Return the rate and the momentum of a group in equal parts of the job. It needs a scheduler."""
+        values = self._values[:, group]
+        return values.repeat(self._every, axis=0)[: self.steps] if self.steps % self._every else values
+
+    def rates(self, step: int) -> list[float]:
+        """Return the rates of the groups in a step, which counts from 1."""
+        if self.scheduler is None:
+            return [float(group["lr"]) for group in self.optimizer.param_groups]
+        return [float(rate) for rate in self._values[(min(step, self.steps) - 1) // self._every, :, 0]]
+
+    def finish(self, steps: int) -> None:
+        """Advance the user's scheduler as a loop of that many steps would have."""
+        if self.scheduler is None:
+            return
+        calls, groups = min(steps, self.steps) // self._every, self.optimizer.param_groups
+        rates = np.empty((calls, len(groups)))
+        try:
+            with _without_optimizer_steps():
+                for call in range(calls):
+                    rates[call] = [float(group["lr"]) for group in groups]
+                    self.scheduler.step()
+        except Exception as error:  # noqa: BLE001 - the trained model must not be lost
+            warn(f"scheduler: the model is trained, but the scheduler could not be advanced: {error!r}")
+            return
+        if not np.allclose(rates, self._values[:calls, :, 0], rtol=1e-6, atol=0):
+            warn("scheduler: it now gives other rates than the job has used, which were recorded before training; let it depend only on the step")
+
+
+def plain_optimizer(optimizer: Any) -> optim.Optimizer:
+    """Return the optimizer without the wrapper of Accelerate."""
+    optimizer = _unwrapped(optimizer, "optimizer")
+    if isinstance(optimizer, list | tuple | Mapping):
+        raise InvalidJob(f"optimizer: a job has one optimizer; if all minimize one loss, make them parameter groups of one; {_GANS}")
+    if isinstance(optimizer, optim.LBFGS):
+        raise InvalidJob(f"optimizer: LBFGS is not supported, because a step computes its loss only once; use another, such as Adam; {_GANS}")
+    if not isinstance(optimizer, optim.Optimizer):
+        raise InvalidJob(f"optimizer: {type(optimizer).__name__} is not supported; expected an object such as torch.optim.Adam(module.parameters())")
+    return optimizer
+
+
+def settings_of(group: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings of a parameter group, without tensors."""
+    return {key: value.tolist() if isinstance(value, Tensor) else value for key, value in group.items() if key != "params"}
+
+
+def _unwrapped(value: Any, name: str) -> Any:
+    while type(value).__name__ == f"Accelerated{name.title()}":
+        value = getattr(value, name)
+    return value
+
+
+def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, Any]) -> None:
+    name = type(scheduler).__name__
+    if not isinstance(scheduler, lr_scheduler.LRScheduler):
+        raise InvalidJob(f"scheduler: expected an LRScheduler, got {name}; LambdaLR takes a function of the step, and ChainedScheduler several schedulers")
+    arguments = inspect.signature(scheduler.step).parameters.values()
+    if isinstance(scheduler, lr_scheduler.ReduceLROnPlateau) or any(a.name.startswith(("metric", "loss")) for a in arguments):
+        raise InvalidJob(f"scheduler: {name} reads metrics, so its rates cannot be recorded ahead; {_PLATEAU}")
+    if _unwrapped(scheduler.optimizer, "optimizer") is not optimizer:
+        raise InvalidJob("scheduler: it belongs to another optimizer; create it from the one that you pass")
+    for key in overrides:
+        if key.partition(".")[0] in ("schedule", "groups", "epochs", "steps", "global_batch"):
+            raise InvalidJob(f"overrides: with {key}, the steps would not get the rates of the scheduler; remove one of the two")
+
+
+def _lengths(scheduler: Any) -> set[int | None]:
+    """Return the numbers of steps for which a scheduler was made, as far as it says."""
+    if isinstance(scheduler, lr_scheduler.OneCycleLR):
+        return {scheduler.total_steps}
+    return {getattr(f, "keywords", {}).get("num_training_steps") for f in getattr(scheduler, "lr_lambdas", ())}  # of transformers
+
+
+def _interval(scheduler: Any, interval: str | None, steps: int, steps_per_epoch: int) -> str:
+    """Return when the scheduler steps. Only a length in steps proves that: scripts use T_max, for example, in both ways."""
+    if interval in ("batch", "epoch"):
+        return interval
+    if interval is not None:
+        raise InvalidJob(f'scheduler_step: expected "batch" or "epoch", got {interval!r}')
+    if steps_per_epoch == 1 or _lengths(scheduler) == {steps}:
+        return "batch"
+    raise InvalidJob(
+        f'scheduler: {type(scheduler).__name__} does not say when your loop calls its step(); add scheduler_step="batch" or scheduler_step="epoch"'
+    )
+
+
+@contextmanager
+def _without_optimizer_steps() -> Iterator[None]:
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", r".*`optimizer\.step\(\)`")
+        yield
+
+
+def _copy(scheduler: Any, optimizer: optim.Optimizer) -> Any:
+    """Return a scheduler with an optimizer of its own, which shares the parameters and their state."""
+    memo: dict[int, Any] = {id(p): p for group in optimizer.param_groups for p in group["params"]}
+    methods = filter(inspect.ismethod, getattr(scheduler, "lr_lambdas", ()))
+    memo |= {id(f): f for f in methods if f.__self__ is not scheduler}  # their object may be a whole trainer
+    memo[id(optimizer.state)] = optimizer.state
+    memo[id(scheduler.optimizer)] = copy.deepcopy(optimizer, memo)
+    try:
+        return copy.deepcopy(scheduler, memo)
+    except (TypeError, RuntimeError) as error:
+        raise InvalidJob(f"scheduler: it cannot be copied to record its rates: {error}; use LambdaLR with a plain function") from error
+
+
+def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
+    scheduler = _copy(scheduler, optimizer)
+    groups = scheduler.optimizer.param_groups
+    others = [key for key in optimizer.defaults if key not in ("lr", "momentum", "betas")]
+
+    def fixed() -> list[object]:
+        return [[*map(group.get, others), *group.get("betas", ())[1:]] for group in groups]
+
+    values, first = np.empty((calls, len(groups), 2)), copy.deepcopy(fixed())
+    with _without_optimizer_steps(), ExitStack() as undo:
+        for group in optimizer.param_groups:  # the function of a LambdaLR may set the user's rates itself
+            undo.callback(group.update, lr=group["lr"])
+        for call in range(calls):
+            try:
+                if call:
+                    scheduler.step()
+                values[call] = [(float(g["lr"]), float(g["betas"][0] if "betas" in g else g.get("momentum", 0))) for g in groups]
+            except Exception as error:
+                raise InvalidJob(f"scheduler: call {call} of {calls} of its step() fails with {error!r}; check its length and scheduler_step") from error
+            if fixed() != first:
+                raise InvalidJob("scheduler: it changes other settings than the rate and the momentum, which a job cannot; keep those constant")
+    values[(values < 0) & (values > -1e-12)] = 0  # by rounding
+    if len(wrong := np.argwhere(~np.isfinite(values) | (values < 0))):
+        raise InvalidJob(f"scheduler: after {wrong[0, 0]} of {calls} calls it gives {values[tuple(wrong[0])]}; check its length and scheduler_step")
+    return values
