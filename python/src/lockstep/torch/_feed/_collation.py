@@ -3,13 +3,13 @@
 import copy
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
+from functools import partial
 from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
-from torch.utils.data import DataLoader, IterableDataset, default_collate
+from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
 
 from lockstep.torch._feed._layout import Place, batch_axes, fields, same
 from lockstep.torch._feed._seeds import snapshot
@@ -27,30 +27,51 @@ class Collation:
     repeats: bool = False  # the records were the same when they were read and collated again
 
 
-def fetch(dataset: Any, indices: Sequence[int]) -> Any:
+def _fetch(dataset: Any, indices: Sequence[int]) -> Any:
     """Read records as a DataLoader does."""
     many = getattr(dataset, "__getitems__", None)
     return many(list(indices)) if many else [dataset[i] for i in indices]
 
 
+def worker_options(loader: DataLoader[Any]) -> dict[str, Any]:
+    """Return the arguments with which another DataLoader starts its processes like this one."""
+    names = "num_workers", "worker_init_fn", "multiprocessing_context", "prefetch_factor", "timeout"
+    return {name: getattr(loader, name) for name in names} if loader.num_workers else {}
+
+
 def examine(loader: DataLoader[Any]) -> Collation:
+    """A loader with workers is examined in a worker. Here its dataset could open a file, which all later workers would share."""
     dataset: Any = loader.dataset
     stream = isinstance(dataset, IterableDataset)
     if loader.batch_sampler is None or (stream and loader.collate_fn is default_collate):
         return Collation()
 
-    def read() -> list[Any]:
-        if stream:  # a copy, because reading may use it up
-            return list(islice(copy.deepcopy(dataset), _PROBE))
-        return list(fetch(dataset, np.linspace(0, len(dataset) - 1, _PROBE).astype(int).tolist()))
-
     restore = snapshot()
     try:
-        return _examine(lambda records: loader.collate_fn([_own(record) for record in records]), read)
+        if stream:
+            dataset = copy.deepcopy(dataset)  # reading may use it up
+        sampler = None if stream else _spread(dataset)
+        probe = partial(_probe, loader.collate_fn, None if loader.num_workers else dataset)
+        return next(iter(DataLoader(dataset, _PROBE, sampler=sampler, collate_fn=probe, **worker_options(loader))))
     except Exception:  # noqa: BLE001 - the user's code need not accept these batches; its real mistakes show when the loader runs
         return Collation()
     finally:
         restore()
+
+
+def _spread(dataset: Any) -> list[int]:
+    return np.linspace(0, len(dataset) - 1, _PROBE).astype(int).tolist()
+
+
+def _probe(collate: Callable[[list[Any]], Any], dataset: Any, records: list[Any]) -> Collation:
+    """Stand in for the collate_fn of a loader."""
+    if worker := get_worker_info():
+        dataset = worker.dataset
+
+    def read() -> list[Any]:
+        return records if isinstance(dataset, IterableDataset) else list(_fetch(dataset, _spread(dataset)))
+
+    return _examine(lambda some: collate([_own(record) for record in some]), list(records), read)
 
 
 def _own(x: Any) -> Any:
@@ -58,8 +79,8 @@ def _own(x: Any) -> Any:
     return copy.deepcopy(x, {id(part): part.clone() for part in fields(x).values() if isinstance(part, Tensor)})
 
 
-def _examine(collate: Callable[[list[Any]], Any], read: Callable[[], list[Any]]) -> Collation:
-    records = read()
+def _examine(collate: Callable[[list[Any]], Any], records: list[Any], read: Callable[[], list[Any]]) -> Collation:
+    """read returns the records again."""
     axes = batch_axes(collate, records[0])
 
     def rows(some: list[Any]) -> dict[Place, Tensor]:

@@ -98,6 +98,10 @@ def checksum(tensor: Tensor) -> int:
     return zlib.crc32(flat.view(torch.uint8).numpy().data) if tensor.numel() else 0
 
 
+def checksums(batch: Any) -> list[int]:
+    return [checksum(x) for x in fields(batch).values() if isinstance(x, Tensor)]
+
+
 def batch_axes(collate: Callable[[list[Any]], Any], record: Any) -> dict[Place, int]:
     """Return the axis of the batch in each tensor that has one."""
     two, four = fields(collate([record] * 2)), fields(collate([record] * 4))

@@ -19,14 +19,15 @@ from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDa
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
-from lockstep.torch._feed._collation import Collation, examine, fetch
-from lockstep.torch._feed._layout import checksum, fields, same
+from lockstep.torch._feed._collation import Collation, examine, worker_options
+from lockstep.torch._feed._layout import checksums, fields, same
 from lockstep.torch._feed._seeds import global_state
 
 Data: TypeAlias = Dataset[Any] | Iterable[Any]
 
 _FIRST = 8  # records of a Dataset that are read twice
 _AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
+_RESTARTED = 4  # batches that new workers read again, to notice what depends on their seeds
 _CHUNK_BYTES = 1 << 26
 _NESTING = 8  # wrappers around a dataset or a sampler that are searched
 
@@ -134,13 +135,8 @@ def _unwrapped(loader: Any, what: str) -> Any:
     size = replicas * batcher.batch_size
     if what == "data":
         warn(f"data has {replicas} replicas, so the loss covers a global batch of {size} records; call fit in only one process")
-    return DataLoader(
-        loader.dataset, size, sampler=whole, drop_last=batcher.drop_last, collate_fn=loader.collate_fn, **_workers(loader)
-    )
-
-
-def _workers(loader: DataLoader[Any]) -> dict[str, Any]:
-    return {name: getattr(loader, name) for name in ("num_workers", "worker_init_fn", "multiprocessing_context")}
+    kept = {name: getattr(loader, name) for name in ("collate_fn", "generator", "persistent_workers")}
+    return DataLoader(loader.dataset, size, sampler=whole, drop_last=batcher.drop_last, **kept, **worker_options(loader))
 
 
 def _indices(sampler: Any) -> tuple[Sequence[int], bool]:
@@ -175,27 +171,43 @@ def _epoch(loader: Any, epoch: int, several: bool) -> Iterator[Any]:
             part.set_epoch(first)
 
 
-@dataclass
-class _Watched(Dataset[Any]):
-    """Reads a batch, and reports whether that drew random numbers, which the main process cannot see of its workers."""
+class _Watcher:
+    """Reports with each batch whether its process has drawn random numbers, which the main process cannot see of its workers."""
 
-    dataset: Any
-    collate: Callable[[Any], Any]
+    def __init__(self, loader: DataLoader[Any]) -> None:
+        self._collate, self._set_up = loader.collate_fn, loader.worker_init_fn
+        self._state = global_state()
 
-    def __getitem__(self, indices: Any) -> tuple[Any, bool]:
-        before, indices = global_state(), indices.tolist() if isinstance(indices, np.ndarray) else indices
-        return self.collate(fetch(self.dataset, indices)), global_state() != before
+    def set_up(self, worker: int) -> None:
+        if self._set_up:
+            self._set_up(worker)
+        self._state = global_state()
+
+    def collate(self, records: Any) -> tuple[Any, bool]:
+        return self._collate(records), global_state() != self._state
+
+
+def _watched(loader: DataLoader[Any], batches: Iterable[Any], seed: int) -> Iterator[Any]:
+    """Yield the batches with some indices, from new workers if the loader has any. A random number raises Varies."""
+    watcher = _Watcher(loader)
+    options = worker_options(loader) | {"worker_init_fn": watcher.set_up, "generator": torch.Generator().manual_seed(seed)}
+    sampler = (indices.tolist() if isinstance(indices, np.ndarray) else list(indices) for indices in batches)
+    for batch, drew in DataLoader(loader.dataset, batch_sampler=sampler, collate_fn=watcher.collate, **options):
+        if drew:
+            raise Varies
+        yield batch
 
 
 def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterator[Any]:
     batches = [indices[start : start + size] for start in range(0, len(indices), size)]
-    workers = {} if loader.worker_init_fn else _workers(loader)  # that function may expect its own dataset
-    watched, sums = _Watched(loader.dataset, loader.collate_fn), dict[int, list[int]]()
+    sums: dict[int, list[int]] = {}
+    if loader.num_workers:
+        sums = dict(enumerate(map(checksums, _watched(loader, batches[:_RESTARTED], seed=1))))
+
     order = [*range(len(batches)), *(i % len(batches) for i in range(min(_AGAIN, 4 * len(batches))))]
-    read = DataLoader(watched, None, sampler=[batches[i] for i in order], collate_fn=tuple, generator=torch.Generator(), **workers)
-    for n, (batch, drew) in enumerate(read):
-        own = list(map(checksum, _tensors(batch))) if order[n] < _AGAIN else []
-        if drew or (own and sums.setdefault(order[n], own) != own):
+    for n, batch in enumerate(_watched(loader, (batches[i] for i in order), seed=0)):
+        own = checksums(batch) if order[n] < _AGAIN else []
+        if own and sums.setdefault(order[n], own) != own:
             raise Varies
         if n < len(batches):
             yield batch
