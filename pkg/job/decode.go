@@ -159,6 +159,7 @@ func (d *decoder) spec() *Spec {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
 	}
 	s.Net.OutlierChannels = s.hasOutlierChannels()
+	s.Net.SkipUnreadPositions = edition.UnreadPositions.In(s.Edition)
 	if stop := d.Mapping("early_stop"); stop != nil {
 		s.Net.EarlyStop = &nn.Node{Kind: "early_stop", Path: "early_stop", Fields: stop}
 	}

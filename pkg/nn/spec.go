@@ -67,13 +67,17 @@ type Spec struct {
 	// 256 inputs compute their 16 largest input channels in float32, in the forward pass and the gradient of the
 	// input. The channels are chosen once, for the weights of Plan.StartFrom. Only the supervised recipe has them.
 	OutlierChannels bool
+	// SkipUnreadPositions lets dense layers compute only the first position of a sequence if no other is pooled. They
+	// always do so without Mixed. With Mixed it changes the result, since layers with few rows stay in float32.
+	SkipUnreadPositions bool
 }
 
 func (s *Spec) forGraph() graph.Spec {
 	return graph.Spec{Model: s.Model, Custom: s.Custom.Layers, Loss: s.Loss, Optimizer: s.Optimizer, Schedule: s.Schedule, Metrics: s.Metrics,
 		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
-		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed, OutlierChannels: s.OutlierChannels}
+		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed,
+		OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its

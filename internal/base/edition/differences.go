@@ -15,6 +15,7 @@ const (
 	SingleRecordStatistics
 	LargeScores
 	OutlierChannels
+	UnreadPositions
 
 	count
 )
@@ -80,6 +81,11 @@ func table() [count]row {
 			release: "0.8", until: 9, kept: true,
 			change:  "quantized products compute the largest input channels of given weights in float32",
 			touches: func(j Job) bool { return j.QuantizedStart },
+		},
+		UnreadPositions: {
+			release: "0.8", until: 9, kept: true,
+			change:  "mixed precision skips the positions that pooling of the first position does not read",
+			touches: func(j Job) bool { return j.Mixed && j.Kinds["sequence_pool"] },
 		},
 	}
 }

@@ -52,6 +52,7 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating // which serves predictions in float32
 	v.MixedLanes = v.Mixed && n.MixedLanes
 	v.MixedInt8 = p.Train && !e.Step.Calibrating && e.Plan.Precision().MixesInt8(n)
+	v.FirstOnly = n.FirstOnly && v.Room.WatchInput == nil
 	if v.Training && n.Words+layer.Pooled(&n.Fitted) > 0 {
 		nth := p.Nth
 		if e.Step.Calibrating {

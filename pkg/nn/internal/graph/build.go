@@ -76,6 +76,7 @@ func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan
 func (p compiler) compile(trainedInInt8 bool) {
 	p.fuse()
 	p.markInt8(trainedInInt8)
+	p.markFirstOnly()
 	p.markMixed()
 	p.chooseLayouts()
 	p.markGradients()

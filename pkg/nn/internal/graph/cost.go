@@ -81,9 +81,18 @@ func (p costModel) fill(v int) float64 {
 	return 1
 }
 
+// multiplied returns the mean fraction of the positions of its input that a layer multiplies. Jobs of
+// earlier editions count all of them, because the defaults of their releases depend on this count.
+func (p costModel) multiplied(n *Node) float64 {
+	if n.FirstOnly && p.Spec.SkipUnreadPositions {
+		return 1 / float64(p.Values[n.In[0]].Shape[0])
+	}
+	return p.fill(n.In[0])
+}
+
 // nodeCost returns the operations per record of a layer's forward and backward pass.
 func (p costModel) nodeCost(n *Node) (forward, backward float64) {
-	fill := p.fill(n.In[0])
+	fill := p.multiplied(n)
 	product := float64(cost.PerMultiplyAdd * float64(n.Each) * float64(n.MACs) * fill)
 	elements := float64(cost.PerElement * float64(p.Values[n.OutValue].Size) * p.fill(n.OutValue))
 	gradients := 0.0 // matrix products in the backward pass
@@ -124,7 +133,7 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 		}
 		macs = float64(macs * macs / (macs + float64(1.5*float64(adapter))))
 	}
-	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.fill(n.In[0]))
+	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.multiplied(n))
 }
 
 // mixedProducts returns the weightProducts of a node in mixed precision, and their time over that of as many

@@ -59,7 +59,11 @@ func (p Precision) suitsMixed(n *Node, j int) bool {
 // stepRows returns the rows by which node n multiplies parameter j in a step, or 0 if mixed precision does not apply to it.
 func (p Precision) stepRows(n *Node, j int) float64 {
 	records := cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
-	return float64(records) * float64(n.Each) * float64(layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)]))
+	rows := float64(n.Each) * float64(layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)]))
+	if n.FirstOnly {
+		rows = min(rows, 1)
+	}
+	return float64(records) * rows
 }
 
 // unmarkHead keeps the last layers with parameters before value v in float32: nothing averages their error out.

@@ -129,6 +129,7 @@ type Node struct {
 	Factor        float64 // of the learning rate: the highest of its parameters; 0 is frozen
 	Each          int     // the most rows of its Pass per record
 	Masked        bool    // skips the positions that the mask of the target leaves out
+	FirstOnly     bool    // a dense layer that skips all positions but the first
 	Mixed         bool    // in training, its products with its weights are in mixed precision
 	MixedLanes    bool    // with Mixed, so is the gradient of a dense matrix
 	InLoss        bool    // an activation that only a loss reads, and which that contains

@@ -16,12 +16,12 @@ type Spec struct {
 	Groups                    []schema.Group
 	EarlyStop, LocalSteps     *schema.Node
 
-	Seed                                uint64
-	Epochs, StepsPerEpoch, Steps        int
-	Lanes, GlobalBatch                  int
-	GradientBits                        int
-	Tested, InTurns, Exact, Int8, Mixed bool
-	OutlierChannels                     bool
+	Seed                                 uint64
+	Epochs, StepsPerEpoch, Steps         int
+	Lanes, GlobalBatch                   int
+	GradientBits                         int
+	Tested, InTurns, Exact, Int8, Mixed  bool
+	OutlierChannels, SkipUnreadPositions bool
 }
 
 // Recipe is nn.FittedRecipe without the recipe itself.

@@ -87,7 +87,13 @@ func (d Dense) KeepsDY() bool { return d.Linear() && d.Softcap == 0 }
 func (d Dense) Linear() bool { return d.act.Act == tensor.ActNone }
 
 // Forward implements Layer.
-func (d Dense) Forward(p *Pass) { d.Project(p, p.Y(), p.X(0), p.Rows()*d.Each) }
+func (d Dense) Forward(p *Pass) {
+	if p.v.FirstOnly {
+		d.forwardFirst(p)
+		return
+	}
+	d.Project(p, p.Y(), p.X(0), p.Rows()*d.Each)
+}
 
 // Project applies the layer to rows of x.
 func (d Dense) Project(p *Pass, y, x []float32, rows int) {
@@ -121,6 +127,11 @@ func (d Dense) Backward(p *Pass) {
 	rows := p.LaneRows(d.Each)
 	if d.Bias {
 		p.Engine().ColSumLanes(p.Grad(1), dy, d.Out, rows)
+	}
+
+	if p.v.FirstOnly {
+		d.backwardFirst(p)
+		return
 	}
 	p.gemmLanes(0, dy, p.X(0), d.Out, d.In, rows)
 	if dx := p.DX(0); dx != nil {

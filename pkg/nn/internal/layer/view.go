@@ -20,6 +20,7 @@ type View struct {
 	Mixed                  bool // the products with the weights are in mixed precision
 	MixedLanes             bool // so is the gradient of a dense matrix
 	MixedInt8              bool // so are those with int8 weights
+	FirstOnly              bool // a dense layer computes only the first position of each record
 	MayPostpone, Postponed bool // see Postponer
 
 	Y, DY   []float32
@@ -84,6 +85,7 @@ type Room struct {
 	recurrent  recurrentBatch
 	dropout    dropoutBatch
 	pool       poolBatch
+	first      firstRows
 	laneTerms  laneTermsBatch
 	terms      termsBatch
 	causalConv causalConvBatch
