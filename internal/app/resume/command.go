@@ -58,7 +58,7 @@ func (n *Successor) sameFolder(ctx context.Context, t *Training, old *job.Spec) 
 // sameModule reports whether lockstep.torch of release 0.6 wrote old for the call that gives now. It chose no
 // seed, and had another order of fields.
 func sameModule(old, now *job.Spec) bool {
-	if old.Data.Format != "arrays" || old.Start.Weights != "start.safetensors" {
+	if old.Data.Format != "arrays" || old.Start.Weights != moduleWeights {
 		return false
 	}
 	return !slices.ContainsFunc(changedFields(old, now), func(field string) bool {

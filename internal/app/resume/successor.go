@@ -177,6 +177,10 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 // MentionChanged says, once, why the last interrupted training of the same source is not continued. ways returns
 // how to keep its work, given a file with its job.
 func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
+	if n.Job.ofFit() {
+		s.mentionModule(n)
+	}
+
 	for _, t := range s.list() {
 		if t.Job.Source != n.Job.Source || t.Job.same(n.Job) || t.has(mentionedFile) || t.claim() != nil {
 			continue

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from importlib import metadata
 from pathlib import Path
@@ -21,7 +21,11 @@ USAGE = 2  # the exit code of the program for bad input
 _FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
 _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
 _NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file)\b")
-_NOTICE = re.compile(r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel)\b")
+_NOTICE = re.compile(
+    r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel|starting from the beginning"
+    r"|warning: the loader gives other batches)\b"
+)
+_PIPE_BYTES = 1 << 20  # Linux allows that many by default
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
 _WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
 
@@ -99,6 +103,7 @@ class Child:
         self.stderr: list[str] = []
         """The lines of standard error so far."""
         self._noticed = 0  # lines of stderr that notices has read
+        self._in_notice = False  # the last of them belongs to a notice
         self._readers = [
             threading.Thread(target=read, args=[stream], daemon=True)
             for read, stream in ((self._read_output, self._process.stdout), (self._read_errors, self._process.stderr))
@@ -121,23 +126,38 @@ class Child:
         """Return the new lines of standard error that the user must see at once."""
         lines = self.stderr[self._noticed :]
         self._noticed += len(lines)
-        return [line.rstrip() for line in lines if _NOTICE.match(line)]
+
+        found = []
+        for line in lines:
+            self._in_notice = bool(_NOTICE.match(line)) or (self._in_notice and line.startswith(" "))
+            if self._in_notice:
+                found.append(line.rstrip())
+        return found
 
     def usable(self) -> bool:
         """Report whether the child runs and belongs to this process, which may be a fork of its parent."""
         return self._parent == os.getpid() and self._process.poll() is None
 
-    def send(self, line: str) -> None:
+    def widen_input(self) -> None:
+        """Enlarge the pipe, so that bulk data need fewer switches between the processes."""
+        if sys.platform == "linux":
+            import fcntl
+
+            assert self._process.stdin
+            with suppress(OSError):
+                fcntl.fcntl(self._process.stdin, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
+
+    def send(self, line: str, *payload: bytes | memoryview) -> None:
         assert self._process.stdin
         with suppress(OSError):  # the child has ended, which output tells
-            self._process.stdin.write(line.encode() + b"\n")
+            self._process.stdin.writelines([line.encode() + b"\n", *payload])
             self._process.stdin.flush()
 
-    def output(self) -> Iterator[bytes]:
-        """Yield the next lines of standard output until it ends, and b"" while there is none."""
+    def output(self, busy: Callable[[], bool] = lambda: False) -> Iterator[bytes]:
+        """Yield the next lines of standard output until it ends, and b"" while there is none: at once if the caller is busy."""
         while True:
             try:
-                if (line := self._output.get(timeout=_WAKE_EVERY)) is None:
+                if (line := self._output.get(block=not busy(), timeout=_WAKE_EVERY)) is None:
                     return
                 yield line
             except queue.Empty:

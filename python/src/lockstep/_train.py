@@ -7,7 +7,7 @@ import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from lockstep import _scratch
 from lockstep._client import Client
@@ -18,6 +18,7 @@ from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
 from lockstep._progress import bar, say, set_status
+from lockstep._queries import address_flags
 from lockstep._remedy import spell
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
@@ -28,9 +29,26 @@ _PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "
 # The last message of the program, with the lines that follow it.
 _LAST_MESSAGE = re.compile(r".*^lockstep: (.*)", re.MULTILINE | re.DOTALL)
 
+_SAVED = re.compile(r"step \d+ of \d+ is saved")
+
 # Gets the number of an epoch, its last step, its metrics and the file of its weights, and returns whether to stop.
 Supervisor = Callable[[int, int, dict[str, float], Path], bool]
 _EPOCH_FILE = "epoch.safetensors"
+
+
+class Feeder(Protocol):
+    """Gives a job with the field feed its batches. It works between the messages of the program, in the caller's thread."""
+
+    def request(self, message: Mapping[str, int]) -> None:
+        """Take the steps that the program asks for: up to "until", and from "from" if it has that."""
+
+    def passed(self, step: int) -> None:
+        """Note that the supervisor has let the job go on after a step."""
+
+    def has_work(self) -> bool: ...
+
+    def work(self, send: Callable[..., None]) -> None:
+        """Read at most one step, and send it with Child.send if the program needs it."""
 
 
 def train(
@@ -71,6 +89,7 @@ def supervised(
     flags: Mapping[str, Any],
     *,
     temporary: bool = False,
+    feeder: Feeder | None = None,
 ) -> Model:
     """Do what train does, and let the job wait for a supervisor after each epoch. Its exceptions act like Ctrl-C.
 
@@ -89,7 +108,7 @@ def supervised(
         with _scratch.scratch() as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
             own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": supervisor and Path(scratch, _EPOCH_FILE)})
-            result.update(_run([*_command(cluster), *own, *job], scratch, progress, supervisor))
+            result.update(_run([*_command(cluster), *own, *job], scratch, progress, supervisor, feeder))
 
     if out is None:
         model = temporary_model(write)
@@ -104,11 +123,7 @@ def supervised(
 
 
 def _command(cluster: Client | str | None) -> list[str]:
-    if cluster is None:
-        return ["train"]
-    if not isinstance(cluster, Client | str):
-        raise TypeError(f'cluster: expected "joined", host:port or a Client, got {type(cluster).__name__}')
-    return ["submit", *as_flags(cluster._flags if isinstance(cluster, Client) else {"coordinators": cluster})]
+    return ["train"] if cluster is None else ["submit", *address_flags(cluster)]
 
 
 def _cluster_flags(cluster: Client | str, flags: Mapping[str, Any], temporary: bool) -> dict[str, Any]:
@@ -172,11 +187,11 @@ def _joined(value: Any) -> Any:
     return ",".join(map(str, value)) if isinstance(value, list | tuple) else value
 
 
-def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Supervisor | None) -> dict[str, Any]:
+def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Supervisor | None, feeder: Feeder | None) -> dict[str, Any]:
     """Run the program to its end, and return its result with the notes and all warnings."""
-    child = Child(args)
+    child, code = Child(args), None
     try:
-        result, warnings = _follow(child, progress, supervisor, Path(scratch, _EPOCH_FILE))
+        result, warnings = _follow(child, progress, supervisor, Path(scratch, _EPOCH_FILE), feeder)
         code = child.wait()
     except KeyboardInterrupt:
         if args[0] == "train":
@@ -185,6 +200,8 @@ def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Super
     finally:
         child.stop()
         _pass_notices(child)
+        if code is None:
+            _say_how_to_continue(child, args[0])
     notes = "".join(child.stderr).replace(scratch + os.sep, "")
     if code != 0:
         message = last[1].strip() if (last := _LAST_MESSAGE.match(notes)) else notes
@@ -195,15 +212,27 @@ def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Super
 
 def _pass_notices(child: Child) -> None:
     for notice in child.notices():
-        say(notice)
+        say(spell(notice))
 
 
-def _follow(child: Child, progress: bool | None, supervisor: Supervisor | None, weights: Path) -> tuple[dict[str, Any], list[str]]:
+def _say_how_to_continue(child: Child, command: str) -> None:
+    if command == "submit":
+        say("lockstep: the same call continues the job on the cluster; fresh=True starts from the beginning")
+    elif saved := _SAVED.search("".join(child.stderr)):
+        say(f"lockstep: {saved[0]}, and the same call continues from there; add unfinished=True for the weights so far, or fresh=True to start over")
+
+
+def _follow(
+    child: Child, progress: bool | None, supervisor: Supervisor | None, weights: Path, feeder: Feeder | None
+) -> tuple[dict[str, Any], list[str]]:
     """Show the progress, and return the result and the warnings of the job."""
     result: dict[str, Any] = {}
     warnings: dict[str, None] = {}  # an ordered set
+    if feeder:
+        child.widen_input()
+
     with bar(progress, "training", unit="step", miniters=0) as shown:
-        for line in child.output():
+        for line in child.output(feeder.has_work) if feeder else child.output():
             _pass_notices(child)
             message = json.loads(line) if line.endswith(b"\n") else {}
             if state := message.get("progress"):
@@ -214,8 +243,14 @@ def _follow(child: Child, progress: bool | None, supervisor: Supervisor | None, 
                 shown.clear()  # the callback may print
                 stop = supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights)
                 child.send("stop" if stop else "continue")
+                if feeder and not stop:
+                    feeder.passed(epoch["global_step"])
+            elif feeder and "feed" in message:
+                feeder.request(message["feed"])
             elif message:
                 result = message
+            elif feeder and feeder.has_work():
+                feeder.work(child.send)
             elif shown.total is None and child.stderr:  # before the job starts, the program may read or download for long
                 set_status(shown, child.stderr[-1].strip()[:60])
             shown.update(0)
