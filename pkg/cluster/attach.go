@@ -36,6 +36,7 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 
 	return s.change(o.Resumes.Job, func(j *Job) error {
 		j.RequestID, j.Supervised = o.RequestID, o.Supervised
+		j.WithOptimizer = o.WithOptimizer
 		j.DataRoot, j.Shards = o.DataRoot, o.Shards // the files of an ended job may be gone
 		j.forget(c, o.Resumes)                      // a new job would not wait for absent workers either
 		return nil

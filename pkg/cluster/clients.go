@@ -59,7 +59,7 @@ func (j *Job) SuspendedForClient() bool {
 // dropLostClient lets a job go on without its callback if it is suspended for a client that is not connected.
 func (j *Job) dropLostClient(c Command) {
 	if j.Supervised && strings.Contains(j.Reason, awaitsLostClient) {
-		j.Supervised = false
+		j.Supervised, j.WithOptimizer = false, false
 		j.log(c.At, c.Node, "resumed without its callback")
 	}
 }

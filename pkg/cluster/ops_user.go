@@ -66,6 +66,8 @@ type Submit struct {
 	Settings []string `json:"settings,omitempty"`
 	// Supervised is as in Job.
 	Supervised bool `json:"supervised,omitempty"`
+	// WithOptimizer is as in Job.
+	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
 	// VerifyAll means that a second worker recomputes every lane.
 	VerifyAll bool `json:"verify_all,omitempty"`
 	// Memory is about how many bytes each worker needs if there are MaxWorkers.
@@ -138,7 +140,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	}
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
-		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised,
+		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised, WithOptimizer: o.WithOptimizer,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
@@ -246,6 +248,7 @@ func (o *Resume) apply(s *State, c Command) (string, error) {
 			}
 			j.Phase, j.Reason, j.Error = Queued, "queued: resumed", ""
 			j.EndedAt, j.Supervised = time.Time{}, false
+			j.WithOptimizer = false
 			j.log(c.At, c.Node, "resumed")
 		}
 		j.Attempts, j.Suspended, j.Suspensions, j.Crashes, j.GuestDeaths = 0, nil, nil, nil, nil

@@ -63,6 +63,8 @@ type Job struct {
 	Search string `json:"search,omitempty"`
 	// Supervised means that it waits for its client after each epoch. That client leaves when the job ends, so Resume clears it.
 	Supervised bool `json:"supervised,omitempty"`
+	// WithOptimizer means that its client wants the optimizer's state. Resume clears it too.
+	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
 
 	// What was asked for; fixed at Submit.
 

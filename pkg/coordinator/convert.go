@@ -97,7 +97,7 @@ func toAssignment(j *cluster.Job) *pb.Assignment {
 	return &pb.Assignment{
 		JobId: j.Key, Generation: j.Generation, Members: toMembers(j.Members), SpecYaml: j.Spec, DataRoot: j.DataRoot,
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest, Checkpoint: toCheckpoint(j.Floor()), Restore: j.Restore,
-		Supervised: j.Supervised, Orderly: j.Orderly, Shards: j.Shards, Rules: int32(j.Rules), BaseInPlace: j.Base.InPlace,
+		Supervised: j.Supervised, WithOptimizer: j.WithOptimizer, Orderly: j.Orderly, Shards: j.Shards, Rules: int32(j.Rules), BaseInPlace: j.Base.InPlace,
 	}
 }
 

@@ -111,6 +111,11 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 
 	op.RequestID, op.Supervised, op.Settings = r.RequestId, r.Supervised, pathscope.RedactAll(op.Settings)
 	op.Owner = userOf(ctx).name
+	op.WithOptimizer = r.WithOptimizer
+	if op.WithOptimizer && s.c.canQueue(ctx, op) != nil { // during an upgrade, the client does without
+		op.WithOptimizer = false
+	}
+
 	orphan, err := s.attach(ctx, r, op)
 	if err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ func (s *supervision) job(ctx context.Context, id string) (*leader, *cluster.Job
 	switch {
 	case err != nil:
 		return nil, nil, l.c.toStatus(err)
-	case !j.Supervised:
+	case !j.Supervised && !j.WithOptimizer:
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
 	}
 	return l, j, nil

@@ -124,7 +124,7 @@ func (d *decoder) spec() *Spec {
 	workers, checkpoint := d.Mapping("workers"), d.Mapping("checkpoint")
 	s := &Spec{
 		Name:          d.Text("name"),
-		Edition:       cmp.Or(d.Int("edition"), edition.First),
+		Edition:       d.edition(),
 		Seed:          d.Uint64("seed"),
 		Priority:      d.Int("priority"),
 		Data:          d.data(),

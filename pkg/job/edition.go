@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -19,6 +20,28 @@ func checkEdition(root *node, ps *problems) bool {
 	ps.add(root.locate("edition"), "edition: the job needs edition %d, and lockstep %s computes editions up to %d; install a newer release",
 		stated, buildinfo.Number, edition.Newest)
 	return false
+}
+
+// edition returns the edition that the job states, or else the oldest whose workers can read it.
+func (d *decoder) edition() int {
+	stated := d.Int("edition")
+	field := d.fieldOfEdition10()
+	if field == "" {
+		return cmp.Or(stated, edition.First)
+	}
+
+	if stated == edition.First {
+		d.fail("edition", "is %d, but %s needs edition 10; remove one of them", stated, field)
+	}
+	return max(stated, 10)
+}
+
+// fieldOfEdition10 returns a field of the job that release 0.7 does not know, or "".
+func (d *decoder) fieldOfEdition10() string {
+	if d.root.field("start").field("optimizer") != nil {
+		return "start.optimizer"
+	}
+	return ""
 }
 
 // hasOutlierChannels returns the value of nn.Spec.OutlierChannels. Random initial weights have no outliers to find.

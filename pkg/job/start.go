@@ -29,6 +29,8 @@ type Start struct {
 	Skip []*regexp.Regexp
 	// Scope says which files may be read, and where they lie; nil allows all.
 	Scope *pathscope.Scope
+	// Optimizer means that Weights also has the state of the optimizer: see nn.Plan.OptimizerTensors.
+	Optimizer bool
 }
 
 // Rename replaces what From matches in a name by To, where $1 stands for the first group
@@ -71,6 +73,8 @@ func startFields() []nn.Field {
 			Summary: "the checksum of the weights, followed by the vocabulary if there is one; filled in when the job is submitted, so that all workers start alike"},
 		{Name: "standalone", Type: nn.TypeBoolean, Default: false,
 			Summary: "the file also has the weights and tokenizers of the pretrained models, whose own files are not read; filled in for `model: FILE`"},
+		{Name: "optimizer", Type: nn.TypeBoolean, Default: false,
+			Summary: "the file also has the optimizer's state, as `lockstep.torch` writes it: arrays such as `optimizer.mean.NAME`, and a parameter's earlier updates in `optimizer.steps.NAME`. Missing ones start at 0, and so does the schedule"},
 		{Name: "skip", Type: nn.TypeTexts,
 			Summary: "regular expressions that match the whole names of tensors not to load, such as those of the old head"},
 		{Name: "rename", Type: nn.TypeMappings, Summary: "replacements in the file's tensor names, applied in order", Fields: []nn.Field{
@@ -86,7 +90,7 @@ var sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
 func (d *decoder) start() Start {
 	a := d.Mapping("start")
 	s := Start{Weights: a.Text("weights"), Vocabulary: a.Text("vocabulary"), SHA256: a.Text("sha256"), Standalone: a.Bool("standalone"),
-		Skip: d.patterns("start.skip", a.Texts("skip"))}
+		Optimizer: a.Bool("optimizer"), Skip: d.patterns("start.skip", a.Texts("skip"))}
 	if s.SHA256 != "" && !sha256Form.MatchString(s.SHA256) {
 		d.fail("start.sha256", "expected 64 digits of 0-9 and a-f, got %.70q", s.SHA256)
 	}

@@ -83,8 +83,13 @@ func (p *Plan) Cost(lengths map[string]float64) cost.Network { return p.g.Cost(l
 // the order of the model. Their data are nil.
 func (p *Plan) Tensors() []Tensor { return p.g.Tensors() }
 
+// OptimizerTensors lists the names and shapes with which StartFrom continues an optimizer. Each trained parameter
+// has its arrays of Trainer.State, such as optimizer.mean.0.weight, and the number of its earlier updates, as in
+// optimizer.steps.0.weight. Those that are not given start at 0. Local steps that restart the optimizer have none.
+func (p *Plan) OptimizerTensors() []Tensor { return p.g.OptimizerTensors() }
+
 // StartFrom returns a plan whose trainers start with the given tensors; Init draws the
-// others. Each must be one of Tensors and have its shape. Their data are not copied, and must not
+// others. Each must be one of Tensors or OptimizerTensors, and have its shape. Their data are not copied, and must not
 // change afterwards: all trainers of the plan read frozen parameters from them. A frozen bfloat16
 // weight of dense, attention and embedding layers stays bfloat16; other tensors are widened.
 func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {

@@ -132,7 +132,7 @@ func (t *Trainer) RestoreBuffers() []Tensor {
 	return t.state(false)
 }
 
-// ForgetStart frees the plan's initial values of the trained parameters, and reports whether it had
+// ForgetStart frees the plan's initial values of the trained parameters and their optimizer, and reports whether it had
 // any. Init then draws these parameters, in all trainers of the plan; none may be in use during the call.
 func (t *Trainer) ForgetStart() bool {
 	before := len(t.plan.g.Start)
@@ -141,7 +141,8 @@ func (t *Trainer) ForgetStart() bool {
 			delete(t.plan.g.Start, p.FullName)
 		}
 	}
-	return len(t.plan.g.Start) < before
+	hadSlots := t.plan.g.ForgetSlots()
+	return hadSlots || len(t.plan.g.Start) < before
 }
 
 // SetState copies the State or the Checkpoint of a trainer of the same plan. The names and

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -83,6 +84,11 @@ func (j *Job) MemoryFor(rows, lanes int) float64 {
 		bytes += float64(4*j.Plan.Parameters()) + j.Plan.PredictMemory(j.laneRows())
 	} else if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
 		bytes += float64(4 * j.Plan.Trained())
+	}
+	if j.Spec.Start.Optimizer { // likewise
+		for _, t := range j.Plan.OptimizerTensors() {
+			bytes += float64(4 * shapes.Size(t.Shape))
+		}
 	}
 	return bytes
 }

@@ -1,6 +1,8 @@
 package prepare
 
 import (
+	"slices"
+
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
@@ -46,7 +48,16 @@ func (j *Job) startWith(start func(*nn.Plan, []nn.Tensor) (*nn.Plan, error), ten
 		return nil
 	}
 	if j.Plan, err = start(j.Plan, tensors); err == nil {
-		j.Inference, err = start(j.Inference, tensors)
+		j.Inference, err = start(j.Inference, j.withoutOptimizer(tensors))
 	}
 	return err
+}
+
+// withoutOptimizer returns the tensors that belong to the model.
+func (j *Job) withoutOptimizer(tensors []nn.Tensor) []nn.Tensor {
+	inModel := map[string]bool{}
+	for _, t := range j.Plan.Tensors() {
+		inModel[t.Name] = true
+	}
+	return slices.DeleteFunc(slices.Clone(tensors), func(t nn.Tensor) bool { return !inModel[t.Name] })
 }

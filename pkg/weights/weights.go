@@ -125,7 +125,11 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	if tensors, err = r.mergeAdapters(spec, tensors, metadata, plan); err != nil {
 		return nil, nil, err
 	}
-	used, err := r.match(s, tensors, plan.Tensors(), g)
+	wanted, err := wantedTensors(s, tensors, plan)
+	if err != nil {
+		return nil, nil, err
+	}
+	used, err := r.match(s, tensors, wanted, g)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -38,6 +38,9 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := begin(ctx); err != nil {
 		return err
 	}
+	if err := g.handOver(softStop); err != nil {
+		return cmp.Or(err, g.savePostponed(ctx))
+	}
 	c, model, err := g.agreedModel(ctx)
 	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks) {
 		err = cmp.Or(err, g.savePostponed(ctx))

@@ -164,10 +164,19 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 	return all[0][0], leaves
 }
 
-// showEpoch offers the results and the weights of an epoch. The leader fetches those as the state of generation 0, which no ring has.
+// showEpoch offers the results and the weights of an epoch, and the optimizer's state if the client wants that.
 func (g *generation) showEpoch(result epochResult) (withdraw func()) {
-	l, s := g.replica.learner, g.supervision
-	trained := tensorsOf(evaluatedTensors(l.ParamTensors(), l.Checkpoint()))
+	l := g.replica.learner
+	tensors := evaluatedTensors(l.ParamTensors(), l.Checkpoint())
+	if g.assignment.WithOptimizer {
+		tensors = append(tensors, slotTensors(l)...)
+	}
+	return g.showTensors(result, tensors)
+}
+
+// showTensors offers results and tensors to the client. The leader fetches the tensors as the state of generation 0, which no ring has.
+func (g *generation) showTensors(result epochResult, tensors []nn.Tensor) (withdraw func()) {
+	s, trained := g.supervision, tensorsOf(tensors)
 	unpublish := g.publish(&pb.FetchStateRequest{JobId: g.task.job, Cursor: &pb.Cursor{Epoch: int32(result.Epoch)}}, disk.BytesOf(trained),
 		func(to io.Writer) error { return safetensors.Write(to, trained, nil) })
 	s.change(func() { s.job, s.waiting = g.task.job, result.message(g.task.metrics) })

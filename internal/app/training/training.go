@@ -50,6 +50,8 @@ type Training struct {
 	Ended func(context.Context, *client.Client, *pb.Job)
 	// Supervisor may be nil.
 	Supervisor *Supervisor
+	// OptimizerFile, unless it is empty, gets the optimizer's last state. With a Supervisor, its file has the state instead.
+	OptimizerFile string
 
 	began time.Time
 }
@@ -199,6 +201,7 @@ func (t *Training) record(name string) *runlog.Log {
 // follow submits the job and watches it until it ends. interrupt is the caller's context; ctx also ends if the cluster fails.
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised = t.Supervisor != nil
+	request.WithOptimizer = t.OptimizerFile != ""
 	answer, err := c.Queue(ctx, spec, request)
 	if err != nil {
 		return nil, err
@@ -210,6 +213,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	if err := t.Resume.began(ctx, c, t.File.Reader, id, k.ID(), t.On.Log); err != nil {
 		return nil, err
 	}
+	defer t.receiveOptimizer(ctx, c, id)()
 	k.Describe(ctx, c.Client, id)
 	j, err = t.Supervisor.beside(ctx, c, answer, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {

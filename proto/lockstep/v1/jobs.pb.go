@@ -164,8 +164,11 @@ type SubmitRequest struct {
 	AttachKey string `protobuf:"bytes,31,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
 	// With attach_key: if the newest such job was cancelled, it continues from its checkpoint, supervised as this request says.
 	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If true, Supervision.Weights includes the optimizer's state. A job that is not supervised offers only that state,
+	// after its last epoch, and ends once the owner has decided or has not polled for 30 seconds.
+	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -271,6 +274,13 @@ func (x *SubmitRequest) GetAttachKey() string {
 func (x *SubmitRequest) GetResumeCancelled() bool {
 	if x != nil {
 		return x.ResumeCancelled
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetWithOptimizer() bool {
+	if x != nil {
+		return x.WithOptimizer
 	}
 	return false
 }
@@ -2101,7 +2111,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xed\x03\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\x94\x04\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2117,7 +2127,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"supervised\x12\x1d\n" +
 	"\n" +
 	"attach_key\x18\x1f \x01(\tR\tattachKey\x12)\n" +
-	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x1a>\n" +
+	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12%\n" +
+	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +

@@ -1911,7 +1911,9 @@ type Assignment struct {
 	// In an invitation: the invited workers up to the receiver, in the order in which they pass the job's files on.
 	Newcomers []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
 	// The job waits after each epoch: see the service Supervision.
-	Supervised    bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	// As in SubmitRequest.
+	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2061,6 +2063,13 @@ func (x *Assignment) GetNewcomers() []*Member {
 func (x *Assignment) GetSupervised() bool {
 	if x != nil {
 		return x.Supervised
+	}
+	return false
+}
+
+func (x *Assignment) GetWithOptimizer() bool {
+	if x != nil {
+		return x.WithOptimizer
 	}
 	return false
 }
@@ -2327,7 +2336,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xd5\x04\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xfc\x04\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2353,7 +2362,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x1e \x01(\bR\n" +
-	"supervised\"\xd7\x01\n" +
+	"supervised\x12%\n" +
+	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\"\xd7\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +

@@ -29,6 +29,7 @@ type attachment struct {
 	attached    bool
 	categorical []string
 	epochFile   string
+	stateFile   string
 }
 
 func (a *attachment) addFlags(f *pflag.FlagSet) {
@@ -36,6 +37,8 @@ func (a *attachment) addFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&a.categorical, "categorical", nil, "with --attached: a column that is categorical in its DataFrame")
 	f.StringVar(&a.epochFile, "epoch-file", "", "with --attached: write the weights here after each epoch, and wait for a line")
 	f.Lookup("attached").Hidden, f.Lookup("categorical").Hidden, f.Lookup("epoch-file").Hidden = true, true, true
+	f.StringVar(&a.stateFile, "optimizer-file", "", "with --attached: write the optimizer's last state here, or add its state to each epoch file")
+	f.Lookup("optimizer-file").Hidden = true
 }
 
 // submit trains on a running cluster, which keeps the run and the checkpoints.
@@ -66,6 +69,7 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 			t.File.Overrides = append(t.File.Overrides, types)
 		}
 	}
+	t.OptimizerFile = t.parent.stateFile
 	t.asJSON = true
 	return t.File.WithoutPlaces(t.execute(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 }

@@ -108,5 +108,11 @@ func (p *Plan) rebuild(spec Spec, trained bool) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return out.startFrom(slices.Collect(maps.Values(p.Start)), !p.IsOutline)
+
+	out, err = out.startFrom(slices.Collect(maps.Values(p.Start)), !p.IsOutline)
+	if err != nil {
+		return nil, err
+	}
+	out.OptimizerStart = slices.Clone(p.OptimizerStart)
+	return out, nil
 }

@@ -45,6 +45,8 @@ type Plan struct {
 	Fixed       []bool            // per node of the model: computes the same in every epoch
 	Edges       []int             // roots of the values that other nodes read from fixed ones
 	FeatureSize int               // elements of the edges
+
+	OptimizerStart []OptimizerStart // per parameter; nil if the optimizer starts afresh
 }
 
 // Value is one edge of the graph. Values that share memory have the same root.

@@ -47,7 +47,7 @@ func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.startFrom(ten
 
 func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 	shapeOf := map[string][]int{}
-	for _, t := range p.Tensors() {
+	for _, t := range append(p.OptimizerTensors(), p.Tensors()...) {
 		shapeOf[t.Name] = t.Shape
 	}
 	start := make(map[string]Tensor, len(tensors))
@@ -70,6 +70,9 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 	}
 	out := *p
 	out.Start, out.IsOutline = start, !elements
+	if err := out.takeOptimizerStart(); err != nil {
+		return nil, err
+	}
 	out.shareFrozen()
 	return &out, nil
 }

@@ -76,6 +76,11 @@ func (o *Optimizer) Reset() {
 			}
 		}
 	}
+	for j, start := range o.Plan.OptimizerStart {
+		for k, t := range start.Slots {
+			graph.CopyTensor(t, o.slotsOf[j][k], 0)
+		}
+	}
 	o.Updates[0] = 0
 }
 

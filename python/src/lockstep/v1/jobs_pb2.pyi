@@ -277,7 +277,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attach_key", "data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "resume_cancelled", "supervised", "upload", "validate_only"]
+    __slots__ = ["attach_key", "data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "resume_cancelled", "supervised", "upload", "validate_only", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -296,6 +296,7 @@ class SubmitRequest(_message.Message):
     SUPERVISED_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_FIELD_NUMBER: _ClassVar[int]
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    WITH_OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
     attach_key: str
     data_root: str
     file_digests: _containers.ScalarMap[str, str]
@@ -307,7 +308,8 @@ class SubmitRequest(_message.Message):
     supervised: bool
     upload: _files_pb2.Upload
     validate_only: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ...) -> None: ...
+    with_optimizer: bool
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "job_id", "notes", "reference"]

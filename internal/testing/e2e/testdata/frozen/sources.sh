@@ -162,3 +162,5 @@ freeze continued 'data: {train: texts.csv, columns: {reply: ignore, score: ignor
 short colour 'data: {format: images, train: photos, size: 16}' "${pixels[@]}" 'augment: [{colour: {brightness: 0.2, contrast: 0.2, saturation: 0.2}}]'
 short outliers-lora "$chats" 'model: {pretrained: wider-llama}' 'precision: mixed'
 short outliers-full "$chats" 'model: {pretrained: wider-llama, mode: full}' 'precision: mixed'
+short start-optimizer "data: {$numbers, target: c1}" 'model: [{dense: {name: head}}]' 'loss: mse' 'optimizer: adam' \
+	'start: {weights: optimizer.safetensors, optimizer: true}'

@@ -1,0 +1,29 @@
+package weights
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// wantedTensors lists the tensors of the network, and with start.optimizer those of the optimizer that the file has.
+func wantedTensors(s *job.Start, file []safetensors.Tensor, plan *nn.Plan) ([]nn.Tensor, error) {
+	if !s.Optimizer {
+		return plan.Tensors(), nil
+	}
+
+	inFile := map[string]bool{}
+	for _, t := range file {
+		name, _ := s.Name(t.Name)
+		inFile[name] = true
+	}
+
+	all := plan.OptimizerTensors()
+	found := slices.DeleteFunc(slices.Clone(all), func(t nn.Tensor) bool { return !inFile[t.Name] })
+	if len(found) == 0 && len(all) > 0 {
+		return nil, bad("start.optimizer", "%s has no state of this optimizer, such as %s; remove the field", s.Weights, all[0].Name)
+	}
+	return append(plan.Tensors(), found...), nil
+}

@@ -1,0 +1,47 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// maxHandoverSilence is how long a job offers its optimizer's state to a client that does not poll.
+const maxHandoverSilence = 30 * time.Second
+
+// handOver offers the optimizer's state at the end of a job that is not supervised, if its client has asked for that.
+// The job does not depend on the client. Only rank 0 takes part, so the other ranks may be of release 0.7.
+func (g *generation) handOver(softStop context.Context) error {
+	r := g.replica
+	if !g.assignment.WithOptimizer || g.assignment.Supervised || g.rank != 0 || len(r.history) == 0 {
+		return nil
+	}
+
+	defer g.showTensors(r.history[len(r.history)-1], slotTensors(r.learner))()
+
+	for heard := time.Now(); time.Since(heard) < maxHandoverSilence && softStop.Err() == nil; {
+		g.reporter.work.advance() // the transfer has its own deadlines
+		switch g.supervision.decision(softStop) {
+		case clientLives:
+			heard = time.Now()
+		case goOn, halt:
+			return nil
+		}
+	}
+	return context.Cause(softStop)
+}
+
+// slotTensors returns the arrays that the optimizer keeps for the parameters, such as the moments of Adam.
+func slotTensors(l learner) []nn.Tensor {
+	inModel := map[string]bool{} // a layer may be named optimizer
+	for _, t := range l.ParamTensors() {
+		inModel[t.Name] = true
+	}
+
+	return slices.DeleteFunc(l.Checkpoint(), func(t nn.Tensor) bool {
+		return !strings.HasPrefix(t.Name, "optimizer.") || t.F32 == nil || inModel[t.Name]
+	})
+}
