@@ -107,6 +107,7 @@ func calls(e *Engine) map[string]call {
 		"Copy":                         {args: []any{f32(5), f32(5)}, free: "0"},
 		"AddInt":                       {args: []any{i32(5), i32(5)}, free: "0"},
 		"Dequantise":                   {args: []any{f32(5), i32(5), float32(2)}, free: "0"},
+		"Drain":                        {args: []any{f32(5), i32(5), float32(2), float32(3)}, free: "0"},
 		"PackInts":                     {args: []any{i32(2), i32(5), 8}, free: "1"},
 		"UnpackInts":                   {args: []any{i32(5), i32(3), 16}, free: "0"},
 		"Exp":                          {args: []any{f32(5), f32(5)}, free: "0"},

@@ -148,3 +148,13 @@ func (e *Engine) Dequantise(dst []float32, q []int32, scale float32) {
 	e.args(dst, floats(q)).s0 = bits(scale)
 	e.each(e.k.opFromInt)
 }
+
+// Drain does what Dequantise, Scale by factor and ClearInt of the same elements of q do, in one pass.
+func (e *Engine) Drain(dst []float32, q []int32, scale, factor float32) {
+	need("Drain", "q", len(q), len(dst))
+	apart("Drain", dst, floats(q[:len(dst)]))
+
+	a := e.args(dst, floats(q))
+	a.s0, a.s1 = bits(scale), bits(factor)
+	e.each(e.k.opDrain)
+}

@@ -12,7 +12,7 @@ const MaxMixedDepth = 1 << 18
 // not be transposed, and K lies between 1 and MaxMixedDepth. A row of c depends only on its row of a.
 //
 // The engine keeps at most 16 MiB of the quantized b. For each thread it keeps 512 KiB of the quantized
-// a, which padding can triple for short rows, and 200 bytes for each step of K.
+// a, which padding can triple for short rows, and 360 bytes for each step of K.
 func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 	const op = "GemmMixed"
 	g.complete()
@@ -199,8 +199,8 @@ type mixedScratch struct {
 	tile        mixedTile
 	sums, zeros []float32 // rows of mixedRow, and one row
 	signs       []float32 // bentSign of each step of k
-	floats      []float32 // rows that were transposed; then a panel that is being arranged
-	rotated     []float32 // a batch of rows
+	floats      []float32 // a panel that is being arranged
+	rotated     []float32 // a batch of rows, or a strip
 	squares     []float32 // of groups
 	words       []float32 // before they are transposed or copied to their place
 }

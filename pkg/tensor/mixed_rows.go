@@ -47,8 +47,12 @@ func (r *mixedRows) part(w *worker, part int) {
 	t, cols := r.term, w.k.int8.mixed.cols
 	if r.ofB {
 		own := interval{0, r.n}.alignedPiece(part, r.parts, cols)
+		quantize := (*mixedRows).panel
+		if r.transposed {
+			quantize, cols = (*mixedRows).strip, stripCols/cols*cols
+		}
 		for j := own.from; j < own.to; j += cols {
-			r.panel(w, j, min(cols, own.to-j))
+			quantize(r, w, j, min(cols, own.to-j))
 		}
 		return
 	}
@@ -60,17 +64,8 @@ func (r *mixedRows) part(w *worker, part int) {
 // panel quantizes n rows from j on, which are the columns of a panel of B.
 func (r *mixedRows) panel(w *worker, j, n int) {
 	t, s, cols := r.term, &w.mixed, w.k.int8.mixed.cols
-	src, step := r.src, r.step
-	if r.transposed {
-		step = pieces(r.k, 1, blockWidth) | blockWidth
-		s.floats = grow(s.floats, cols*step)
-		w.turn(s.floats, step, src[j:], r.step, r.k, n)
-		src = s.floats
-	} else {
-		src = src[j*step:]
-	}
 	s.words = grow(s.words, cols*t.aRow)
-	r.quantize(w, s.words, src, step, t.bScales[j:][:n], nil)
+	r.quantize(w, s.words, r.src[j*r.step:], r.step, t.bScales[j:][:n], nil)
 	w.turn(t.b[j*t.words:], cols, s.words, t.aRow, n, t.words)
 	w.arrangePanel(t, j)
 }
@@ -155,20 +150,27 @@ func greatestOf(magnitudes []float32) float32 {
 	return math.Float32frombits(top)
 }
 
-// rotateRows returns n rows of k elements times the signs, padded with zeros to whole blocks, and rotated.
-func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float32 {
-	s, depth := &w.mixed, int8Blocks(k)*Int8Block
+// bentSigns returns the bentSign of at least k steps.
+func (w *worker) bentSigns(k int) []float32 {
+	s := &w.mixed
 	if len(s.signs) < k {
 		s.signs = grow(nil, k)
 		for i := range s.signs {
 			s.signs[i] = bentSign(i)
 		}
 	}
+	return s.signs
+}
+
+// rotateRows returns n rows of k elements times the signs, padded with zeros to whole blocks, and rotated.
+func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float32 {
+	s, depth := &w.mixed, int8Blocks(k)*Int8Block
+	signs := w.bentSigns(k)
 	s.rotated = grow(s.rotated, n*depth)
 	v, r := w.resetVec(k), w.int8Scratch()
 	for i := range n {
 		row := s.rotated[i*depth:][:depth]
-		v.p, v.x, v.y = start(row), start(src[i*step:]), start(s.signs)
+		v.p, v.x, v.y = start(row), start(src[i*step:]), start(signs)
 		w.k.opMul(v)
 		clear(row[k:])
 		for _, at := range zeroed {

@@ -28,6 +28,7 @@ func elementSweeps() []sweep {
 		{[]string{"Fill", "ClearInt", "Copy"}, 120, sweepFillAndCopy},
 		{[]string{"AddInt"}, 120, sweepAddInt},
 		{[]string{"Dequantise"}, 120, sweepDequantize},
+		{[]string{"Drain"}, 120, sweepDrain},
 		{[]string{"PackInts", "UnpackInts"}, 120, sweepPackInts},
 		{[]string{"Sum", "SumSquares"}, 120, sweepSums},
 		{[]string{"Dot", "MaxAbs"}, 120, sweepDot},
@@ -227,6 +228,19 @@ func sweepDequantize(c *trial) {
 	c.check("dst", dst, 1, func(i int) num {
 		return rounded(float32(q[i]), float64(q[i]), 0).mul(exact(scale))
 	})
+}
+
+func sweepDrain(c *trial) {
+	n := c.length()
+	dst, q, factors := c.out(n), c.ints(n, -1<<31), c.in(2)
+	drained := c.out(n)
+	copy(integers(drained), q)
+
+	c.batch(n, func(from, to int) { c.e.Drain(dst[from:to], integers(drained[from:to]), factors[0], factors[1]) })
+	c.check("dst", dst, 1, func(i int) num {
+		return rounded(float32(q[i]), float64(q[i]), 0).mul(exact(factors[0])).mul(exact(factors[1]))
+	})
+	c.check("q", drained, 1, func(int) num { return exact(0) })
 }
 
 // sums64 returns a sum in float64, in strided partial sums, with a bound: n roundings

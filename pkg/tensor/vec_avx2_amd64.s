@@ -1960,6 +1960,115 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecDrain_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecDrain_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         56(AX), SI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VCVTDQ2PS  Y2, Y2
+	VMULPS     Y0, Y2, Y2
+	VMULPS     Y1, Y2, Y2
+	VMOVUPS    Y2, (SI)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMOVUPS    Y2, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VCVTDQ2PS  Y3, Y3
+	VMULPS     Y0, Y3, Y0
+	VMULPS     Y1, Y0, Y0
+	VMOVMSKPS  Y2, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part194Four
+	VMOVUPS    Y0, (CX)
+
+part194Four:
+	TESTL      $0x00000004, AX
+	JEQ        part194Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part194Two:
+	TESTL     $0x00000002, AX
+	JEQ       part194One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part194One:
+	TESTL  $0x00000001, AX
+	JEQ    part194None
+	VMOVSS X0, (CX)
+
+part194None:
+	VMOVUPS   constants_avx2<>+1728(SB), Y0
+	VMOVMSKPS Y2, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part195Four
+	VMOVUPS   Y0, (CX)
+
+part195Four:
+	TESTL      $0x00000004, AX
+	JEQ        part195Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part195Two:
+	TESTL     $0x00000002, AX
+	JEQ       part195One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part195One:
+	TESTL  $0x00000001, AX
+	JEQ    part195None
+	VMOVSS X0, (CX)
+
+part195None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecQuantize_avx2(p *vector)
 // Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecQuantize_avx2(SB), $0-8
@@ -2031,29 +2140,29 @@ rest:
 	VMOVAPS    Y4, Y4
 	POPCNTL    R9, R9
 	TESTL      $0x00000008, R9
-	JEQ        part194Four
+	JEQ        part196Four
 	VMOVUPS    Y4, (R10)
 
-part194Four:
+part196Four:
 	TESTL      $0x00000004, R9
-	JEQ        part194Two
+	JEQ        part196Two
 	VMOVUPS    X4, (R10)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, R10
 
-part194Two:
+part196Two:
 	TESTL     $0x00000002, R9
-	JEQ       part194One
+	JEQ       part196One
 	VMOVLPS   X4, (R10)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, R10
 
-part194One:
+part196One:
 	TESTL  $0x00000001, R9
-	JEQ    part194None
+	JEQ    part196None
 	VMOVSS X4, (R10)
 
-part194None:
+part196None:
 	VMOVUPS    Y1, Y4
 	VPMAXSD    Y5, Y4, Y4
 	VBLENDVPS  Y3, Y4, Y1, Y1
@@ -2079,29 +2188,29 @@ part194None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part195Four
+	JEQ        part197Four
 	VMOVUPS    Y0, (BX)
 
-part195Four:
+part197Four:
 	TESTL      $0x00000004, CX
-	JEQ        part195Two
+	JEQ        part197Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part195Two:
+part197Two:
 	TESTL     $0x00000002, CX
-	JEQ       part195One
+	JEQ       part197One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part195One:
+part197One:
 	TESTL  $0x00000001, CX
-	JEQ    part195None
+	JEQ    part197None
 	VMOVSS X0, (BX)
 
-part195None:
+part197None:
 	VMOVUPS   Y2, Y0
 	VPMAXSD   Y5, Y0, Y0
 	VBLENDVPS Y3, Y0, Y2, Y2
@@ -2158,29 +2267,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part196Four
+	JEQ        part198Four
 	VMOVUPS    Y0, (CX)
 
-part196Four:
+part198Four:
 	TESTL      $0x00000004, AX
-	JEQ        part196Two
+	JEQ        part198Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part196Two:
+part198Two:
 	TESTL     $0x00000002, AX
-	JEQ       part196One
+	JEQ       part198One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part196One:
+part198One:
 	TESTL  $0x00000001, AX
-	JEQ    part196None
+	JEQ    part198None
 	VMOVSS X0, (CX)
 
-part196None:
+part198None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2235,29 +2344,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part197Four
+	JEQ        part199Four
 	VMOVUPS    Y0, (CX)
 
-part197Four:
+part199Four:
 	TESTL      $0x00000004, AX
-	JEQ        part197Two
+	JEQ        part199Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part197Two:
+part199Two:
 	TESTL     $0x00000002, AX
-	JEQ       part197One
+	JEQ       part199One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part197One:
+part199One:
 	TESTL  $0x00000001, AX
-	JEQ    part197None
+	JEQ    part199None
 	VMOVSS X0, (CX)
 
-part197None:
+part199None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2414,29 +2523,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part198Four
+	JEQ         part200Four
 	VMOVUPS     Y0, (CX)
 
-part198Four:
+part200Four:
 	TESTL      $0x00000004, AX
-	JEQ        part198Two
+	JEQ        part200Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part198Two:
+part200Two:
 	TESTL     $0x00000002, AX
-	JEQ       part198One
+	JEQ       part200One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part198One:
+part200One:
 	TESTL  $0x00000001, AX
-	JEQ    part198None
+	JEQ    part200None
 	VMOVSS X0, (CX)
 
-part198None:
+part200None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2740,29 +2849,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part199Four
+	JEQ         part201Four
 	VMOVUPS     Y0, (CX)
 
-part199Four:
+part201Four:
 	TESTL      $0x00000004, AX
-	JEQ        part199Two
+	JEQ        part201Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part199Two:
+part201Two:
 	TESTL     $0x00000002, AX
-	JEQ       part199One
+	JEQ       part201One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part199One:
+part201One:
 	TESTL  $0x00000001, AX
-	JEQ    part199None
+	JEQ    part201None
 	VMOVSS X0, (CX)
 
-part199None:
+part201None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2970,29 +3079,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part200Four
+	JEQ         part202Four
 	VMOVUPS     Y0, (CX)
 
-part200Four:
+part202Four:
 	TESTL      $0x00000004, AX
-	JEQ        part200Two
+	JEQ        part202Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part200Two:
+part202Two:
 	TESTL     $0x00000002, AX
-	JEQ       part200One
+	JEQ       part202One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part200One:
+part202One:
 	TESTL  $0x00000001, AX
-	JEQ    part200None
+	JEQ    part202None
 	VMOVSS X0, (CX)
 
-part200None:
+part202None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3194,29 +3303,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part201Four
+	JEQ         part203Four
 	VMOVUPS     Y0, (CX)
 
-part201Four:
+part203Four:
 	TESTL      $0x00000004, AX
-	JEQ        part201Two
+	JEQ        part203Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part201Two:
+part203Two:
 	TESTL     $0x00000002, AX
-	JEQ       part201One
+	JEQ       part203One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part201One:
+part203One:
 	TESTL  $0x00000001, AX
-	JEQ    part201None
+	JEQ    part203None
 	VMOVSS X0, (CX)
 
-part201None:
+part203None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3275,29 +3384,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part202Four
+	JEQ        part204Four
 	VMOVUPS    Y0, (CX)
 
-part202Four:
+part204Four:
 	TESTL      $0x00000004, AX
-	JEQ        part202Two
+	JEQ        part204Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part202Two:
+part204Two:
 	TESTL     $0x00000002, AX
-	JEQ       part202One
+	JEQ       part204One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part202One:
+part204One:
 	TESTL  $0x00000001, AX
-	JEQ    part202None
+	JEQ    part204None
 	VMOVSS X0, (CX)
 
-part202None:
+part204None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3357,29 +3466,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part203Four
+	JEQ        part205Four
 	VMOVUPS    Y0, (CX)
 
-part203Four:
+part205Four:
 	TESTL      $0x00000004, AX
-	JEQ        part203Two
+	JEQ        part205Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part203Two:
+part205Two:
 	TESTL     $0x00000002, AX
-	JEQ       part203One
+	JEQ       part205One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part203One:
+part205One:
 	TESTL  $0x00000001, AX
-	JEQ    part203None
+	JEQ    part205None
 	VMOVSS X0, (CX)
 
-part203None:
+part205None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3441,29 +3550,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part204Four
+	JEQ        part206Four
 	VMOVUPS    Y0, (CX)
 
-part204Four:
+part206Four:
 	TESTL      $0x00000004, AX
-	JEQ        part204Two
+	JEQ        part206Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part204Two:
+part206Two:
 	TESTL     $0x00000002, AX
-	JEQ       part204One
+	JEQ       part206One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part204One:
+part206One:
 	TESTL  $0x00000001, AX
-	JEQ    part204None
+	JEQ    part206None
 	VMOVSS X0, (CX)
 
-part204None:
+part206None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3524,29 +3633,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part205Four
+	JEQ        part207Four
 	VMOVUPS    Y0, (CX)
 
-part205Four:
+part207Four:
 	TESTL      $0x00000004, AX
-	JEQ        part205Two
+	JEQ        part207Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part205Two:
+part207Two:
 	TESTL     $0x00000002, AX
-	JEQ       part205One
+	JEQ       part207One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part205One:
+part207One:
 	TESTL  $0x00000001, AX
-	JEQ    part205None
+	JEQ    part207None
 	VMOVSS X0, (CX)
 
-part205None:
+part207None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3607,29 +3716,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part206Four
+	JEQ         part208Four
 	VMOVUPS     Y0, (CX)
 
-part206Four:
+part208Four:
 	TESTL      $0x00000004, AX
-	JEQ        part206Two
+	JEQ        part208Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part206Two:
+part208Two:
 	TESTL     $0x00000002, AX
-	JEQ       part206One
+	JEQ       part208One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part206One:
+part208One:
 	TESTL  $0x00000001, AX
-	JEQ    part206None
+	JEQ    part208None
 	VMOVSS X0, (CX)
 
-part206None:
+part208None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3949,29 +4058,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part207Four
+	JEQ         part209Four
 	VMOVUPS     Y0, (CX)
 
-part207Four:
+part209Four:
 	TESTL      $0x00000004, AX
-	JEQ        part207Two
+	JEQ        part209Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part207Two:
+part209Two:
 	TESTL     $0x00000002, AX
-	JEQ       part207One
+	JEQ       part209One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part207One:
+part209One:
 	TESTL  $0x00000001, AX
-	JEQ    part207None
+	JEQ    part209None
 	VMOVSS X0, (CX)
 
-part207None:
+part209None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4203,29 +4312,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part208Four
+	JEQ         part210Four
 	VMOVUPS     Y0, (CX)
 
-part208Four:
+part210Four:
 	TESTL      $0x00000004, AX
-	JEQ        part208Two
+	JEQ        part210Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part208Two:
+part210Two:
 	TESTL     $0x00000002, AX
-	JEQ       part208One
+	JEQ       part210One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part208One:
+part210One:
 	TESTL  $0x00000001, AX
-	JEQ    part208None
+	JEQ    part210None
 	VMOVSS X0, (CX)
 
-part208None:
+part210None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4441,29 +4550,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part209Four
+	JEQ         part211Four
 	VMOVUPS     Y0, (CX)
 
-part209Four:
+part211Four:
 	TESTL      $0x00000004, AX
-	JEQ        part209Two
+	JEQ        part211Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part209Two:
+part211Two:
 	TESTL     $0x00000002, AX
-	JEQ       part209One
+	JEQ       part211One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part209One:
+part211One:
 	TESTL  $0x00000001, AX
-	JEQ    part209None
+	JEQ    part211None
 	VMOVSS X0, (CX)
 
-part209None:
+part211None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4519,29 +4628,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part210Four
+	JEQ        part212Four
 	VMOVUPS    Y0, (CX)
 
-part210Four:
+part212Four:
 	TESTL      $0x00000004, AX
-	JEQ        part210Two
+	JEQ        part212Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part210Two:
+part212Two:
 	TESTL     $0x00000002, AX
-	JEQ       part210One
+	JEQ       part212One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part210One:
+part212One:
 	TESTL  $0x00000001, AX
-	JEQ    part210None
+	JEQ    part212None
 	VMOVSS X0, (CX)
 
-part210None:
+part212None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4604,29 +4713,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part211Four
+	JEQ        part213Four
 	VMOVUPS    Y0, (CX)
 
-part211Four:
+part213Four:
 	TESTL      $0x00000004, AX
-	JEQ        part211Two
+	JEQ        part213Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part211Two:
+part213Two:
 	TESTL     $0x00000002, AX
-	JEQ       part211One
+	JEQ       part213One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part211One:
+part213One:
 	TESTL  $0x00000001, AX
-	JEQ    part211None
+	JEQ    part213None
 	VMOVSS X0, (CX)
 
-part211None:
+part213None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4688,29 +4797,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part212Four
+	JEQ        part214Four
 	VMOVUPS    Y0, (CX)
 
-part212Four:
+part214Four:
 	TESTL      $0x00000004, AX
-	JEQ        part212Two
+	JEQ        part214Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part212Two:
+part214Two:
 	TESTL     $0x00000002, AX
-	JEQ       part212One
+	JEQ       part214One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part212One:
+part214One:
 	TESTL  $0x00000001, AX
-	JEQ    part212None
+	JEQ    part214None
 	VMOVSS X0, (CX)
 
-part212None:
+part214None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4848,29 +4957,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part213Four
+	JEQ        part215Four
 	VMOVUPS    Y0, (CX)
 
-part213Four:
+part215Four:
 	TESTL      $0x00000004, AX
-	JEQ        part213Two
+	JEQ        part215Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part213Two:
+part215Two:
 	TESTL     $0x00000002, AX
-	JEQ       part213One
+	JEQ       part215One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part213One:
+part215One:
 	TESTL  $0x00000001, AX
-	JEQ    part213None
+	JEQ    part215None
 	VMOVSS X0, (CX)
 
-part213None:
+part215None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5094,29 +5203,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part214Four
+	JEQ         part216Four
 	VMOVUPS     Y0, (CX)
 
-part214Four:
+part216Four:
 	TESTL      $0x00000004, AX
-	JEQ        part214Two
+	JEQ        part216Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part214Two:
+part216Two:
 	TESTL     $0x00000002, AX
-	JEQ       part214One
+	JEQ       part216One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part214One:
+part216One:
 	TESTL  $0x00000001, AX
-	JEQ    part214None
+	JEQ    part216None
 	VMOVSS X0, (CX)
 
-part214None:
+part216None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5388,29 +5497,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part215Four
+	JEQ         part217Four
 	VMOVUPS     Y0, (CX)
 
-part215Four:
+part217Four:
 	TESTL      $0x00000004, AX
-	JEQ        part215Two
+	JEQ        part217Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part215Two:
+part217Two:
 	TESTL     $0x00000002, AX
-	JEQ       part215One
+	JEQ       part217One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part215One:
+part217One:
 	TESTL  $0x00000001, AX
-	JEQ    part215None
+	JEQ    part217None
 	VMOVSS X0, (CX)
 
-part215None:
+part217None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5892,29 +6001,29 @@ rest:
 	VMOVAPS     Y4, Y5
 	POPCNTL     R8, R8
 	TESTL       $0x00000008, R8
-	JEQ         part216Four
+	JEQ         part218Four
 	VMOVUPS     Y5, (R9)
 
-part216Four:
+part218Four:
 	TESTL      $0x00000004, R8
-	JEQ        part216Two
+	JEQ        part218Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part216Two:
+part218Two:
 	TESTL     $0x00000002, R8
-	JEQ       part216One
+	JEQ       part218One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part216One:
+part218One:
 	TESTL  $0x00000001, R8
-	JEQ    part216None
+	JEQ    part218None
 	VMOVSS X5, (R9)
 
-part216None:
+part218None:
 	VMOVUPS     Y1, Y5
 	VADDPS      Y4, Y5, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -5962,29 +6071,29 @@ part216None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part217Four
+	JEQ         part219Four
 	VMOVUPS     Y4, (BX)
 
-part217Four:
+part219Four:
 	TESTL      $0x00000004, CX
-	JEQ        part217Two
+	JEQ        part219Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part217Two:
+part219Two:
 	TESTL     $0x00000002, CX
-	JEQ       part217One
+	JEQ       part219One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part217One:
+part219One:
 	TESTL  $0x00000001, CX
-	JEQ    part217None
+	JEQ    part219None
 	VMOVSS X4, (BX)
 
-part217None:
+part219None:
 	VMOVUPS   Y2, Y4
 	VADDPS    Y0, Y4, Y4
 	VBLENDVPS Y3, Y4, Y2, Y2
@@ -6047,29 +6156,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part218Four
+	JEQ        part220Four
 	VMOVUPS    Y0, (CX)
 
-part218Four:
+part220Four:
 	TESTL      $0x00000004, AX
-	JEQ        part218Two
+	JEQ        part220Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part218Two:
+part220Two:
 	TESTL     $0x00000002, AX
-	JEQ       part218One
+	JEQ       part220One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part218One:
+part220One:
 	TESTL  $0x00000001, AX
-	JEQ    part218None
+	JEQ    part220None
 	VMOVSS X0, (CX)
 
-part218None:
+part220None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6123,29 +6232,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part219Four
+	JEQ        part221Four
 	VMOVUPS    Y0, (CX)
 
-part219Four:
+part221Four:
 	TESTL      $0x00000004, AX
-	JEQ        part219Two
+	JEQ        part221Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part219Two:
+part221Two:
 	TESTL     $0x00000002, AX
-	JEQ       part219One
+	JEQ       part221One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part219One:
+part221One:
 	TESTL  $0x00000001, AX
-	JEQ    part219None
+	JEQ    part221None
 	VMOVSS X0, (CX)
 
-part219None:
+part221None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6273,29 +6382,29 @@ rest:
 	VMOVAPS     Y2, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part220Four
+	JEQ         part222Four
 	VMOVUPS     Y0, (CX)
 
-part220Four:
+part222Four:
 	TESTL      $0x00000004, AX
-	JEQ        part220Two
+	JEQ        part222Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part220Two:
+part222Two:
 	TESTL     $0x00000002, AX
-	JEQ       part220One
+	JEQ       part222One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part220One:
+part222One:
 	TESTL  $0x00000001, AX
-	JEQ    part220None
+	JEQ    part222None
 	VMOVSS X0, (CX)
 
-part220None:
+part222None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6362,57 +6471,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part221Four
+	JEQ        part223Four
 	VMOVUPS    Y2, (CX)
 
-part221Four:
+part223Four:
 	TESTL      $0x00000004, AX
-	JEQ        part221Two
+	JEQ        part223Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part221Two:
+part223Two:
 	TESTL     $0x00000002, AX
-	JEQ       part221One
+	JEQ       part223One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part221One:
+part223One:
 	TESTL  $0x00000001, AX
-	JEQ    part221None
+	JEQ    part223None
 	VMOVSS X2, (CX)
 
-part221None:
+part223None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part222Four
+	JEQ       part224Four
 	VMOVUPS   Y0, (CX)
 
-part222Four:
+part224Four:
 	TESTL      $0x00000004, AX
-	JEQ        part222Two
+	JEQ        part224Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part222Two:
+part224Two:
 	TESTL     $0x00000002, AX
-	JEQ       part222One
+	JEQ       part224One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part222One:
+part224One:
 	TESTL  $0x00000001, AX
-	JEQ    part222None
+	JEQ    part224None
 	VMOVSS X0, (CX)
 
-part222None:
+part224None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6481,29 +6590,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part223Four
+	JEQ        part225Four
 	VMOVUPS    Y0, (CX)
 
-part223Four:
+part225Four:
 	TESTL      $0x00000004, AX
-	JEQ        part223Two
+	JEQ        part225Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part223Two:
+part225Two:
 	TESTL     $0x00000002, AX
-	JEQ       part223One
+	JEQ       part225One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part223One:
+part225One:
 	TESTL  $0x00000001, AX
-	JEQ    part223None
+	JEQ    part225None
 	VMOVSS X0, (CX)
 
-part223None:
+part225None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6579,29 +6688,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part224Four
+	JEQ        part226Four
 	VMOVUPS    Y0, (CX)
 
-part224Four:
+part226Four:
 	TESTL      $0x00000004, AX
-	JEQ        part224Two
+	JEQ        part226Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part224Two:
+part226Two:
 	TESTL     $0x00000002, AX
-	JEQ       part224One
+	JEQ       part226One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part224One:
+part226One:
 	TESTL  $0x00000001, AX
-	JEQ    part224None
+	JEQ    part226None
 	VMOVSS X0, (CX)
 
-part224None:
+part226None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6673,57 +6782,57 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part225Four
+	JEQ         part227Four
 	VMOVUPS     Y1, (CX)
 
-part225Four:
+part227Four:
 	TESTL      $0x00000004, AX
-	JEQ        part225Two
+	JEQ        part227Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part225Two:
+part227Two:
 	TESTL     $0x00000002, AX
-	JEQ       part225One
+	JEQ       part227One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part225One:
+part227One:
 	TESTL  $0x00000001, AX
-	JEQ    part225None
+	JEQ    part227None
 	VMOVSS X1, (CX)
 
-part225None:
+part227None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part226Four
+	JEQ       part228Four
 	VMOVUPS   Y0, (CX)
 
-part226Four:
+part228Four:
 	TESTL      $0x00000004, AX
-	JEQ        part226Two
+	JEQ        part228Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part226Two:
+part228Two:
 	TESTL     $0x00000002, AX
-	JEQ       part226One
+	JEQ       part228One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part226One:
+part228One:
 	TESTL  $0x00000001, AX
-	JEQ    part226None
+	JEQ    part228None
 	VMOVSS X0, (CX)
 
-part226None:
+part228None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6806,29 +6915,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part227Four
+	JEQ        part229Four
 	VMOVUPS    Y0, (CX)
 
-part227Four:
+part229Four:
 	TESTL      $0x00000004, AX
-	JEQ        part227Two
+	JEQ        part229Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part227Two:
+part229Two:
 	TESTL     $0x00000002, AX
-	JEQ       part227One
+	JEQ       part229One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part227One:
+part229One:
 	TESTL  $0x00000001, AX
-	JEQ    part227None
+	JEQ    part229None
 	VMOVSS X0, (CX)
 
-part227None:
+part229None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6901,29 +7010,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part228Four
+	JEQ        part230Four
 	VMOVUPS    Y0, (CX)
 
-part228Four:
+part230Four:
 	TESTL      $0x00000004, AX
-	JEQ        part228Two
+	JEQ        part230Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part228Two:
+part230Two:
 	TESTL     $0x00000002, AX
-	JEQ       part228One
+	JEQ       part230One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part228One:
+part230One:
 	TESTL  $0x00000001, AX
-	JEQ    part228None
+	JEQ    part230None
 	VMOVSS X0, (CX)
 
-part228None:
+part230None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7003,29 +7112,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part229Four
+	JEQ        part231Four
 	VMOVUPS    Y0, (CX)
 
-part229Four:
+part231Four:
 	TESTL      $0x00000004, AX
-	JEQ        part229Two
+	JEQ        part231Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part229Two:
+part231Two:
 	TESTL     $0x00000002, AX
-	JEQ       part229One
+	JEQ       part231One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part229One:
+part231One:
 	TESTL  $0x00000001, AX
-	JEQ    part229None
+	JEQ    part231None
 	VMOVSS X0, (CX)
 
-part229None:
+part231None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7117,57 +7226,57 @@ rest:
 	VMOVAPS     Y3, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part230Four
+	JEQ         part232Four
 	VMOVUPS     Y1, (CX)
 
-part230Four:
+part232Four:
 	TESTL      $0x00000004, AX
-	JEQ        part230Two
+	JEQ        part232Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part230Two:
+part232Two:
 	TESTL     $0x00000002, AX
-	JEQ       part230One
+	JEQ       part232One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part230One:
+part232One:
 	TESTL  $0x00000001, AX
-	JEQ    part230None
+	JEQ    part232None
 	VMOVSS X1, (CX)
 
-part230None:
+part232None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part231Four
+	JEQ       part233Four
 	VMOVUPS   Y0, (CX)
 
-part231Four:
+part233Four:
 	TESTL      $0x00000004, AX
-	JEQ        part231Two
+	JEQ        part233Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part231Two:
+part233Two:
 	TESTL     $0x00000002, AX
-	JEQ       part231One
+	JEQ       part233One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part231One:
+part233One:
 	TESTL  $0x00000001, AX
-	JEQ    part231None
+	JEQ    part233None
 	VMOVSS X0, (CX)
 
-part231None:
+part233None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7345,29 +7454,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part232Four
+	JEQ        part234Four
 	VMOVUPS    Y0, (CX)
 
-part232Four:
+part234Four:
 	TESTL      $0x00000004, AX
-	JEQ        part232Two
+	JEQ        part234Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part232Two:
+part234Two:
 	TESTL     $0x00000002, AX
-	JEQ       part232One
+	JEQ       part234One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part232One:
+part234One:
 	TESTL  $0x00000001, AX
-	JEQ    part232None
+	JEQ    part234None
 	VMOVSS X0, (CX)
 
-part232None:
+part234None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7444,29 +7553,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part233Four
+	JEQ        part235Four
 	VMOVUPS    Y0, (CX)
 
-part233Four:
+part235Four:
 	TESTL      $0x00000004, AX
-	JEQ        part233Two
+	JEQ        part235Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part233Two:
+part235Two:
 	TESTL     $0x00000002, AX
-	JEQ       part233One
+	JEQ       part235One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part233One:
+part235One:
 	TESTL  $0x00000001, AX
-	JEQ    part233None
+	JEQ    part235None
 	VMOVSS X0, (CX)
 
-part233None:
+part235None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7550,29 +7659,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part234Four
+	JEQ        part236Four
 	VMOVUPS    Y0, (CX)
 
-part234Four:
+part236Four:
 	TESTL      $0x00000004, AX
-	JEQ        part234Two
+	JEQ        part236Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part234Two:
+part236Two:
 	TESTL     $0x00000002, AX
-	JEQ       part234One
+	JEQ       part236One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part234One:
+part236One:
 	TESTL  $0x00000001, AX
-	JEQ    part234None
+	JEQ    part236None
 	VMOVSS X0, (CX)
 
-part234None:
+part236None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7749,57 +7858,57 @@ rest:
 	VMOVAPS     Y3, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part235Four
+	JEQ         part237Four
 	VMOVUPS     Y1, (CX)
 
-part235Four:
+part237Four:
 	TESTL      $0x00000004, AX
-	JEQ        part235Two
+	JEQ        part237Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part235Two:
+part237Two:
 	TESTL     $0x00000002, AX
-	JEQ       part235One
+	JEQ       part237One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part235One:
+part237One:
 	TESTL  $0x00000001, AX
-	JEQ    part235None
+	JEQ    part237None
 	VMOVSS X1, (CX)
 
-part235None:
+part237None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part236Four
+	JEQ       part238Four
 	VMOVUPS   Y0, (CX)
 
-part236Four:
+part238Four:
 	TESTL      $0x00000004, AX
-	JEQ        part236Two
+	JEQ        part238Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part236Two:
+part238Two:
 	TESTL     $0x00000002, AX
-	JEQ       part236One
+	JEQ       part238One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part236One:
+part238One:
 	TESTL  $0x00000001, AX
-	JEQ    part236None
+	JEQ    part238None
 	VMOVSS X0, (CX)
 
-part236None:
+part238None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7987,29 +8096,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part237Four
+	JEQ        part239Four
 	VMOVUPS    Y0, (CX)
 
-part237Four:
+part239Four:
 	TESTL      $0x00000004, AX
-	JEQ        part237Two
+	JEQ        part239Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part237Two:
+part239Two:
 	TESTL     $0x00000002, AX
-	JEQ       part237One
+	JEQ       part239One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part237One:
+part239One:
 	TESTL  $0x00000001, AX
-	JEQ    part237None
+	JEQ    part239None
 	VMOVSS X0, (CX)
 
-part237None:
+part239None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8066,29 +8175,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part238Four
+	JEQ        part240Four
 	VMOVUPS    Y0, (CX)
 
-part238Four:
+part240Four:
 	TESTL      $0x00000004, AX
-	JEQ        part238Two
+	JEQ        part240Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part238Two:
+part240Two:
 	TESTL     $0x00000002, AX
-	JEQ       part238One
+	JEQ       part240One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part238One:
+part240One:
 	TESTL  $0x00000001, AX
-	JEQ    part238None
+	JEQ    part240None
 	VMOVSS X0, (CX)
 
-part238None:
+part240None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8152,29 +8261,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part239Four
+	JEQ        part241Four
 	VMOVUPS    Y0, (CX)
 
-part239Four:
+part241Four:
 	TESTL      $0x00000004, AX
-	JEQ        part239Two
+	JEQ        part241Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part239Two:
+part241Two:
 	TESTL     $0x00000002, AX
-	JEQ       part239One
+	JEQ       part241One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part239One:
+part241One:
 	TESTL  $0x00000001, AX
-	JEQ    part239None
+	JEQ    part241None
 	VMOVSS X0, (CX)
 
-part239None:
+part241None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8329,29 +8438,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part240Four
+	JEQ        part242Four
 	VMOVUPS    Y0, (CX)
 
-part240Four:
+part242Four:
 	TESTL      $0x00000004, AX
-	JEQ        part240Two
+	JEQ        part242Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part240Two:
+part242Two:
 	TESTL     $0x00000002, AX
-	JEQ       part240One
+	JEQ       part242One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part240One:
+part242One:
 	TESTL  $0x00000001, AX
-	JEQ    part240None
+	JEQ    part242None
 	VMOVSS X0, (CX)
 
-part240None:
+part242None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8412,29 +8521,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part241Four
+	JEQ        part243Four
 	VMOVUPS    Y0, (CX)
 
-part241Four:
+part243Four:
 	TESTL      $0x00000004, AX
-	JEQ        part241Two
+	JEQ        part243Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part241Two:
+part243Two:
 	TESTL     $0x00000002, AX
-	JEQ       part241One
+	JEQ       part243One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part241One:
+part243One:
 	TESTL  $0x00000001, AX
-	JEQ    part241None
+	JEQ    part243None
 	VMOVSS X0, (CX)
 
-part241None:
+part243None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8502,29 +8611,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part242Four
+	JEQ        part244Four
 	VMOVUPS    Y0, (CX)
 
-part242Four:
+part244Four:
 	TESTL      $0x00000004, AX
-	JEQ        part242Two
+	JEQ        part244Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part242Two:
+part244Two:
 	TESTL     $0x00000002, AX
-	JEQ       part242One
+	JEQ       part244One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part242One:
+part244One:
 	TESTL  $0x00000001, AX
-	JEQ    part242None
+	JEQ    part244None
 	VMOVSS X0, (CX)
 
-part242None:
+part244None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8767,29 +8876,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part243Four
+	JEQ        part245Four
 	VMOVUPS    Y0, (CX)
 
-part243Four:
+part245Four:
 	TESTL      $0x00000004, AX
-	JEQ        part243Two
+	JEQ        part245Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part243Two:
+part245Two:
 	TESTL     $0x00000002, AX
-	JEQ       part243One
+	JEQ       part245One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part243One:
+part245One:
 	TESTL  $0x00000001, AX
-	JEQ    part243None
+	JEQ    part245None
 	VMOVSS X0, (CX)
 
-part243None:
+part245None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8854,29 +8963,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part244Four
+	JEQ        part246Four
 	VMOVUPS    Y0, (CX)
 
-part244Four:
+part246Four:
 	TESTL      $0x00000004, AX
-	JEQ        part244Two
+	JEQ        part246Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part244Two:
+part246Two:
 	TESTL     $0x00000002, AX
-	JEQ       part244One
+	JEQ       part246One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part244One:
+part246One:
 	TESTL  $0x00000001, AX
-	JEQ    part244None
+	JEQ    part246None
 	VMOVSS X0, (CX)
 
-part244None:
+part246None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8948,29 +9057,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part245Four
+	JEQ        part247Four
 	VMOVUPS    Y0, (CX)
 
-part245Four:
+part247Four:
 	TESTL      $0x00000004, AX
-	JEQ        part245Two
+	JEQ        part247Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part245Two:
+part247Two:
 	TESTL     $0x00000002, AX
-	JEQ       part245One
+	JEQ       part247One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part245One:
+part247One:
 	TESTL  $0x00000001, AX
-	JEQ    part245None
+	JEQ    part247None
 	VMOVSS X0, (CX)
 
-part245None:
+part247None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9231,29 +9340,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part246Four
+	JEQ        part248Four
 	VMOVUPS    Y0, (CX)
 
-part246Four:
+part248Four:
 	TESTL      $0x00000004, AX
-	JEQ        part246Two
+	JEQ        part248Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part246Two:
+part248Two:
 	TESTL     $0x00000002, AX
-	JEQ       part246One
+	JEQ       part248One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part246One:
+part248One:
 	TESTL  $0x00000001, AX
-	JEQ    part246None
+	JEQ    part248None
 	VMOVSS X0, (CX)
 
-part246None:
+part248None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9315,29 +9424,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part247Four
+	JEQ        part249Four
 	VMOVUPS    Y0, (CX)
 
-part247Four:
+part249Four:
 	TESTL      $0x00000004, AX
-	JEQ        part247Two
+	JEQ        part249Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part247Two:
+part249Two:
 	TESTL     $0x00000002, AX
-	JEQ       part247One
+	JEQ       part249One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part247One:
+part249One:
 	TESTL  $0x00000001, AX
-	JEQ    part247None
+	JEQ    part249None
 	VMOVSS X0, (CX)
 
-part247None:
+part249None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9413,29 +9522,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part248Four
+	JEQ        part250Four
 	VMOVUPS    Y0, (CX)
 
-part248Four:
+part250Four:
 	TESTL      $0x00000004, AX
-	JEQ        part248Two
+	JEQ        part250Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part248Two:
+part250Two:
 	TESTL     $0x00000002, AX
-	JEQ       part248One
+	JEQ       part250One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part248One:
+part250One:
 	TESTL  $0x00000001, AX
-	JEQ    part248None
+	JEQ    part250None
 	VMOVSS X0, (CX)
 
-part248None:
+part250None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9495,29 +9604,29 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    R8, R8
 	TESTL      $0x00000008, R8
-	JEQ        part249Four
+	JEQ        part251Four
 	VMOVUPS    Y5, (R9)
 
-part249Four:
+part251Four:
 	TESTL      $0x00000004, R8
-	JEQ        part249Two
+	JEQ        part251Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part249Two:
+part251Two:
 	TESTL     $0x00000002, R8
-	JEQ       part249One
+	JEQ       part251One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part249One:
+part251One:
 	TESTL  $0x00000001, R8
-	JEQ    part249None
+	JEQ    part251None
 	VMOVSS X5, (R9)
 
-part249None:
+part251None:
 	VMOVUPS     Y1, Y5
 	VFMADD231PS Y4, Y4, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -9538,29 +9647,29 @@ part249None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part250Four
+	JEQ         part252Four
 	VMOVUPS     Y4, (BX)
 
-part250Four:
+part252Four:
 	TESTL      $0x00000004, CX
-	JEQ        part250Two
+	JEQ        part252Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part250Two:
+part252Two:
 	TESTL     $0x00000002, CX
-	JEQ       part250One
+	JEQ       part252One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part250One:
+part252One:
 	TESTL  $0x00000001, CX
-	JEQ    part250None
+	JEQ    part252None
 	VMOVSS X4, (BX)
 
-part250None:
+part252None:
 	VMOVUPS     Y2, Y4
 	VFMADD231PS Y0, Y0, Y4
 	VBLENDVPS   Y3, Y4, Y2, Y2
@@ -9634,57 +9743,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part251Four
+	JEQ        part253Four
 	VMOVUPS    Y0, (CX)
 
-part251Four:
+part253Four:
 	TESTL      $0x00000004, AX
-	JEQ        part251Two
+	JEQ        part253Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part251Two:
+part253Two:
 	TESTL     $0x00000002, AX
-	JEQ       part251One
+	JEQ       part253One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part251One:
+part253One:
 	TESTL  $0x00000001, AX
-	JEQ    part251None
+	JEQ    part253None
 	VMOVSS X0, (CX)
 
-part251None:
+part253None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part252Four
+	JEQ       part254Four
 	VMOVUPS   Y0, (CX)
 
-part252Four:
+part254Four:
 	TESTL      $0x00000004, AX
-	JEQ        part252Two
+	JEQ        part254Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part252Two:
+part254Two:
 	TESTL     $0x00000002, AX
-	JEQ       part252One
+	JEQ       part254One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part252One:
+part254One:
 	TESTL  $0x00000001, AX
-	JEQ    part252None
+	JEQ    part254None
 	VMOVSS X0, (CX)
 
-part252None:
+part254None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9849,29 +9958,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part253Four
+	JEQ        part255Four
 	VMOVUPS    Y0, (CX)
 
-part253Four:
+part255Four:
 	TESTL      $0x00000004, AX
-	JEQ        part253Two
+	JEQ        part255Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part253Two:
+part255Two:
 	TESTL     $0x00000002, AX
-	JEQ       part253One
+	JEQ       part255One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part253One:
+part255One:
 	TESTL  $0x00000001, AX
-	JEQ    part253None
+	JEQ    part255None
 	VMOVSS X0, (CX)
 
-part253None:
+part255None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9946,29 +10055,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part254Four
+	JEQ        part256Four
 	VMOVUPS    Y0, (CX)
 
-part254Four:
+part256Four:
 	TESTL      $0x00000004, AX
-	JEQ        part254Two
+	JEQ        part256Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part254Two:
+part256Two:
 	TESTL     $0x00000002, AX
-	JEQ       part254One
+	JEQ       part256One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part254One:
+part256One:
 	TESTL  $0x00000001, AX
-	JEQ    part254None
+	JEQ    part256None
 	VMOVSS X0, (CX)
 
-part254None:
+part256None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10030,57 +10139,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part255Four
+	JEQ        part257Four
 	VMOVUPS    Y0, (CX)
 
-part255Four:
+part257Four:
 	TESTL      $0x00000004, AX
-	JEQ        part255Two
+	JEQ        part257Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part255Two:
+part257Two:
 	TESTL     $0x00000002, AX
-	JEQ       part255One
+	JEQ       part257One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part255One:
+part257One:
 	TESTL  $0x00000001, AX
-	JEQ    part255None
+	JEQ    part257None
 	VMOVSS X0, (CX)
 
-part255None:
+part257None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part256Four
+	JEQ       part258Four
 	VMOVUPS   Y0, (CX)
 
-part256Four:
+part258Four:
 	TESTL      $0x00000004, AX
-	JEQ        part256Two
+	JEQ        part258Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part256Two:
+part258Two:
 	TESTL     $0x00000002, AX
-	JEQ       part256One
+	JEQ       part258One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part256One:
+part258One:
 	TESTL  $0x00000001, AX
-	JEQ    part256None
+	JEQ    part258None
 	VMOVSS X0, (CX)
 
-part256None:
+part258None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10146,29 +10255,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part257Four
+	JEQ         part259Four
 	VMOVUPS     Y0, (CX)
 
-part257Four:
+part259Four:
 	TESTL      $0x00000004, AX
-	JEQ        part257Two
+	JEQ        part259Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part257Two:
+part259Two:
 	TESTL     $0x00000002, AX
-	JEQ       part257One
+	JEQ       part259One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part257One:
+part259One:
 	TESTL  $0x00000001, AX
-	JEQ    part257None
+	JEQ    part259None
 	VMOVSS X0, (CX)
 
-part257None:
+part259None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10238,29 +10347,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part258Four
+	JEQ         part260Four
 	VMOVUPS     Y0, (CX)
 
-part258Four:
+part260Four:
 	TESTL      $0x00000004, AX
-	JEQ        part258Two
+	JEQ        part260Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part258Two:
+part260Two:
 	TESTL     $0x00000002, AX
-	JEQ       part258One
+	JEQ       part260One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part258One:
+part260One:
 	TESTL  $0x00000001, AX
-	JEQ    part258None
+	JEQ    part260None
 	VMOVSS X0, (CX)
 
-part258None:
+part260None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10323,29 +10432,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part259Four
+	JEQ        part261Four
 	VMOVUPS    Y0, (CX)
 
-part259Four:
+part261Four:
 	TESTL      $0x00000004, AX
-	JEQ        part259Two
+	JEQ        part261Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part259Two:
+part261Two:
 	TESTL     $0x00000002, AX
-	JEQ       part259One
+	JEQ       part261One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part259One:
+part261One:
 	TESTL  $0x00000001, AX
-	JEQ    part259None
+	JEQ    part261None
 	VMOVSS X0, (CX)
 
-part259None:
+part261None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10422,57 +10531,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part260Four
+	JEQ        part262Four
 	VMOVUPS    Y1, (CX)
 
-part260Four:
+part262Four:
 	TESTL      $0x00000004, AX
-	JEQ        part260Two
+	JEQ        part262Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part260Two:
+part262Two:
 	TESTL     $0x00000002, AX
-	JEQ       part260One
+	JEQ       part262One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part260One:
+part262One:
 	TESTL  $0x00000001, AX
-	JEQ    part260None
+	JEQ    part262None
 	VMOVSS X1, (CX)
 
-part260None:
+part262None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part261Four
+	JEQ       part263Four
 	VMOVUPS   Y0, (CX)
 
-part261Four:
+part263Four:
 	TESTL      $0x00000004, AX
-	JEQ        part261Two
+	JEQ        part263Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part261Two:
+part263Two:
 	TESTL     $0x00000002, AX
-	JEQ       part261One
+	JEQ       part263One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part261One:
+part263One:
 	TESTL  $0x00000001, AX
-	JEQ    part261None
+	JEQ    part263None
 	VMOVSS X0, (CX)
 
-part261None:
+part263None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10553,57 +10662,57 @@ rest:
 	VMOVAPS    Y5, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part262Four
+	JEQ        part264Four
 	VMOVUPS    Y1, (CX)
 
-part262Four:
+part264Four:
 	TESTL      $0x00000004, AX
-	JEQ        part262Two
+	JEQ        part264Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part262Two:
+part264Two:
 	TESTL     $0x00000002, AX
-	JEQ       part262One
+	JEQ       part264One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part262One:
+part264One:
 	TESTL  $0x00000001, AX
-	JEQ    part262None
+	JEQ    part264None
 	VMOVSS X1, (CX)
 
-part262None:
+part264None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part263Four
+	JEQ       part265Four
 	VMOVUPS   Y0, (CX)
 
-part263Four:
+part265Four:
 	TESTL      $0x00000004, AX
-	JEQ        part263Two
+	JEQ        part265Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part263Two:
+part265Two:
 	TESTL     $0x00000002, AX
-	JEQ       part263One
+	JEQ       part265One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part263One:
+part265One:
 	TESTL  $0x00000001, AX
-	JEQ    part263None
+	JEQ    part265None
 	VMOVSS X0, (CX)
 
-part263None:
+part265None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10715,85 +10824,85 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part264Four
+	JEQ        part266Four
 	VMOVUPS    Y2, (CX)
-
-part264Four:
-	TESTL      $0x00000004, AX
-	JEQ        part264Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part264Two:
-	TESTL     $0x00000002, AX
-	JEQ       part264One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part264One:
-	TESTL  $0x00000001, AX
-	JEQ    part264None
-	VMOVSS X2, (CX)
-
-part264None:
-	VMOVMSKPS Y9, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part265Four
-	VMOVUPS   Y1, (CX)
-
-part265Four:
-	TESTL      $0x00000004, AX
-	JEQ        part265Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part265Two:
-	TESTL     $0x00000002, AX
-	JEQ       part265One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part265One:
-	TESTL  $0x00000001, AX
-	JEQ    part265None
-	VMOVSS X1, (CX)
-
-part265None:
-	VMOVMSKPS Y9, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part266Four
-	VMOVUPS   Y0, (CX)
 
 part266Four:
 	TESTL      $0x00000004, AX
 	JEQ        part266Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part266Two:
 	TESTL     $0x00000002, AX
 	JEQ       part266One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part266One:
 	TESTL  $0x00000001, AX
 	JEQ    part266None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part266None:
+	VMOVMSKPS Y9, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part267Four
+	VMOVUPS   Y1, (CX)
+
+part267Four:
+	TESTL      $0x00000004, AX
+	JEQ        part267Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part267Two:
+	TESTL     $0x00000002, AX
+	JEQ       part267One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part267One:
+	TESTL  $0x00000001, AX
+	JEQ    part267None
+	VMOVSS X1, (CX)
+
+part267None:
+	VMOVMSKPS Y9, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part268Four
+	VMOVUPS   Y0, (CX)
+
+part268Four:
+	TESTL      $0x00000004, AX
+	JEQ        part268Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part268Two:
+	TESTL     $0x00000002, AX
+	JEQ       part268One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part268One:
+	TESTL  $0x00000001, AX
+	JEQ    part268None
+	VMOVSS X0, (CX)
+
+part268None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10855,29 +10964,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part267Four
+	JEQ        part269Four
 	VMOVUPS    Y0, (CX)
 
-part267Four:
+part269Four:
 	TESTL      $0x00000004, AX
-	JEQ        part267Two
+	JEQ        part269Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part267Two:
+part269Two:
 	TESTL     $0x00000002, AX
-	JEQ       part267One
+	JEQ       part269One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part267One:
+part269One:
 	TESTL  $0x00000001, AX
-	JEQ    part267None
+	JEQ    part269None
 	VMOVSS X0, (CX)
 
-part267None:
+part269None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10935,29 +11044,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part268Four
+	JEQ         part270Four
 	VMOVUPS     Y0, (CX)
 
-part268Four:
+part270Four:
 	TESTL      $0x00000004, AX
-	JEQ        part268Two
+	JEQ        part270Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part268Two:
+part270Two:
 	TESTL     $0x00000002, AX
-	JEQ       part268One
+	JEQ       part270One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part268One:
+part270One:
 	TESTL  $0x00000001, AX
-	JEQ    part268None
+	JEQ    part270None
 	VMOVSS X0, (CX)
 
-part268None:
+part270None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11108,57 +11217,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part269Four
+	JEQ          part271Four
 	VMOVUPS      Y1, (CX)
 
-part269Four:
+part271Four:
 	TESTL      $0x00000004, AX
-	JEQ        part269Two
+	JEQ        part271Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part269Two:
+part271Two:
 	TESTL     $0x00000002, AX
-	JEQ       part269One
+	JEQ       part271One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part269One:
+part271One:
 	TESTL  $0x00000001, AX
-	JEQ    part269None
+	JEQ    part271None
 	VMOVSS X1, (CX)
 
-part269None:
+part271None:
 	VMOVMSKPS Y2, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part270Four
+	JEQ       part272Four
 	VMOVUPS   Y0, (CX)
 
-part270Four:
+part272Four:
 	TESTL      $0x00000004, AX
-	JEQ        part270Two
+	JEQ        part272Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part270Two:
+part272Two:
 	TESTL     $0x00000002, AX
-	JEQ       part270One
+	JEQ       part272One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part270One:
+part272One:
 	TESTL  $0x00000001, AX
-	JEQ    part270None
+	JEQ    part272None
 	VMOVSS X0, (CX)
 
-part270None:
+part272None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11429,57 +11538,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part271Four
+	JEQ          part273Four
 	VMOVUPS      Y1, (CX)
 
-part271Four:
+part273Four:
 	TESTL      $0x00000004, AX
-	JEQ        part271Two
+	JEQ        part273Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part271Two:
+part273Two:
 	TESTL     $0x00000002, AX
-	JEQ       part271One
+	JEQ       part273One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part271One:
+part273One:
 	TESTL  $0x00000001, AX
-	JEQ    part271None
+	JEQ    part273None
 	VMOVSS X1, (CX)
 
-part271None:
+part273None:
 	VMOVMSKPS Y2, AX
 	LEAQ      (R12)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part272Four
+	JEQ       part274Four
 	VMOVUPS   Y0, (CX)
 
-part272Four:
+part274Four:
 	TESTL      $0x00000004, AX
-	JEQ        part272Two
+	JEQ        part274Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part272Two:
+part274Two:
 	TESTL     $0x00000002, AX
-	JEQ       part272One
+	JEQ       part274One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part272One:
+part274One:
 	TESTL  $0x00000001, AX
-	JEQ    part272None
+	JEQ    part274None
 	VMOVSS X0, (CX)
 
-part272None:
+part274None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11618,92 +11727,32 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part273Four
+	JEQ          part275Four
 	VMOVUPS      Y0, (CX)
-
-part273Four:
-	TESTL      $0x00000004, AX
-	JEQ        part273Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part273Two:
-	TESTL     $0x00000002, AX
-	JEQ       part273One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part273One:
-	TESTL  $0x00000001, AX
-	JEQ    part273None
-	VMOVSS X0, (CX)
-
-part273None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part274Four
-	VMOVUPS   Y0, (CX)
-
-part274Four:
-	TESTL      $0x00000004, AX
-	JEQ        part274Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part274Two:
-	TESTL     $0x00000002, AX
-	JEQ       part274One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part274One:
-	TESTL  $0x00000001, AX
-	JEQ    part274None
-	VMOVSS X0, (CX)
-
-part274None:
-	VUNPCKLPS  Y1, Y7, Y0
-	VUNPCKHPS  Y1, Y7, Y2
-	VPERM2F128 $0x20, Y2, Y0, Y1
-	VPERM2F128 $0x31, Y2, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*2), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part275Four
-	VMOVUPS    Y1, (CX)
 
 part275Four:
 	TESTL      $0x00000004, AX
 	JEQ        part275Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
 part275Two:
 	TESTL     $0x00000002, AX
 	JEQ       part275One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
 part275One:
 	TESTL  $0x00000001, AX
 	JEQ    part275None
-	VMOVSS X1, (CX)
+	VMOVSS X0, (CX)
 
 part275None:
 	VMOVMSKPS Y4, AX
-	LEAQ      32(R8)(DX*2), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      32(DI)(DX*2), CX
+	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part276Four
@@ -11729,6 +11778,66 @@ part276One:
 	VMOVSS X0, (CX)
 
 part276None:
+	VUNPCKLPS  Y1, Y7, Y0
+	VUNPCKHPS  Y1, Y7, Y2
+	VPERM2F128 $0x20, Y2, Y0, Y1
+	VPERM2F128 $0x31, Y2, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (R8)(DX*2), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part277Four
+	VMOVUPS    Y1, (CX)
+
+part277Four:
+	TESTL      $0x00000004, AX
+	JEQ        part277Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part277Two:
+	TESTL     $0x00000002, AX
+	JEQ       part277One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part277One:
+	TESTL  $0x00000001, AX
+	JEQ    part277None
+	VMOVSS X1, (CX)
+
+part277None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(R8)(DX*2), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part278Four
+	VMOVUPS   Y0, (CX)
+
+part278Four:
+	TESTL      $0x00000004, AX
+	JEQ        part278Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part278Two:
+	TESTL     $0x00000002, AX
+	JEQ       part278One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part278One:
+	TESTL  $0x00000001, AX
+	JEQ    part278None
+	VMOVSS X0, (CX)
+
+part278None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11831,29 +11940,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part277Four
+	JEQ        part279Four
 	VMOVUPS    Y0, (CX)
 
-part277Four:
+part279Four:
 	TESTL      $0x00000004, AX
-	JEQ        part277Two
+	JEQ        part279Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part277Two:
+part279Two:
 	TESTL     $0x00000002, AX
-	JEQ       part277One
+	JEQ       part279One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part277One:
+part279One:
 	TESTL  $0x00000001, AX
-	JEQ    part277None
+	JEQ    part279None
 	VMOVSS X0, (CX)
 
-part277None:
+part279None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11937,57 +12046,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part278Four
+	JEQ        part280Four
 	VMOVUPS    Y2, (CX)
 
-part278Four:
+part280Four:
 	TESTL      $0x00000004, AX
-	JEQ        part278Two
+	JEQ        part280Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part278Two:
+part280Two:
 	TESTL     $0x00000002, AX
-	JEQ       part278One
+	JEQ       part280One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part278One:
+part280One:
 	TESTL  $0x00000001, AX
-	JEQ    part278None
+	JEQ    part280None
 	VMOVSS X2, (CX)
 
-part278None:
+part280None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part279Four
+	JEQ       part281Four
 	VMOVUPS   Y0, (CX)
 
-part279Four:
+part281Four:
 	TESTL      $0x00000004, AX
-	JEQ        part279Two
+	JEQ        part281Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part279Two:
+part281Two:
 	TESTL     $0x00000002, AX
-	JEQ       part279One
+	JEQ       part281One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part279One:
+part281One:
 	TESTL  $0x00000001, AX
-	JEQ    part279None
+	JEQ    part281None
 	VMOVSS X0, (CX)
 
-part279None:
+part281None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12071,57 +12180,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part280Four
+	JEQ        part282Four
 	VMOVUPS    Y0, (CX)
 
-part280Four:
+part282Four:
 	TESTL      $0x00000004, AX
-	JEQ        part280Two
+	JEQ        part282Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part280Two:
+part282Two:
 	TESTL     $0x00000002, AX
-	JEQ       part280One
+	JEQ       part282One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part280One:
+part282One:
 	TESTL  $0x00000001, AX
-	JEQ    part280None
+	JEQ    part282None
 	VMOVSS X0, (CX)
 
-part280None:
+part282None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(DI)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part281Four
+	JEQ       part283Four
 	VMOVUPS   Y0, (CX)
 
-part281Four:
+part283Four:
 	TESTL      $0x00000004, AX
-	JEQ        part281Two
+	JEQ        part283Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part281Two:
+part283Two:
 	TESTL     $0x00000002, AX
-	JEQ       part281One
+	JEQ       part283One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part281One:
+part283One:
 	TESTL  $0x00000001, AX
-	JEQ    part281None
+	JEQ    part283None
 	VMOVSS X0, (CX)
 
-part281None:
+part283None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12204,57 +12313,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part282Four
+	JEQ        part284Four
 	VMOVUPS    Y0, (CX)
 
-part282Four:
+part284Four:
 	TESTL      $0x00000004, AX
-	JEQ        part282Two
+	JEQ        part284Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part282Two:
+part284Two:
 	TESTL     $0x00000002, AX
-	JEQ       part282One
+	JEQ       part284One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part282One:
+part284One:
 	TESTL  $0x00000001, AX
-	JEQ    part282None
+	JEQ    part284None
 	VMOVSS X0, (CX)
 
-part282None:
+part284None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(SI)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part283Four
+	JEQ       part285Four
 	VMOVUPS   Y0, (CX)
 
-part283Four:
+part285Four:
 	TESTL      $0x00000004, AX
-	JEQ        part283Two
+	JEQ        part285Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part283Two:
+part285Two:
 	TESTL     $0x00000002, AX
-	JEQ       part283One
+	JEQ       part285One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part283One:
+part285One:
 	TESTL  $0x00000001, AX
-	JEQ    part283None
+	JEQ    part285None
 	VMOVSS X0, (CX)
 
-part283None:
+part285None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12662,64 +12771,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part284Four
+	JEQ         part286Four
 	VMOVUPS     Y1, (CX)
-
-part284Four:
-	TESTL      $0x00000004, AX
-	JEQ        part284Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part284Two:
-	TESTL     $0x00000002, AX
-	JEQ       part284One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part284One:
-	TESTL  $0x00000001, AX
-	JEQ    part284None
-	VMOVSS X1, (CX)
-
-part284None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part285Four
-	VMOVUPS   Y1, (CX)
-
-part285Four:
-	TESTL      $0x00000004, AX
-	JEQ        part285Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part285Two:
-	TESTL     $0x00000002, AX
-	JEQ       part285One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part285One:
-	TESTL  $0x00000001, AX
-	JEQ    part285None
-	VMOVSS X1, (CX)
-
-part285None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part286Four
-	VMOVUPS   Y1, (CX)
 
 part286Four:
 	TESTL      $0x00000004, AX
@@ -12742,8 +12795,8 @@ part286One:
 
 part286None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part287Four
@@ -12770,8 +12823,8 @@ part287One:
 
 part287None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part288Four
@@ -12798,8 +12851,8 @@ part288One:
 
 part288None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part289Four
@@ -12826,33 +12879,89 @@ part289One:
 
 part289None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part290Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part290Four:
 	TESTL      $0x00000004, AX
 	JEQ        part290Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part290Two:
 	TESTL     $0x00000002, AX
 	JEQ       part290One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part290One:
 	TESTL  $0x00000001, AX
 	JEQ    part290None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part290None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y6, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part291Four
+	VMOVUPS   Y1, (CX)
+
+part291Four:
+	TESTL      $0x00000004, AX
+	JEQ        part291Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part291Two:
+	TESTL     $0x00000002, AX
+	JEQ       part291One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part291One:
+	TESTL  $0x00000001, AX
+	JEQ    part291None
+	VMOVSS X1, (CX)
+
+part291None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part292Four
+	VMOVUPS   Y0, (CX)
+
+part292Four:
+	TESTL      $0x00000004, AX
+	JEQ        part292Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part292Two:
+	TESTL     $0x00000002, AX
+	JEQ       part292One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part292One:
+	TESTL  $0x00000001, AX
+	JEQ    part292None
+	VMOVSS X0, (CX)
+
+part292None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12992,64 +13101,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part291Four
+	JEQ        part293Four
 	VMOVUPS    Y3, (CX)
-
-part291Four:
-	TESTL      $0x00000004, AX
-	JEQ        part291Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part291Two:
-	TESTL     $0x00000002, AX
-	JEQ       part291One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part291One:
-	TESTL  $0x00000001, AX
-	JEQ    part291None
-	VMOVSS X3, (CX)
-
-part291None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part292Four
-	VMOVUPS   Y3, (CX)
-
-part292Four:
-	TESTL      $0x00000004, AX
-	JEQ        part292Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part292Two:
-	TESTL     $0x00000002, AX
-	JEQ       part292One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part292One:
-	TESTL  $0x00000001, AX
-	JEQ    part292None
-	VMOVSS X3, (CX)
-
-part292None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part293Four
-	VMOVUPS   Y3, (CX)
 
 part293Four:
 	TESTL      $0x00000004, AX
@@ -13072,90 +13125,146 @@ part293One:
 
 part293None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part294Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part294Four:
 	TESTL      $0x00000004, AX
 	JEQ        part294Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part294Two:
 	TESTL     $0x00000002, AX
 	JEQ       part294One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part294One:
 	TESTL  $0x00000001, AX
 	JEQ    part294None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part294None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part295Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part295Four:
 	TESTL      $0x00000004, AX
 	JEQ        part295Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part295Two:
 	TESTL     $0x00000002, AX
 	JEQ       part295One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part295One:
 	TESTL  $0x00000001, AX
 	JEQ    part295None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part295None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part296Four
+	VMOVUPS   Y1, (CX)
+
+part296Four:
+	TESTL      $0x00000004, AX
+	JEQ        part296Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part296Two:
+	TESTL     $0x00000002, AX
+	JEQ       part296One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part296One:
+	TESTL  $0x00000001, AX
+	JEQ    part296None
+	VMOVSS X1, (CX)
+
+part296None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part297Four
+	VMOVUPS   Y1, (CX)
+
+part297Four:
+	TESTL      $0x00000004, AX
+	JEQ        part297Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part297Two:
+	TESTL     $0x00000002, AX
+	JEQ       part297One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part297One:
+	TESTL  $0x00000001, AX
+	JEQ    part297None
+	VMOVSS X1, (CX)
+
+part297None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part296Four
+	JEQ       part298Four
 	VMOVUPS   Y0, (CX)
 
-part296Four:
+part298Four:
 	TESTL      $0x00000004, AX
-	JEQ        part296Two
+	JEQ        part298Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part296Two:
+part298Two:
 	TESTL     $0x00000002, AX
-	JEQ       part296One
+	JEQ       part298One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part296One:
+part298One:
 	TESTL  $0x00000001, AX
-	JEQ    part296None
+	JEQ    part298None
 	VMOVSS X0, (CX)
 
-part296None:
+part298None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13692,64 +13801,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part297Four
+	JEQ         part299Four
 	VMOVUPS     Y1, (CX)
-
-part297Four:
-	TESTL      $0x00000004, AX
-	JEQ        part297Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part297Two:
-	TESTL     $0x00000002, AX
-	JEQ       part297One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part297One:
-	TESTL  $0x00000001, AX
-	JEQ    part297None
-	VMOVSS X1, (CX)
-
-part297None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part298Four
-	VMOVUPS   Y1, (CX)
-
-part298Four:
-	TESTL      $0x00000004, AX
-	JEQ        part298Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part298Two:
-	TESTL     $0x00000002, AX
-	JEQ       part298One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part298One:
-	TESTL  $0x00000001, AX
-	JEQ    part298None
-	VMOVSS X1, (CX)
-
-part298None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part299Four
-	VMOVUPS   Y1, (CX)
 
 part299Four:
 	TESTL      $0x00000004, AX
@@ -13772,33 +13825,89 @@ part299One:
 
 part299None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y4, Y0
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part300Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part300Four:
 	TESTL      $0x00000004, AX
 	JEQ        part300Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part300Two:
 	TESTL     $0x00000002, AX
 	JEQ       part300One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part300One:
 	TESTL  $0x00000001, AX
 	JEQ    part300None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part300None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part301Four
+	VMOVUPS   Y1, (CX)
+
+part301Four:
+	TESTL      $0x00000004, AX
+	JEQ        part301Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part301Two:
+	TESTL     $0x00000002, AX
+	JEQ       part301One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part301One:
+	TESTL  $0x00000001, AX
+	JEQ    part301None
+	VMOVSS X1, (CX)
+
+part301None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part302Four
+	VMOVUPS   Y0, (CX)
+
+part302Four:
+	TESTL      $0x00000004, AX
+	JEQ        part302Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part302Two:
+	TESTL     $0x00000002, AX
+	JEQ       part302One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part302One:
+	TESTL  $0x00000001, AX
+	JEQ    part302None
+	VMOVSS X0, (CX)
+
+part302None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13916,64 +14025,8 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part301Four
+	JEQ        part303Four
 	VMOVUPS    Y5, (CX)
-
-part301Four:
-	TESTL      $0x00000004, AX
-	JEQ        part301Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part301Two:
-	TESTL     $0x00000002, AX
-	JEQ       part301One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part301One:
-	TESTL  $0x00000001, AX
-	JEQ    part301None
-	VMOVSS X5, (CX)
-
-part301None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part302Four
-	VMOVUPS   Y5, (CX)
-
-part302Four:
-	TESTL      $0x00000004, AX
-	JEQ        part302Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part302Two:
-	TESTL     $0x00000002, AX
-	JEQ       part302One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part302One:
-	TESTL  $0x00000001, AX
-	JEQ    part302None
-	VMOVSS X5, (CX)
-
-part302None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part303Four
-	VMOVUPS   Y5, (CX)
 
 part303Four:
 	TESTL      $0x00000004, AX
@@ -13996,64 +14049,64 @@ part303One:
 
 part303None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part304Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part304Four:
 	TESTL      $0x00000004, AX
 	JEQ        part304Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part304Two:
 	TESTL     $0x00000002, AX
 	JEQ       part304One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part304One:
 	TESTL  $0x00000001, AX
 	JEQ    part304None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part304None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part305Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part305Four:
 	TESTL      $0x00000004, AX
 	JEQ        part305Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part305Two:
 	TESTL     $0x00000002, AX
 	JEQ       part305One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part305One:
 	TESTL  $0x00000001, AX
 	JEQ    part305None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part305None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part306Four
@@ -14080,33 +14133,89 @@ part306One:
 
 part306None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part307Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part307Four:
 	TESTL      $0x00000004, AX
 	JEQ        part307Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part307Two:
 	TESTL     $0x00000002, AX
 	JEQ       part307One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part307One:
 	TESTL  $0x00000001, AX
 	JEQ    part307None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part307None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part308Four
+	VMOVUPS   Y1, (CX)
+
+part308Four:
+	TESTL      $0x00000004, AX
+	JEQ        part308Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part308Two:
+	TESTL     $0x00000002, AX
+	JEQ       part308One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part308One:
+	TESTL  $0x00000001, AX
+	JEQ    part308None
+	VMOVSS X1, (CX)
+
+part308None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part309Four
+	VMOVUPS   Y0, (CX)
+
+part309Four:
+	TESTL      $0x00000004, AX
+	JEQ        part309Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part309Two:
+	TESTL     $0x00000002, AX
+	JEQ       part309One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part309One:
+	TESTL  $0x00000001, AX
+	JEQ    part309None
+	VMOVSS X0, (CX)
+
+part309None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14270,58 +14379,58 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part308Four
+	JEQ        part310Four
 	VMOVUPS    Y0, (CX)
 
-part308Four:
+part310Four:
 	TESTL      $0x00000004, AX
-	JEQ        part308Two
+	JEQ        part310Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part308Two:
+part310Two:
 	TESTL     $0x00000002, AX
-	JEQ       part308One
+	JEQ       part310One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part308One:
+part310One:
 	TESTL  $0x00000001, AX
-	JEQ    part308None
+	JEQ    part310None
 	VMOVSS X0, (CX)
 
-part308None:
+part310None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y0
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part309Four
+	JEQ       part311Four
 	VMOVUPS   Y0, (CX)
 
-part309Four:
+part311Four:
 	TESTL      $0x00000004, AX
-	JEQ        part309Two
+	JEQ        part311Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part309Two:
+part311Two:
 	TESTL     $0x00000002, AX
-	JEQ       part309One
+	JEQ       part311One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part309One:
+part311One:
 	TESTL  $0x00000001, AX
-	JEQ    part309None
+	JEQ    part311None
 	VMOVSS X0, (CX)
 
-part309None:
+part311None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14378,29 +14487,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part310Four
+	JEQ        part312Four
 	VMOVUPS    Y0, (CX)
 
-part310Four:
+part312Four:
 	TESTL      $0x00000004, AX
-	JEQ        part310Two
+	JEQ        part312Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part310Two:
+part312Two:
 	TESTL     $0x00000002, AX
-	JEQ       part310One
+	JEQ       part312One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part310One:
+part312One:
 	TESTL  $0x00000001, AX
-	JEQ    part310None
+	JEQ    part312None
 	VMOVSS X0, (CX)
 
-part310None:
+part312None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14460,57 +14569,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part311Four
+	JEQ        part313Four
 	VMOVUPS    Y2, (CX)
 
-part311Four:
+part313Four:
 	TESTL      $0x00000004, AX
-	JEQ        part311Two
+	JEQ        part313Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part311Two:
+part313Two:
 	TESTL     $0x00000002, AX
-	JEQ       part311One
+	JEQ       part313One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part311One:
+part313One:
 	TESTL  $0x00000001, AX
-	JEQ    part311None
+	JEQ    part313None
 	VMOVSS X2, (CX)
 
-part311None:
+part313None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part312Four
+	JEQ       part314Four
 	VMOVUPS   Y0, (CX)
 
-part312Four:
+part314Four:
 	TESTL      $0x00000004, AX
-	JEQ        part312Two
+	JEQ        part314Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part312Two:
+part314Two:
 	TESTL     $0x00000002, AX
-	JEQ       part312One
+	JEQ       part314One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part312One:
+part314One:
 	TESTL  $0x00000001, AX
-	JEQ    part312None
+	JEQ    part314None
 	VMOVSS X0, (CX)
 
-part312None:
+part314None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14567,29 +14676,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part313Four
+	JEQ        part315Four
 	VMOVUPS    Y0, (CX)
 
-part313Four:
+part315Four:
 	TESTL      $0x00000004, AX
-	JEQ        part313Two
+	JEQ        part315Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part313Two:
+part315Two:
 	TESTL     $0x00000002, AX
-	JEQ       part313One
+	JEQ       part315One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part313One:
+part315One:
 	TESTL  $0x00000001, AX
-	JEQ    part313None
+	JEQ    part315None
 	VMOVSS X0, (CX)
 
-part313None:
+part315None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14649,57 +14758,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part314Four
+	JEQ        part316Four
 	VMOVUPS    Y2, (CX)
 
-part314Four:
+part316Four:
 	TESTL      $0x00000004, AX
-	JEQ        part314Two
+	JEQ        part316Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part314Two:
+part316Two:
 	TESTL     $0x00000002, AX
-	JEQ       part314One
+	JEQ       part316One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part314One:
+part316One:
 	TESTL  $0x00000001, AX
-	JEQ    part314None
+	JEQ    part316None
 	VMOVSS X2, (CX)
 
-part314None:
+part316None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part315Four
+	JEQ       part317Four
 	VMOVUPS   Y0, (CX)
 
-part315Four:
+part317Four:
 	TESTL      $0x00000004, AX
-	JEQ        part315Two
+	JEQ        part317Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part315Two:
+part317Two:
 	TESTL     $0x00000002, AX
-	JEQ       part315One
+	JEQ       part317One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part315One:
+part317One:
 	TESTL  $0x00000001, AX
-	JEQ    part315None
+	JEQ    part317None
 	VMOVSS X0, (CX)
 
-part315None:
+part317None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15048,113 +15157,113 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part316Four
+	JEQ         part318Four
 	VMOVUPS     Y2, (CX)
-
-part316Four:
-	TESTL      $0x00000004, AX
-	JEQ        part316Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part316Two:
-	TESTL     $0x00000002, AX
-	JEQ       part316One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part316One:
-	TESTL  $0x00000001, AX
-	JEQ    part316None
-	VMOVSS X2, (CX)
-
-part316None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y8, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part317Four
-	VMOVUPS   Y2, (CX)
-
-part317Four:
-	TESTL      $0x00000004, AX
-	JEQ        part317Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part317Two:
-	TESTL     $0x00000002, AX
-	JEQ       part317One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part317One:
-	TESTL  $0x00000001, AX
-	JEQ    part317None
-	VMOVSS X2, (CX)
-
-part317None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part318Four
-	VMOVUPS   Y1, (CX)
 
 part318Four:
 	TESTL      $0x00000004, AX
 	JEQ        part318Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part318Two:
 	TESTL     $0x00000002, AX
 	JEQ       part318One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part318One:
 	TESTL  $0x00000001, AX
 	JEQ    part318None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part318None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part319Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y2, (CX)
 
 part319Four:
 	TESTL      $0x00000004, AX
 	JEQ        part319Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part319Two:
 	TESTL     $0x00000002, AX
 	JEQ       part319One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part319One:
 	TESTL  $0x00000001, AX
 	JEQ    part319None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part319None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part320Four
+	VMOVUPS   Y1, (CX)
+
+part320Four:
+	TESTL      $0x00000004, AX
+	JEQ        part320Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part320Two:
+	TESTL     $0x00000002, AX
+	JEQ       part320One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part320One:
+	TESTL  $0x00000001, AX
+	JEQ    part320None
+	VMOVSS X1, (CX)
+
+part320None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part321Four
+	VMOVUPS   Y0, (CX)
+
+part321Four:
+	TESTL      $0x00000004, AX
+	JEQ        part321Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part321Two:
+	TESTL     $0x00000002, AX
+	JEQ       part321One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part321One:
+	TESTL  $0x00000001, AX
+	JEQ    part321None
+	VMOVSS X0, (CX)
+
+part321None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15286,113 +15395,113 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part320Four
+	JEQ         part322Four
 	VMOVUPS     Y2, (CX)
-
-part320Four:
-	TESTL      $0x00000004, AX
-	JEQ        part320Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part320Two:
-	TESTL     $0x00000002, AX
-	JEQ       part320One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part320One:
-	TESTL  $0x00000001, AX
-	JEQ    part320None
-	VMOVSS X2, (CX)
-
-part320None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y8, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part321Four
-	VMOVUPS   Y2, (CX)
-
-part321Four:
-	TESTL      $0x00000004, AX
-	JEQ        part321Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part321Two:
-	TESTL     $0x00000002, AX
-	JEQ       part321One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part321One:
-	TESTL  $0x00000001, AX
-	JEQ    part321None
-	VMOVSS X2, (CX)
-
-part321None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part322Four
-	VMOVUPS   Y1, (CX)
 
 part322Four:
 	TESTL      $0x00000004, AX
 	JEQ        part322Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part322Two:
 	TESTL     $0x00000002, AX
 	JEQ       part322One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part322One:
 	TESTL  $0x00000001, AX
 	JEQ    part322None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part322None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part323Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y2, (CX)
 
 part323Four:
 	TESTL      $0x00000004, AX
 	JEQ        part323Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part323Two:
 	TESTL     $0x00000002, AX
 	JEQ       part323One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part323One:
 	TESTL  $0x00000001, AX
 	JEQ    part323None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part323None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part324Four
+	VMOVUPS   Y1, (CX)
+
+part324Four:
+	TESTL      $0x00000004, AX
+	JEQ        part324Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part324Two:
+	TESTL     $0x00000002, AX
+	JEQ       part324One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part324One:
+	TESTL  $0x00000001, AX
+	JEQ    part324None
+	VMOVSS X1, (CX)
+
+part324None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part325Four
+	VMOVUPS   Y0, (CX)
+
+part325Four:
+	TESTL      $0x00000004, AX
+	JEQ        part325Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part325Two:
+	TESTL     $0x00000002, AX
+	JEQ       part325One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part325One:
+	TESTL  $0x00000001, AX
+	JEQ    part325None
+	VMOVSS X0, (CX)
+
+part325None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15583,29 +15692,29 @@ rest:
 	VMOVAPS     Y6, Y6
 	POPCNTL     R11, R11
 	TESTL       $0x00000008, R11
-	JEQ         part324Four
+	JEQ         part326Four
 	VMOVUPS     Y6, (R12)
 
-part324Four:
+part326Four:
 	TESTL      $0x00000004, R11
-	JEQ        part324Two
+	JEQ        part326Two
 	VMOVUPS    X6, (R12)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R12
 
-part324Two:
+part326Two:
 	TESTL     $0x00000002, R11
-	JEQ       part324One
+	JEQ       part326One
 	VMOVLPS   X6, (R12)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R12
 
-part324One:
+part326One:
 	TESTL  $0x00000001, R11
-	JEQ    part324None
+	JEQ    part326None
 	VMOVSS X6, (R12)
 
-part324None:
+part326None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
@@ -15645,29 +15754,29 @@ part324None:
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part325Four
+	JEQ         part327Four
 	VMOVUPS     Y0, (BX)
 
-part325Four:
+part327Four:
 	TESTL      $0x00000004, CX
-	JEQ        part325Two
+	JEQ        part327Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part325Two:
+part327Two:
 	TESTL     $0x00000002, CX
-	JEQ       part325One
+	JEQ       part327One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part325One:
+part327One:
 	TESTL  $0x00000001, CX
-	JEQ    part325None
+	JEQ    part327None
 	VMOVSS X0, (BX)
 
-part325None:
+part327None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y1, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -15791,57 +15900,57 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part326Four
+	JEQ         part328Four
 	VMOVUPS     Y1, (CX)
 
-part326Four:
+part328Four:
 	TESTL      $0x00000004, AX
-	JEQ        part326Two
+	JEQ        part328Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part326Two:
+part328Two:
 	TESTL     $0x00000002, AX
-	JEQ       part326One
+	JEQ       part328One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part326One:
+part328One:
 	TESTL  $0x00000001, AX
-	JEQ    part326None
+	JEQ    part328None
 	VMOVSS X1, (CX)
 
-part326None:
+part328None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (R10)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part327Four
+	JEQ       part329Four
 	VMOVUPS   Y0, (CX)
 
-part327Four:
+part329Four:
 	TESTL      $0x00000004, AX
-	JEQ        part327Two
+	JEQ        part329Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part327Two:
+part329Two:
 	TESTL     $0x00000002, AX
-	JEQ       part327One
+	JEQ       part329One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part327One:
+part329One:
 	TESTL  $0x00000001, AX
-	JEQ    part327None
+	JEQ    part329None
 	VMOVSS X0, (CX)
 
-part327None:
+part329None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15907,29 +16016,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part328Four
+	JEQ         part330Four
 	VMOVUPS     Y0, (CX)
 
-part328Four:
+part330Four:
 	TESTL      $0x00000004, AX
-	JEQ        part328Two
+	JEQ        part330Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part328Two:
+part330Two:
 	TESTL     $0x00000002, AX
-	JEQ       part328One
+	JEQ       part330One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part328One:
+part330One:
 	TESTL  $0x00000001, AX
-	JEQ    part328None
+	JEQ    part330None
 	VMOVSS X0, (CX)
 
-part328None:
+part330None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16057,29 +16166,29 @@ rest:
 	VMOVAPS    Y6, Y6
 	POPCNTL    R10, R10
 	TESTL      $0x00000008, R10
-	JEQ        part329Four
+	JEQ        part331Four
 	VMOVUPS    Y6, (R11)
 
-part329Four:
+part331Four:
 	TESTL      $0x00000004, R10
-	JEQ        part329Two
+	JEQ        part331Two
 	VMOVUPS    X6, (R11)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R11
 
-part329Two:
+part331Two:
 	TESTL     $0x00000002, R10
-	JEQ       part329One
+	JEQ       part331One
 	VMOVLPS   X6, (R11)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R11
 
-part329One:
+part331One:
 	TESTL  $0x00000001, R10
-	JEQ    part329None
+	JEQ    part331None
 	VMOVSS X6, (R11)
 
-part329None:
+part331None:
 	VMOVUPS    Y3, Y6
 	VPMAXSD    Y7, Y6, Y6
 	VBLENDVPS  Y5, Y6, Y3, Y3
@@ -16110,29 +16219,29 @@ part329None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part330Four
+	JEQ        part332Four
 	VMOVUPS    Y0, (BX)
 
-part330Four:
+part332Four:
 	TESTL      $0x00000004, CX
-	JEQ        part330Two
+	JEQ        part332Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part330Two:
+part332Two:
 	TESTL     $0x00000002, CX
-	JEQ       part330One
+	JEQ       part332One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part330One:
+part332One:
 	TESTL  $0x00000001, CX
-	JEQ    part330None
+	JEQ    part332None
 	VMOVSS X0, (BX)
 
-part330None:
+part332None:
 	VMOVUPS   Y4, Y0
 	VPMAXSD   Y1, Y0, Y0
 	VBLENDVPS Y5, Y0, Y4, Y4
@@ -16141,6 +16250,865 @@ part330None:
 done:
 	VMOVUPS Y3, 160(AX)
 	VMOVUPS Y4, 192(AX)
+	VZEROUPPER
+	RET
+
+// func vecSignedButterflies_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecSignedButterflies_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Y3
+	MOVQ         56(AX), R9
+	MOVQ         64(AX), R10
+	MOVQ         72(AX), R11
+	MOVQ         40(AX), R12
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	MOVQ       152(AX), R13
+	ADDQ       DX, R13
+	PREFETCHT0 (BX)(R13*1)
+	PREFETCHT0 (SI)(R13*1)
+	PREFETCHT0 (DI)(R13*1)
+	PREFETCHT0 (R8)(R13*1)
+	VMOVUPS    (BX)(DX*1), Y4
+	VMULPS     Y0, Y4, Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMULPS     Y1, Y5, Y5
+	VMOVUPS    (DI)(DX*1), Y6
+	VMULPS     Y2, Y6, Y6
+	VMOVUPS    (R8)(DX*1), Y7
+	VMULPS     Y3, Y7, Y7
+	VADDPS     Y5, Y4, Y8
+	VSUBPS     Y5, Y4, Y4
+	VADDPS     Y7, Y6, Y5
+	VSUBPS     Y7, Y6, Y6
+	VADDPS     Y5, Y8, Y7
+	VADDPS     Y6, Y4, Y9
+	VSUBPS     Y5, Y8, Y5
+	VSUBPS     Y6, Y4, Y4
+	VMOVUPS    Y7, (R9)(DX*1)
+	VMOVUPS    Y9, (R10)(DX*1)
+	VMOVUPS    Y5, (R11)(DX*1)
+	VMOVUPS    Y4, (R12)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R13
+	SUBQ       $0x00, CX
+	XORQ       R14, R14
+	CMPQ       CX, $0x00
+	CMOVQLT    R14, CX
+	MOVQ       $0x00000008, R14
+	CMPQ       CX, R14
+	CMOVQGT    R14, CX
+	MOVQ       (R13)(CX*8), CX
+	VMOVUPS    (CX), Y4
+	MOVQ       152(AX), AX
+	ADDQ       DX, AX
+	PREFETCHT0 (BX)(AX*1)
+	PREFETCHT0 (SI)(AX*1)
+	PREFETCHT0 (DI)(AX*1)
+	PREFETCHT0 (R8)(AX*1)
+	VMASKMOVPS (BX)(DX*1), Y4, Y5
+	VMULPS     Y0, Y5, Y0
+	VMASKMOVPS (SI)(DX*1), Y4, Y5
+	VMULPS     Y1, Y5, Y1
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
+	VMULPS     Y2, Y5, Y2
+	VMASKMOVPS (R8)(DX*1), Y4, Y5
+	VMULPS     Y3, Y5, Y3
+	VADDPS     Y1, Y0, Y5
+	VSUBPS     Y1, Y0, Y0
+	VADDPS     Y3, Y2, Y1
+	VSUBPS     Y3, Y2, Y2
+	VADDPS     Y1, Y5, Y3
+	VADDPS     Y2, Y0, Y6
+	VSUBPS     Y1, Y5, Y1
+	VSUBPS     Y2, Y0, Y0
+	VMOVMSKPS  Y4, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y3, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part333Four
+	VMOVUPS    Y2, (CX)
+
+part333Four:
+	TESTL      $0x00000004, AX
+	JEQ        part333Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part333Two:
+	TESTL     $0x00000002, AX
+	JEQ       part333One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part333One:
+	TESTL  $0x00000001, AX
+	JEQ    part333None
+	VMOVSS X2, (CX)
+
+part333None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y6, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part334Four
+	VMOVUPS   Y2, (CX)
+
+part334Four:
+	TESTL      $0x00000004, AX
+	JEQ        part334Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part334Two:
+	TESTL     $0x00000002, AX
+	JEQ       part334One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part334One:
+	TESTL  $0x00000001, AX
+	JEQ    part334None
+	VMOVSS X2, (CX)
+
+part334None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part335Four
+	VMOVUPS   Y1, (CX)
+
+part335Four:
+	TESTL      $0x00000004, AX
+	JEQ        part335Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part335Two:
+	TESTL     $0x00000002, AX
+	JEQ       part335One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part335One:
+	TESTL  $0x00000001, AX
+	JEQ    part335None
+	VMOVSS X1, (CX)
+
+part335None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part336Four
+	VMOVUPS   Y0, (CX)
+
+part336Four:
+	TESTL      $0x00000004, AX
+	JEQ        part336Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part336Two:
+	TESTL     $0x00000002, AX
+	JEQ       part336One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part336One:
+	TESTL  $0x00000001, AX
+	JEQ    part336None
+	VMOVSS X0, (CX)
+
+part336None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecButterflies_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecButterflies_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 24(AX), DI
+	MOVQ 32(AX), R8
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS (SI)(DX*1), Y1
+	VMOVUPS (DI)(DX*1), Y2
+	VMOVUPS (R8)(DX*1), Y3
+	VADDPS  Y1, Y0, Y4
+	VSUBPS  Y1, Y0, Y0
+	VADDPS  Y3, Y2, Y1
+	VSUBPS  Y3, Y2, Y2
+	VADDPS  Y1, Y4, Y3
+	VADDPS  Y2, Y0, Y5
+	VSUBPS  Y1, Y4, Y1
+	VSUBPS  Y2, Y0, Y0
+	VMOVUPS Y3, (BX)(DX*1)
+	VMOVUPS Y5, (SI)(DX*1)
+	VMOVUPS Y1, (DI)(DX*1)
+	VMOVUPS Y0, (R8)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000008, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMASKMOVPS (DI)(DX*1), Y0, Y3
+	VMASKMOVPS (R8)(DX*1), Y0, Y4
+	VADDPS     Y2, Y1, Y5
+	VSUBPS     Y2, Y1, Y1
+	VADDPS     Y4, Y3, Y2
+	VSUBPS     Y4, Y3, Y3
+	VADDPS     Y2, Y5, Y4
+	VADDPS     Y3, Y1, Y6
+	VSUBPS     Y2, Y5, Y2
+	VSUBPS     Y3, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y4, Y3
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part337Four
+	VMOVUPS    Y3, (CX)
+
+part337Four:
+	TESTL      $0x00000004, AX
+	JEQ        part337Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part337Two:
+	TESTL     $0x00000002, AX
+	JEQ       part337One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part337One:
+	TESTL  $0x00000001, AX
+	JEQ    part337None
+	VMOVSS X3, (CX)
+
+part337None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y6, Y3
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part338Four
+	VMOVUPS   Y3, (CX)
+
+part338Four:
+	TESTL      $0x00000004, AX
+	JEQ        part338Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part338Two:
+	TESTL     $0x00000002, AX
+	JEQ       part338One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part338One:
+	TESTL  $0x00000001, AX
+	JEQ    part338None
+	VMOVSS X3, (CX)
+
+part338None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part339Four
+	VMOVUPS   Y2, (CX)
+
+part339Four:
+	TESTL      $0x00000004, AX
+	JEQ        part339Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part339Two:
+	TESTL     $0x00000002, AX
+	JEQ       part339One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part339One:
+	TESTL  $0x00000001, AX
+	JEQ    part339None
+	VMOVSS X2, (CX)
+
+part339None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part340Four
+	VMOVUPS   Y0, (CX)
+
+part340Four:
+	TESTL      $0x00000004, AX
+	JEQ        part340Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part340Two:
+	TESTL     $0x00000002, AX
+	JEQ       part340One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part340One:
+	TESTL  $0x00000001, AX
+	JEQ    part340None
+	VMOVSS X0, (CX)
+
+part340None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecGroupBounds_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecGroupBounds_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
+	MOVQ 32(AX), R10
+	SUBQ $0x10, CX
+	JLT  few
+
+abreast:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS 32(BX)(DX*1), Y1
+	VMOVUPS (SI)(DX*1), Y2
+	VMOVUPS 32(SI)(DX*1), Y3
+	VMOVUPS (DI)(DX*1), Y4
+	VMOVUPS 32(DI)(DX*1), Y5
+	VMOVUPS (R8)(DX*1), Y6
+	VMOVUPS 32(R8)(DX*1), Y7
+	VMOVUPS (R9)(DX*1), Y8
+	VMOVUPS 32(R9)(DX*1), Y9
+	VMOVUPS (R10)(DX*1), Y10
+	VMOVUPS 32(R10)(DX*1), Y11
+	VMOVUPS Y4, Y12
+	VMOVUPS Y5, Y13
+	VPAND   constants_avx2<>+1984(SB), Y12, Y12
+	VPAND   constants_avx2<>+1984(SB), Y13, Y13
+	VMAXPS  Y0, Y12, Y0
+	VMAXPS  Y1, Y13, Y1
+	VMULPS  Y4, Y4, Y4
+	VMULPS  Y5, Y5, Y5
+	VADDPS  Y4, Y2, Y2
+	VADDPS  Y5, Y3, Y3
+	VMOVUPS Y6, Y4
+	VMOVUPS Y7, Y5
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VMAXPS  Y0, Y4, Y0
+	VMAXPS  Y1, Y5, Y1
+	VMULPS  Y6, Y6, Y4
+	VMULPS  Y7, Y7, Y5
+	VADDPS  Y4, Y2, Y2
+	VADDPS  Y5, Y3, Y3
+	VMOVUPS Y8, Y4
+	VMOVUPS Y9, Y5
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VMAXPS  Y0, Y4, Y0
+	VMAXPS  Y1, Y5, Y1
+	VMULPS  Y8, Y8, Y4
+	VMULPS  Y9, Y9, Y5
+	VADDPS  Y4, Y2, Y2
+	VADDPS  Y5, Y3, Y3
+	VMOVUPS Y10, Y4
+	VMOVUPS Y11, Y5
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VMAXPS  Y0, Y4, Y0
+	VMAXPS  Y1, Y5, Y1
+	VMULPS  Y10, Y10, Y4
+	VMULPS  Y11, Y11, Y5
+	VADDPS  Y4, Y2, Y2
+	VADDPS  Y5, Y3, Y3
+	VMOVUPS Y0, (BX)(DX*1)
+	VMOVUPS Y2, (SI)(DX*1)
+	VMOVUPS Y1, 32(BX)(DX*1)
+	VMOVUPS Y3, 32(SI)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS (SI)(DX*1), Y1
+	VMOVUPS (DI)(DX*1), Y2
+	VMOVUPS (R8)(DX*1), Y3
+	VMOVUPS (R9)(DX*1), Y4
+	VMOVUPS (R10)(DX*1), Y5
+	VMOVUPS Y2, Y6
+	VPAND   constants_avx2<>+1984(SB), Y6, Y6
+	VMAXPS  Y0, Y6, Y0
+	VMULPS  Y2, Y2, Y2
+	VADDPS  Y2, Y1, Y1
+	VMOVUPS Y3, Y2
+	VPAND   constants_avx2<>+1984(SB), Y2, Y2
+	VMAXPS  Y0, Y2, Y0
+	VMULPS  Y3, Y3, Y2
+	VADDPS  Y2, Y1, Y1
+	VMOVUPS Y4, Y2
+	VPAND   constants_avx2<>+1984(SB), Y2, Y2
+	VMAXPS  Y0, Y2, Y0
+	VMULPS  Y4, Y4, Y2
+	VADDPS  Y2, Y1, Y1
+	VMOVUPS Y5, Y2
+	VPAND   constants_avx2<>+1984(SB), Y2, Y2
+	VMAXPS  Y0, Y2, Y0
+	VMULPS  Y5, Y5, Y2
+	VADDPS  Y2, Y1, Y1
+	VMOVUPS Y0, (BX)(DX*1)
+	VMOVUPS Y1, (SI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000008, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMASKMOVPS (DI)(DX*1), Y0, Y3
+	VMASKMOVPS (R8)(DX*1), Y0, Y4
+	VMASKMOVPS (R9)(DX*1), Y0, Y5
+	VMASKMOVPS (R10)(DX*1), Y0, Y6
+	VMOVUPS    Y3, Y7
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VMAXPS     Y1, Y7, Y1
+	VMULPS     Y3, Y3, Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVUPS    Y4, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VMAXPS     Y1, Y3, Y1
+	VMULPS     Y4, Y4, Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVUPS    Y5, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VMAXPS     Y1, Y3, Y1
+	VMULPS     Y5, Y5, Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVUPS    Y6, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VMAXPS     Y1, Y3, Y1
+	VMULPS     Y6, Y6, Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part341Four
+	VMOVUPS    Y1, (CX)
+
+part341Four:
+	TESTL      $0x00000004, AX
+	JEQ        part341Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part341Two:
+	TESTL     $0x00000002, AX
+	JEQ       part341One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part341One:
+	TESTL  $0x00000001, AX
+	JEQ    part341None
+	VMOVSS X1, (CX)
+
+part341None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part342Four
+	VMOVUPS   Y0, (CX)
+
+part342Four:
+	TESTL      $0x00000004, AX
+	JEQ        part342Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part342Two:
+	TESTL     $0x00000002, AX
+	JEQ       part342One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part342One:
+	TESTL  $0x00000001, AX
+	JEQ    part342None
+	VMOVSS X0, (CX)
+
+part342None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecJoinBounds_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecJoinBounds_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 64(AX), R8
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS (SI)(DX*1), Y1
+	VMAXPS  Y1, Y0, Y0
+	VMOVUPS (DI)(DX*1), Y1
+	VMOVUPS constants_avx2<>+1728(SB), Y2
+	VMINPS  Y1, Y2, Y2
+	VADDPS  Y2, Y0, Y0
+	VMOVUPS (R8)(DX*1), Y2
+	VMAXPS  Y2, Y1, Y1
+	VMOVUPS Y0, (SI)(DX*1)
+	VMOVUPS Y1, (R8)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000008, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMAXPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMINPS     Y2, Y3, Y3
+	VADDPS     Y3, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMAXPS     Y3, Y2, Y2
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part343Four
+	VMOVUPS    Y1, (CX)
+
+part343Four:
+	TESTL      $0x00000004, AX
+	JEQ        part343Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part343Two:
+	TESTL     $0x00000002, AX
+	JEQ       part343One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part343One:
+	TESTL  $0x00000001, AX
+	JEQ    part343None
+	VMOVSS X1, (CX)
+
+part343None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part344Four
+	VMOVUPS   Y0, (CX)
+
+part344Four:
+	TESTL      $0x00000004, AX
+	JEQ        part344Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part344Two:
+	TESTL     $0x00000002, AX
+	JEQ       part344One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part344One:
+	TESTL  $0x00000001, AX
+	JEQ    part344None
+	VMOVSS X0, (CX)
+
+part344None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecBytesOfStrip_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecBytesOfStrip_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	MOVQ         24(AX), DI
+	MOVQ         32(AX), R8
+	MOVQ         40(AX), R9
+	VBROADCASTSS 120(AX), Y0
+	MOVQ         56(AX), R10
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Y1
+	VMOVUPS     32(BX)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     32(SI)(DX*1), Y4
+	VMOVUPS     (DI)(DX*1), Y5
+	VMOVUPS     32(DI)(DX*1), Y6
+	VMOVUPS     (R8)(DX*1), Y7
+	VMOVUPS     32(R8)(DX*1), Y8
+	VMOVUPS     (R9)(DX*1), Y9
+	VMOVUPS     32(R9)(DX*1), Y10
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y1
+	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y2
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y3
+	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y4
+	VPSLLD      $0x08, Y3, Y3
+	VPSLLD      $0x08, Y4, Y4
+	VPADDD      Y3, Y1, Y1
+	VPADDD      Y4, Y2, Y2
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y6
+	VPSLLD      $0x10, Y5, Y3
+	VPSLLD      $0x10, Y6, Y4
+	VPADDD      Y3, Y1, Y1
+	VPADDD      Y4, Y2, Y2
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y7
+	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y8
+	VPSLLD      $0x18, Y7, Y3
+	VPSLLD      $0x18, Y8, Y4
+	VPADDD      Y3, Y1, Y1
+	VPADDD      Y4, Y2, Y2
+	VPSUBD      constants_avx2<>+3840(SB), Y1, Y1
+	VPSUBD      constants_avx2<>+3840(SB), Y2, Y2
+	VPXOR       Y0, Y1, Y1
+	VPXOR       Y0, Y2, Y2
+	VMOVUPS     Y1, (R10)(DX*1)
+	VMOVUPS     Y2, 32(R10)(DX*1)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y1
+	VMOVUPS     (SI)(DX*1), Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     (R9)(DX*1), Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y1
+	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y2
+	VPSLLD      $0x08, Y2, Y2
+	VPADDD      Y2, Y1, Y1
+	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y3
+	VPSLLD      $0x10, Y3, Y2
+	VPADDD      Y2, Y1, Y1
+	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y4
+	VPSLLD      $0x18, Y4, Y2
+	VPADDD      Y2, Y1, Y1
+	VPSUBD      constants_avx2<>+3840(SB), Y1, Y1
+	VPXOR       Y0, Y1, Y1
+	VMOVUPS     Y1, (R10)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R11, R11
+	CMPQ        CX, $0x00
+	CMOVQLT     R11, CX
+	MOVQ        $0x00000008, R11
+	CMPQ        CX, R11
+	CMOVQGT     R11, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y1
+	VMASKMOVPS  (BX)(DX*1), Y1, Y2
+	VMASKMOVPS  (SI)(DX*1), Y1, Y3
+	VMASKMOVPS  (DI)(DX*1), Y1, Y4
+	VMASKMOVPS  (R8)(DX*1), Y1, Y5
+	VMASKMOVPS  (R9)(DX*1), Y1, Y6
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y2
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y3
+	VPSLLD      $0x08, Y3, Y3
+	VPADDD      Y3, Y2, Y2
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y4
+	VPSLLD      $0x10, Y4, Y3
+	VPADDD      Y3, Y2, Y2
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y5
+	VPSLLD      $0x18, Y5, Y3
+	VPADDD      Y3, Y2, Y2
+	VPSUBD      constants_avx2<>+3840(SB), Y2, Y2
+	VPXOR       Y0, Y2, Y0
+	VMOVMSKPS   Y1, AX
+	LEAQ        (R10)(DX*1), CX
+	VMOVAPS     Y0, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part345Four
+	VMOVUPS     Y0, (CX)
+
+part345Four:
+	TESTL      $0x00000004, AX
+	JEQ        part345Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part345Two:
+	TESTL     $0x00000002, AX
+	JEQ       part345One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part345One:
+	TESTL  $0x00000001, AX
+	JEQ    part345None
+	VMOVSS X0, (CX)
+
+part345None:
+	ADDQ $0x00000020, DX
+
+done:
 	VZEROUPPER
 	RET
 
@@ -16274,57 +17242,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part331Four
+	JEQ        part346Four
 	VMOVUPS    Y1, (CX)
 
-part331Four:
+part346Four:
 	TESTL      $0x00000004, AX
-	JEQ        part331Two
+	JEQ        part346Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part331Two:
+part346Two:
 	TESTL     $0x00000002, AX
-	JEQ       part331One
+	JEQ       part346One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part331One:
+part346One:
 	TESTL  $0x00000001, AX
-	JEQ    part331None
+	JEQ    part346None
 	VMOVSS X1, (CX)
 
-part331None:
+part346None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part332Four
+	JEQ       part347Four
 	VMOVUPS   Y0, (CX)
 
-part332Four:
+part347Four:
 	TESTL      $0x00000004, AX
-	JEQ        part332Two
+	JEQ        part347Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part332Two:
+part347Two:
 	TESTL     $0x00000002, AX
-	JEQ       part332One
+	JEQ       part347One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part332One:
+part347One:
 	TESTL  $0x00000001, AX
-	JEQ    part332None
+	JEQ    part347None
 	VMOVSS X0, (CX)
 
-part332None:
+part347None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16424,85 +17392,85 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part333Four
+	JEQ        part348Four
 	VMOVUPS    Y1, (CX)
 
-part333Four:
+part348Four:
 	TESTL      $0x00000004, AX
-	JEQ        part333Two
+	JEQ        part348Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part333Two:
+part348Two:
 	TESTL     $0x00000002, AX
-	JEQ       part333One
+	JEQ       part348One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part333One:
+part348One:
 	TESTL  $0x00000001, AX
-	JEQ    part333None
+	JEQ    part348None
 	VMOVSS X1, (CX)
 
-part333None:
+part348None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part334Four
+	JEQ       part349Four
 	VMOVUPS   Y0, (CX)
 
-part334Four:
+part349Four:
 	TESTL      $0x00000004, AX
-	JEQ        part334Two
+	JEQ        part349Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part334Two:
+part349Two:
 	TESTL     $0x00000002, AX
-	JEQ       part334One
+	JEQ       part349One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part334One:
+part349One:
 	TESTL  $0x00000001, AX
-	JEQ    part334None
+	JEQ    part349None
 	VMOVSS X0, (CX)
 
-part334None:
+part349None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part335Four
+	JEQ       part350Four
 	VMOVUPS   Y0, (CX)
 
-part335Four:
+part350Four:
 	TESTL      $0x00000004, AX
-	JEQ        part335Two
+	JEQ        part350Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part335Two:
+part350Two:
 	TESTL     $0x00000002, AX
-	JEQ       part335One
+	JEQ       part350One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part335One:
+part350One:
 	TESTL  $0x00000001, AX
-	JEQ    part335None
+	JEQ    part350None
 	VMOVSS X0, (CX)
 
-part335None:
+part350None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16611,85 +17579,85 @@ rest:
 	VMOVAPS    Y8, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part336Four
+	JEQ        part351Four
 	VMOVUPS    Y2, (CX)
 
-part336Four:
+part351Four:
 	TESTL      $0x00000004, AX
-	JEQ        part336Two
+	JEQ        part351Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part336Two:
+part351Two:
 	TESTL     $0x00000002, AX
-	JEQ       part336One
+	JEQ       part351One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part336One:
+part351One:
 	TESTL  $0x00000001, AX
-	JEQ    part336None
+	JEQ    part351None
 	VMOVSS X2, (CX)
 
-part336None:
+part351None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part337Four
+	JEQ       part352Four
 	VMOVUPS   Y1, (CX)
 
-part337Four:
+part352Four:
 	TESTL      $0x00000004, AX
-	JEQ        part337Two
+	JEQ        part352Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part337Two:
+part352Two:
 	TESTL     $0x00000002, AX
-	JEQ       part337One
+	JEQ       part352One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part337One:
+part352One:
 	TESTL  $0x00000001, AX
-	JEQ    part337None
+	JEQ    part352None
 	VMOVSS X1, (CX)
 
-part337None:
+part352None:
 	VMOVMSKPS Y6, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part338Four
+	JEQ       part353Four
 	VMOVUPS   Y0, (CX)
 
-part338Four:
+part353Four:
 	TESTL      $0x00000004, AX
-	JEQ        part338Two
+	JEQ        part353Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part338Two:
+part353Two:
 	TESTL     $0x00000002, AX
-	JEQ       part338One
+	JEQ       part353One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part338One:
+part353One:
 	TESTL  $0x00000001, AX
-	JEQ    part338None
+	JEQ    part353None
 	VMOVSS X0, (CX)
 
-part338None:
+part353None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16809,113 +17777,113 @@ rest:
 	VMOVAPS    Y9, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part339Four
+	JEQ        part354Four
 	VMOVUPS    Y3, (CX)
 
-part339Four:
+part354Four:
 	TESTL      $0x00000004, AX
-	JEQ        part339Two
+	JEQ        part354Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part339Two:
+part354Two:
 	TESTL     $0x00000002, AX
-	JEQ       part339One
+	JEQ       part354One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part339One:
+part354One:
 	TESTL  $0x00000001, AX
-	JEQ    part339None
+	JEQ    part354None
 	VMOVSS X3, (CX)
 
-part339None:
+part354None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part340Four
+	JEQ       part355Four
 	VMOVUPS   Y1, (CX)
 
-part340Four:
+part355Four:
 	TESTL      $0x00000004, AX
-	JEQ        part340Two
+	JEQ        part355Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part340Two:
+part355Two:
 	TESTL     $0x00000002, AX
-	JEQ       part340One
+	JEQ       part355One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part340One:
+part355One:
 	TESTL  $0x00000001, AX
-	JEQ    part340None
+	JEQ    part355None
 	VMOVSS X1, (CX)
 
-part340None:
+part355None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part341Four
+	JEQ       part356Four
 	VMOVUPS   Y0, (CX)
 
-part341Four:
+part356Four:
 	TESTL      $0x00000004, AX
-	JEQ        part341Two
+	JEQ        part356Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part341Two:
+part356Two:
 	TESTL     $0x00000002, AX
-	JEQ       part341One
+	JEQ       part356One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part341One:
+part356One:
 	TESTL  $0x00000001, AX
-	JEQ    part341None
+	JEQ    part356None
 	VMOVSS X0, (CX)
 
-part341None:
+part356None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (R10)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part342Four
+	JEQ       part357Four
 	VMOVUPS   Y0, (CX)
 
-part342Four:
+part357Four:
 	TESTL      $0x00000004, AX
-	JEQ        part342Two
+	JEQ        part357Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part342Two:
+part357Two:
 	TESTL     $0x00000002, AX
-	JEQ       part342One
+	JEQ       part357One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part342One:
+part357One:
 	TESTL  $0x00000001, AX
-	JEQ    part342None
+	JEQ    part357None
 	VMOVSS X0, (CX)
 
-part342None:
+part357None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17019,85 +17987,85 @@ rest:
 	VMOVAPS    Y7, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part343Four
+	JEQ        part358Four
 	VMOVUPS    Y2, (CX)
 
-part343Four:
+part358Four:
 	TESTL      $0x00000004, AX
-	JEQ        part343Two
+	JEQ        part358Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part343Two:
+part358Two:
 	TESTL     $0x00000002, AX
-	JEQ       part343One
+	JEQ       part358One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part343One:
+part358One:
 	TESTL  $0x00000001, AX
-	JEQ    part343None
+	JEQ    part358None
 	VMOVSS X2, (CX)
 
-part343None:
+part358None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part344Four
+	JEQ       part359Four
 	VMOVUPS   Y1, (CX)
 
-part344Four:
+part359Four:
 	TESTL      $0x00000004, AX
-	JEQ        part344Two
+	JEQ        part359Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part344Two:
+part359Two:
 	TESTL     $0x00000002, AX
-	JEQ       part344One
+	JEQ       part359One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part344One:
+part359One:
 	TESTL  $0x00000001, AX
-	JEQ    part344None
+	JEQ    part359None
 	VMOVSS X1, (CX)
 
-part344None:
+part359None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part345Four
+	JEQ       part360Four
 	VMOVUPS   Y0, (CX)
 
-part345Four:
+part360Four:
 	TESTL      $0x00000004, AX
-	JEQ        part345Two
+	JEQ        part360Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part345Two:
+part360Two:
 	TESTL     $0x00000002, AX
-	JEQ       part345One
+	JEQ       part360One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part345One:
+part360One:
 	TESTL  $0x00000001, AX
-	JEQ    part345None
+	JEQ    part360None
 	VMOVSS X0, (CX)
 
-part345None:
+part360None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17275,29 +18243,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part346Four
+	JEQ        part361Four
 	VMOVUPS    Y0, (CX)
 
-part346Four:
+part361Four:
 	TESTL      $0x00000004, AX
-	JEQ        part346Two
+	JEQ        part361Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part346Two:
+part361Two:
 	TESTL     $0x00000002, AX
-	JEQ       part346One
+	JEQ       part361One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part346One:
+part361One:
 	TESTL  $0x00000001, AX
-	JEQ    part346None
+	JEQ    part361None
 	VMOVSS X0, (CX)
 
-part346None:
+part361None:
 done:
 	VZEROUPPER
 	RET
@@ -17440,29 +18408,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part347Four
+	JEQ        part362Four
 	VMOVUPS    Y0, (CX)
 
-part347Four:
+part362Four:
 	TESTL      $0x00000004, AX
-	JEQ        part347Two
+	JEQ        part362Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part347Two:
+part362Two:
 	TESTL     $0x00000002, AX
-	JEQ       part347One
+	JEQ       part362One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part347One:
+part362One:
 	TESTL  $0x00000001, AX
-	JEQ    part347None
+	JEQ    part362None
 	VMOVSS X0, (CX)
 
-part347None:
+part362None:
 done:
 	VZEROUPPER
 	RET

@@ -1567,6 +1567,61 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecDrain_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV, MMX+
+TEXT ·vecDrain_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         56(AX), SI
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (BX)(DX*1), Z2
+	VCVTDQ2PS    Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VMOVUPS      Z2, (SI)(DX*1)
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VMOVUPS      Z2, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         DI, DI
+	CMPQ         CX, $0x00
+	CMOVQLT      DI, CX
+	MOVQ         $0x00000010, DI
+	CMPQ         CX, DI
+	CMOVQGT      DI, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (BX)(DX*1), K1, Z2
+	VCVTDQ2PS    Z2, Z2
+	VMULPS       Z0, Z2, Z0
+	VMULPS       Z1, Z0, Z0
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecQuantize_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecQuantize_avx512(SB), $0-8
@@ -12870,6 +12925,662 @@ rest:
 
 done:
 	VMOVUPS Z3, 160(AX)
+	VZEROUPPER
+	RET
+
+// func vecSignedButterflies_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV, MMX+
+TEXT ·vecSignedButterflies_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Z3
+	MOVQ         56(AX), R9
+	MOVQ         64(AX), R10
+	MOVQ         72(AX), R11
+	MOVQ         40(AX), R12
+	SUBQ         $0x30, CX
+	JLT          few
+
+abreast:
+	MOVQ       152(AX), R13
+	ADDQ       DX, R13
+	PREFETCHT0 (BX)(R13*1)
+	PREFETCHT0 64(BX)(R13*1)
+	PREFETCHT0 128(BX)(R13*1)
+	PREFETCHT0 (SI)(R13*1)
+	PREFETCHT0 64(SI)(R13*1)
+	PREFETCHT0 128(SI)(R13*1)
+	PREFETCHT0 (DI)(R13*1)
+	PREFETCHT0 64(DI)(R13*1)
+	PREFETCHT0 128(DI)(R13*1)
+	PREFETCHT0 (R8)(R13*1)
+	PREFETCHT0 64(R8)(R13*1)
+	PREFETCHT0 128(R8)(R13*1)
+	VMOVUPS    (BX)(DX*1), Z4
+	VMOVUPS    64(BX)(DX*1), Z5
+	VMOVUPS    128(BX)(DX*1), Z6
+	VMULPS     Z0, Z4, Z4
+	VMULPS     Z0, Z5, Z5
+	VMULPS     Z0, Z6, Z6
+	VMOVUPS    (SI)(DX*1), Z7
+	VMOVUPS    64(SI)(DX*1), Z8
+	VMOVUPS    128(SI)(DX*1), Z9
+	VMULPS     Z1, Z7, Z7
+	VMULPS     Z1, Z8, Z8
+	VMULPS     Z1, Z9, Z9
+	VMOVUPS    (DI)(DX*1), Z10
+	VMOVUPS    64(DI)(DX*1), Z11
+	VMOVUPS    128(DI)(DX*1), Z12
+	VMULPS     Z2, Z10, Z10
+	VMULPS     Z2, Z11, Z11
+	VMULPS     Z2, Z12, Z12
+	VMOVUPS    (R8)(DX*1), Z13
+	VMOVUPS    64(R8)(DX*1), Z14
+	VMOVUPS    128(R8)(DX*1), Z15
+	VMULPS     Z3, Z13, Z13
+	VMULPS     Z3, Z14, Z14
+	VMULPS     Z3, Z15, Z15
+	VADDPS     Z7, Z4, Z16
+	VADDPS     Z8, Z5, Z17
+	VADDPS     Z9, Z6, Z18
+	VSUBPS     Z7, Z4, Z4
+	VSUBPS     Z8, Z5, Z5
+	VSUBPS     Z9, Z6, Z6
+	VADDPS     Z13, Z10, Z7
+	VADDPS     Z14, Z11, Z8
+	VADDPS     Z15, Z12, Z9
+	VSUBPS     Z13, Z10, Z10
+	VSUBPS     Z14, Z11, Z11
+	VSUBPS     Z15, Z12, Z12
+	VADDPS     Z7, Z16, Z13
+	VADDPS     Z8, Z17, Z14
+	VADDPS     Z9, Z18, Z15
+	VADDPS     Z10, Z4, Z19
+	VADDPS     Z11, Z5, Z20
+	VADDPS     Z12, Z6, Z21
+	VSUBPS     Z7, Z16, Z7
+	VSUBPS     Z8, Z17, Z8
+	VSUBPS     Z9, Z18, Z9
+	VSUBPS     Z10, Z4, Z4
+	VSUBPS     Z11, Z5, Z5
+	VSUBPS     Z12, Z6, Z6
+	VMOVUPS    Z13, (R9)(DX*1)
+	VMOVUPS    Z19, (R10)(DX*1)
+	VMOVUPS    Z7, (R11)(DX*1)
+	VMOVUPS    Z4, (R12)(DX*1)
+	VMOVUPS    Z14, 64(R9)(DX*1)
+	VMOVUPS    Z20, 64(R10)(DX*1)
+	VMOVUPS    Z8, 64(R11)(DX*1)
+	VMOVUPS    Z5, 64(R12)(DX*1)
+	VMOVUPS    Z15, 128(R9)(DX*1)
+	VMOVUPS    Z21, 128(R10)(DX*1)
+	VMOVUPS    Z9, 128(R11)(DX*1)
+	VMOVUPS    Z6, 128(R12)(DX*1)
+	ADDQ       $0x000000c0, DX
+	SUBQ       $0x30, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x30, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	MOVQ       152(AX), R13
+	ADDQ       DX, R13
+	PREFETCHT0 (BX)(R13*1)
+	PREFETCHT0 (SI)(R13*1)
+	PREFETCHT0 (DI)(R13*1)
+	PREFETCHT0 (R8)(R13*1)
+	VMOVUPS    (BX)(DX*1), Z4
+	VMULPS     Z0, Z4, Z4
+	VMOVUPS    (SI)(DX*1), Z5
+	VMULPS     Z1, Z5, Z5
+	VMOVUPS    (DI)(DX*1), Z6
+	VMULPS     Z2, Z6, Z6
+	VMOVUPS    (R8)(DX*1), Z7
+	VMULPS     Z3, Z7, Z7
+	VADDPS     Z5, Z4, Z8
+	VSUBPS     Z5, Z4, Z4
+	VADDPS     Z7, Z6, Z5
+	VSUBPS     Z7, Z6, Z6
+	VADDPS     Z5, Z8, Z7
+	VADDPS     Z6, Z4, Z9
+	VSUBPS     Z5, Z8, Z5
+	VSUBPS     Z6, Z4, Z4
+	VMOVUPS    Z7, (R9)(DX*1)
+	VMOVUPS    Z9, (R10)(DX*1)
+	VMOVUPS    Z5, (R11)(DX*1)
+	VMOVUPS    Z4, (R12)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R13
+	SUBQ       $0x00, CX
+	XORQ       R14, R14
+	CMPQ       CX, $0x00
+	CMOVQLT    R14, CX
+	MOVQ       $0x00000010, R14
+	CMPQ       CX, R14
+	CMOVQGT    R14, CX
+	MOVQ       (R13)(CX*8), CX
+	KMOVW      (CX), K1
+	MOVQ       152(AX), AX
+	ADDQ       DX, AX
+	PREFETCHT0 (BX)(AX*1)
+	PREFETCHT0 (SI)(AX*1)
+	PREFETCHT0 (DI)(AX*1)
+	PREFETCHT0 (R8)(AX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z4
+	VMULPS     Z0, Z4, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMULPS     Z1, Z4, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMULPS     Z2, Z4, Z2
+	VMOVUPS.Z  (R8)(DX*1), K1, Z4
+	VMULPS     Z3, Z4, Z3
+	VADDPS     Z1, Z0, Z4
+	VSUBPS     Z1, Z0, Z0
+	VADDPS     Z3, Z2, Z1
+	VSUBPS     Z3, Z2, Z2
+	VADDPS     Z1, Z4, Z3
+	VADDPS     Z2, Z0, Z5
+	VSUBPS     Z1, Z4, Z1
+	VSUBPS     Z2, Z0, Z0
+	VMOVUPS    Z3, K1, (R9)(DX*1)
+	VMOVUPS    Z5, K1, (R10)(DX*1)
+	VMOVUPS    Z1, K1, (R11)(DX*1)
+	VMOVUPS    Z0, K1, (R12)(DX*1)
+	ADDQ       $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecButterflies_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecButterflies_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 24(AX), DI
+	MOVQ 32(AX), R8
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Z0
+	VMOVUPS (SI)(DX*1), Z1
+	VMOVUPS (DI)(DX*1), Z2
+	VMOVUPS (R8)(DX*1), Z3
+	VADDPS  Z1, Z0, Z4
+	VSUBPS  Z1, Z0, Z0
+	VADDPS  Z3, Z2, Z1
+	VSUBPS  Z3, Z2, Z2
+	VADDPS  Z1, Z4, Z3
+	VADDPS  Z2, Z0, Z5
+	VSUBPS  Z1, Z4, Z1
+	VSUBPS  Z2, Z0, Z0
+	VMOVUPS Z3, (BX)(DX*1)
+	VMOVUPS Z5, (SI)(DX*1)
+	VMOVUPS Z1, (DI)(DX*1)
+	VMOVUPS Z0, (R8)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     loop
+
+rest:
+	ADDQ      $0x10, CX
+	JEQ       done
+	MOVQ      80(AX), AX
+	SUBQ      $0x00, CX
+	XORQ      R9, R9
+	CMPQ      CX, $0x00
+	CMOVQLT   R9, CX
+	MOVQ      $0x00000010, R9
+	CMPQ      CX, R9
+	CMOVQGT   R9, CX
+	MOVQ      (AX)(CX*8), CX
+	KMOVW     (CX), K1
+	VMOVUPS.Z (BX)(DX*1), K1, Z0
+	VMOVUPS.Z (SI)(DX*1), K1, Z1
+	VMOVUPS.Z (DI)(DX*1), K1, Z2
+	VMOVUPS.Z (R8)(DX*1), K1, Z3
+	VADDPS    Z1, Z0, Z4
+	VSUBPS    Z1, Z0, Z0
+	VADDPS    Z3, Z2, Z1
+	VSUBPS    Z3, Z2, Z2
+	VADDPS    Z1, Z4, Z3
+	VADDPS    Z2, Z0, Z5
+	VSUBPS    Z1, Z4, Z1
+	VSUBPS    Z2, Z0, Z0
+	VMOVUPS   Z3, K1, (BX)(DX*1)
+	VMOVUPS   Z5, K1, (SI)(DX*1)
+	VMOVUPS   Z1, K1, (DI)(DX*1)
+	VMOVUPS   Z0, K1, (R8)(DX*1)
+	ADDQ      $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecGroupBounds_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecGroupBounds_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
+	MOVQ 32(AX), R10
+	SUBQ $0x30, CX
+	JLT  few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Z0
+	VMOVUPS     64(BX)(DX*1), Z1
+	VMOVUPS     128(BX)(DX*1), Z2
+	VMOVUPS     (SI)(DX*1), Z3
+	VMOVUPS     64(SI)(DX*1), Z4
+	VMOVUPS     128(SI)(DX*1), Z5
+	VMOVUPS     (DI)(DX*1), Z6
+	VMOVUPS     64(DI)(DX*1), Z7
+	VMOVUPS     128(DI)(DX*1), Z8
+	VMOVUPS     (R8)(DX*1), Z9
+	VMOVUPS     64(R8)(DX*1), Z10
+	VMOVUPS     128(R8)(DX*1), Z11
+	VMOVUPS     (R9)(DX*1), Z12
+	VMOVUPS     64(R9)(DX*1), Z13
+	VMOVUPS     128(R9)(DX*1), Z14
+	VMOVUPS     (R10)(DX*1), Z15
+	VMOVUPS     64(R10)(DX*1), Z16
+	VMOVUPS     128(R10)(DX*1), Z17
+	VMOVUPS     Z6, Z18
+	VMOVUPS     Z7, Z19
+	VMOVUPS     Z8, Z20
+	VPANDD.BCST constants_avx512<>+1984(SB), Z18, Z18
+	VPANDD.BCST constants_avx512<>+1984(SB), Z19, Z19
+	VPANDD.BCST constants_avx512<>+1984(SB), Z20, Z20
+	VMAXPS      Z0, Z18, Z0
+	VMAXPS      Z1, Z19, Z1
+	VMAXPS      Z2, Z20, Z2
+	VMULPS      Z6, Z6, Z6
+	VMULPS      Z7, Z7, Z7
+	VMULPS      Z8, Z8, Z8
+	VADDPS      Z6, Z3, Z3
+	VADDPS      Z7, Z4, Z4
+	VADDPS      Z8, Z5, Z5
+	VMOVUPS     Z9, Z6
+	VMOVUPS     Z10, Z7
+	VMOVUPS     Z11, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z8, Z8
+	VMAXPS      Z0, Z6, Z0
+	VMAXPS      Z1, Z7, Z1
+	VMAXPS      Z2, Z8, Z2
+	VMULPS      Z9, Z9, Z6
+	VMULPS      Z10, Z10, Z7
+	VMULPS      Z11, Z11, Z8
+	VADDPS      Z6, Z3, Z3
+	VADDPS      Z7, Z4, Z4
+	VADDPS      Z8, Z5, Z5
+	VMOVUPS     Z12, Z6
+	VMOVUPS     Z13, Z7
+	VMOVUPS     Z14, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z8, Z8
+	VMAXPS      Z0, Z6, Z0
+	VMAXPS      Z1, Z7, Z1
+	VMAXPS      Z2, Z8, Z2
+	VMULPS      Z12, Z12, Z6
+	VMULPS      Z13, Z13, Z7
+	VMULPS      Z14, Z14, Z8
+	VADDPS      Z6, Z3, Z3
+	VADDPS      Z7, Z4, Z4
+	VADDPS      Z8, Z5, Z5
+	VMOVUPS     Z15, Z6
+	VMOVUPS     Z16, Z7
+	VMOVUPS     Z17, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z8, Z8
+	VMAXPS      Z0, Z6, Z0
+	VMAXPS      Z1, Z7, Z1
+	VMAXPS      Z2, Z8, Z2
+	VMULPS      Z15, Z15, Z6
+	VMULPS      Z16, Z16, Z7
+	VMULPS      Z17, Z17, Z8
+	VADDPS      Z6, Z3, Z3
+	VADDPS      Z7, Z4, Z4
+	VADDPS      Z8, Z5, Z5
+	VMOVUPS     Z0, (BX)(DX*1)
+	VMOVUPS     Z3, (SI)(DX*1)
+	VMOVUPS     Z1, 64(BX)(DX*1)
+	VMOVUPS     Z4, 64(SI)(DX*1)
+	VMOVUPS     Z2, 128(BX)(DX*1)
+	VMOVUPS     Z5, 128(SI)(DX*1)
+	ADDQ        $0x000000c0, DX
+	SUBQ        $0x30, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x30, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z0
+	VMOVUPS     (SI)(DX*1), Z1
+	VMOVUPS     (DI)(DX*1), Z2
+	VMOVUPS     (R8)(DX*1), Z3
+	VMOVUPS     (R9)(DX*1), Z4
+	VMOVUPS     (R10)(DX*1), Z5
+	VMOVUPS     Z2, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VMAXPS      Z0, Z6, Z0
+	VMULPS      Z2, Z2, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z3, Z2
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z2
+	VMAXPS      Z0, Z2, Z0
+	VMULPS      Z3, Z3, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z4, Z2
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z2
+	VMAXPS      Z0, Z2, Z0
+	VMULPS      Z4, Z4, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z5, Z2
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z2
+	VMAXPS      Z0, Z2, Z0
+	VMULPS      Z5, Z5, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z0, (BX)(DX*1)
+	VMOVUPS     Z1, (SI)(DX*1)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R11, R11
+	CMPQ        CX, $0x00
+	CMOVQLT     R11, CX
+	MOVQ        $0x00000010, R11
+	CMPQ        CX, R11
+	CMOVQGT     R11, CX
+	MOVQ        (AX)(CX*8), CX
+	KMOVW       (CX), K1
+	VMOVUPS.Z   (BX)(DX*1), K1, Z0
+	VMOVUPS.Z   (SI)(DX*1), K1, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z2
+	VMOVUPS.Z   (R8)(DX*1), K1, Z3
+	VMOVUPS.Z   (R9)(DX*1), K1, Z4
+	VMOVUPS.Z   (R10)(DX*1), K1, Z5
+	VMOVUPS     Z2, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VMAXPS      Z0, Z6, Z0
+	VMULPS      Z2, Z2, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z3, Z2
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z2
+	VMAXPS      Z0, Z2, Z0
+	VMULPS      Z3, Z3, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z4, Z2
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z2
+	VMAXPS      Z0, Z2, Z0
+	VMULPS      Z4, Z4, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z5, Z2
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z2
+	VMAXPS      Z0, Z2, Z0
+	VMULPS      Z5, Z5, Z2
+	VADDPS      Z2, Z1, Z1
+	VMOVUPS     Z0, K1, (BX)(DX*1)
+	VMOVUPS     Z1, K1, (SI)(DX*1)
+	ADDQ        $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecJoinBounds_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecJoinBounds_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 64(AX), R8
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z0
+	VMOVUPS      (SI)(DX*1), Z1
+	VMAXPS       Z1, Z0, Z0
+	VMOVUPS      (DI)(DX*1), Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VMINPS       Z1, Z2, Z2
+	VADDPS       Z2, Z0, Z0
+	VMOVUPS      (R8)(DX*1), Z2
+	VMAXPS       Z2, Z1, Z1
+	VMOVUPS      Z0, (SI)(DX*1)
+	VMOVUPS      Z1, (R8)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         R9, R9
+	CMPQ         CX, $0x00
+	CMOVQLT      R9, CX
+	MOVQ         $0x00000010, R9
+	CMPQ         CX, R9
+	CMOVQGT      R9, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMAXPS       Z1, Z0, Z0
+	VMOVUPS.Z    (DI)(DX*1), K1, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VMINPS       Z1, Z2, Z2
+	VADDPS       Z2, Z0, Z0
+	VMOVUPS.Z    (R8)(DX*1), K1, Z2
+	VMAXPS       Z2, Z1, Z1
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VMOVUPS      Z1, K1, (R8)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecBytesOfStrip_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecBytesOfStrip_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	MOVQ         24(AX), DI
+	MOVQ         32(AX), R8
+	MOVQ         40(AX), R9
+	VBROADCASTSS 120(AX), Z0
+	MOVQ         56(AX), R10
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	VMOVUPS          (BX)(DX*1), Z1
+	VMOVUPS          64(BX)(DX*1), Z2
+	VMOVUPS          128(BX)(DX*1), Z3
+	VMOVUPS          192(BX)(DX*1), Z4
+	VMOVUPS          (SI)(DX*1), Z5
+	VMOVUPS          64(SI)(DX*1), Z6
+	VMOVUPS          128(SI)(DX*1), Z7
+	VMOVUPS          192(SI)(DX*1), Z8
+	VMOVUPS          (DI)(DX*1), Z9
+	VMOVUPS          64(DI)(DX*1), Z10
+	VMOVUPS          128(DI)(DX*1), Z11
+	VMOVUPS          192(DI)(DX*1), Z12
+	VMOVUPS          (R8)(DX*1), Z13
+	VMOVUPS          64(R8)(DX*1), Z14
+	VMOVUPS          128(R8)(DX*1), Z15
+	VMOVUPS          192(R8)(DX*1), Z16
+	VMOVUPS          (R9)(DX*1), Z17
+	VMOVUPS          64(R9)(DX*1), Z18
+	VMOVUPS          128(R9)(DX*1), Z19
+	VMOVUPS          192(R9)(DX*1), Z20
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z2
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z4
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z7
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z8
+	VPSLLD           $0x08, Z5, Z5
+	VPSLLD           $0x08, Z6, Z6
+	VPSLLD           $0x08, Z7, Z7
+	VPSLLD           $0x08, Z8, Z8
+	VPADDD           Z5, Z1, Z1
+	VPADDD           Z6, Z2, Z2
+	VPADDD           Z7, Z3, Z3
+	VPADDD           Z8, Z4, Z4
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z9
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z10
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z11
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z12
+	VPSLLD           $0x10, Z9, Z5
+	VPSLLD           $0x10, Z10, Z6
+	VPSLLD           $0x10, Z11, Z7
+	VPSLLD           $0x10, Z12, Z8
+	VPADDD           Z5, Z1, Z1
+	VPADDD           Z6, Z2, Z2
+	VPADDD           Z7, Z3, Z3
+	VPADDD           Z8, Z4, Z4
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z13
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z14
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z15
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z16
+	VPSLLD           $0x18, Z13, Z5
+	VPSLLD           $0x18, Z14, Z6
+	VPSLLD           $0x18, Z15, Z7
+	VPSLLD           $0x18, Z16, Z8
+	VPADDD           Z5, Z1, Z1
+	VPADDD           Z6, Z2, Z2
+	VPADDD           Z7, Z3, Z3
+	VPADDD           Z8, Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z2, Z2
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z4, Z4
+	VPXORD           Z0, Z1, Z1
+	VPXORD           Z0, Z2, Z2
+	VPXORD           Z0, Z3, Z3
+	VPXORD           Z0, Z4, Z4
+	VMOVUPS          Z1, (R10)(DX*1)
+	VMOVUPS          Z2, 64(R10)(DX*1)
+	VMOVUPS          Z3, 128(R10)(DX*1)
+	VMOVUPS          Z4, 192(R10)(DX*1)
+	ADDQ             $0x00000100, DX
+	SUBQ             $0x40, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS          (BX)(DX*1), Z1
+	VMOVUPS          (SI)(DX*1), Z2
+	VMOVUPS          (DI)(DX*1), Z3
+	VMOVUPS          (R8)(DX*1), Z4
+	VMOVUPS          (R9)(DX*1), Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z2
+	VPSLLD           $0x08, Z2, Z2
+	VPADDD           Z2, Z1, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z3
+	VPSLLD           $0x10, Z3, Z2
+	VPADDD           Z2, Z1, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z4
+	VPSLLD           $0x18, Z4, Z2
+	VPADDD           Z2, Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPXORD           Z0, Z1, Z1
+	VMOVUPS          Z1, (R10)(DX*1)
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), AX
+	SUBQ             $0x00, CX
+	XORQ             R11, R11
+	CMPQ             CX, $0x00
+	CMOVQLT          R11, CX
+	MOVQ             $0x00000010, R11
+	CMPQ             CX, R11
+	CMOVQGT          R11, CX
+	MOVQ             (AX)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z1
+	VMOVUPS.Z        (SI)(DX*1), K1, Z2
+	VMOVUPS.Z        (DI)(DX*1), K1, Z3
+	VMOVUPS.Z        (R8)(DX*1), K1, Z4
+	VMOVUPS.Z        (R9)(DX*1), K1, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z2
+	VPSLLD           $0x08, Z2, Z2
+	VPADDD           Z2, Z1, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z3
+	VPSLLD           $0x10, Z3, Z2
+	VPADDD           Z2, Z1, Z1
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z4
+	VPSLLD           $0x18, Z4, Z2
+	VPADDD           Z2, Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPXORD           Z0, Z1, Z0
+	VMOVUPS          Z0, K1, (R10)(DX*1)
+	ADDQ             $0x00000040, DX
+
+done:
 	VZEROUPPER
 	RET
 

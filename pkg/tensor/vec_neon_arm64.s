@@ -2294,6 +2294,93 @@ one:
 done:
 	RET
 
+// func vecDrain_neon(p *vector)
+TEXT ·vecDrain_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F2
+	FMOVQ 16(R4), F3
+	FMOVQ 32(R4), F4
+	FMOVQ 48(R4), F5
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
+	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	WORD $0x6e21dc42 // fmul v2.4s, v2.4s, v1.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	FMOVQ F2, 0(R5)
+	FMOVQ 432(R3), F6
+	FMOVQ F6, 0(R4)
+	FMOVQ F3, 16(R5)
+	FMOVQ F6, 16(R4)
+	FMOVQ F4, 32(R5)
+	FMOVQ F6, 32(R4)
+	FMOVQ F5, 48(R5)
+	FMOVQ F6, 48(R4)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F6
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	WORD $0x6e21dcc6 // fmul v6.4s, v6.4s, v1.4s
+	FMOVQ F6, 0(R5)
+	FMOVQ 432(R3), F5
+	FMOVQ F5, 0(R4)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F5
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	FMOVS F5, 0(R5)
+	FMOVQ 432(R3), F6
+	FMOVS F6, 0(R4)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 // func vecQuantize_neon(p *vector)
 TEXT ·vecQuantize_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
@@ -17982,6 +18069,824 @@ one:
 	ADD $4, R7
 	ADD $1, R2
 	ADD $4, R8
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecSignedButterflies_neon(p *vector)
+TEXT ·vecSignedButterflies_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 32(R0), R7
+	FMOVS 112(R0), F3
+	VDUP V3.S[0], V3.S4
+	MOVD 56(R0), R8
+	MOVD 64(R0), R9
+	MOVD 72(R0), R10
+	MOVD 40(R0), R11
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 0(R5), F6
+	FMOVQ 16(R5), F7
+	WORD $0x6e21dcc6 // fmul v6.4s, v6.4s, v1.4s
+	WORD $0x6e21dce7 // fmul v7.4s, v7.4s, v1.4s
+	FMOVQ 0(R6), F8
+	FMOVQ 16(R6), F9
+	WORD $0x6e22dd08 // fmul v8.4s, v8.4s, v2.4s
+	WORD $0x6e22dd29 // fmul v9.4s, v9.4s, v2.4s
+	FMOVQ 0(R7), F10
+	FMOVQ 16(R7), F11
+	WORD $0x6e23dd4a // fmul v10.4s, v10.4s, v3.4s
+	WORD $0x6e23dd6b // fmul v11.4s, v11.4s, v3.4s
+	WORD $0x4e26d48c // fadd v12.4s, v4.4s, v6.4s
+	WORD $0x4e27d4ad // fadd v13.4s, v5.4s, v7.4s
+	WORD $0x4ea6d486 // fsub v6.4s, v4.4s, v6.4s
+	WORD $0x4ea7d4a7 // fsub v7.4s, v5.4s, v7.4s
+	WORD $0x4e2ad505 // fadd v5.4s, v8.4s, v10.4s
+	WORD $0x4e2bd524 // fadd v4.4s, v9.4s, v11.4s
+	WORD $0x4eaad50a // fsub v10.4s, v8.4s, v10.4s
+	WORD $0x4eabd52b // fsub v11.4s, v9.4s, v11.4s
+	WORD $0x4e25d589 // fadd v9.4s, v12.4s, v5.4s
+	WORD $0x4e24d5a8 // fadd v8.4s, v13.4s, v4.4s
+	WORD $0x4e2ad4ce // fadd v14.4s, v6.4s, v10.4s
+	WORD $0x4e2bd4ef // fadd v15.4s, v7.4s, v11.4s
+	WORD $0x4ea5d585 // fsub v5.4s, v12.4s, v5.4s
+	WORD $0x4ea4d5a4 // fsub v4.4s, v13.4s, v4.4s
+	WORD $0x4eaad4ca // fsub v10.4s, v6.4s, v10.4s
+	WORD $0x4eabd4eb // fsub v11.4s, v7.4s, v11.4s
+	FMOVQ F9, 0(R8)
+	FMOVQ F14, 0(R9)
+	FMOVQ F5, 0(R10)
+	FMOVQ F10, 0(R11)
+	FMOVQ F8, 16(R8)
+	FMOVQ F15, 16(R9)
+	FMOVQ F4, 16(R10)
+	FMOVQ F11, 16(R11)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R11
+	ADD $32, R8
+	ADD $32, R9
+	ADD $32, R10
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F11
+	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
+	FMOVQ 0(R5), F4
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	FMOVQ 0(R6), F15
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 0(R7), F8
+	WORD $0x6e23dd08 // fmul v8.4s, v8.4s, v3.4s
+	WORD $0x4e24d56a // fadd v10.4s, v11.4s, v4.4s
+	WORD $0x4ea4d564 // fsub v4.4s, v11.4s, v4.4s
+	WORD $0x4e28d5eb // fadd v11.4s, v15.4s, v8.4s
+	WORD $0x4ea8d5e8 // fsub v8.4s, v15.4s, v8.4s
+	WORD $0x4e2bd54f // fadd v15.4s, v10.4s, v11.4s
+	WORD $0x4e28d485 // fadd v5.4s, v4.4s, v8.4s
+	WORD $0x4eabd54b // fsub v11.4s, v10.4s, v11.4s
+	WORD $0x4ea8d488 // fsub v8.4s, v4.4s, v8.4s
+	FMOVQ F15, 0(R8)
+	FMOVQ F5, 0(R9)
+	FMOVQ F11, 0(R10)
+	FMOVQ F8, 0(R11)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R11
+	ADD $16, R8
+	ADD $16, R9
+	ADD $16, R10
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F8
+	WORD $0x6e20dd08 // fmul v8.4s, v8.4s, v0.4s
+	FMOVS 0(R5), F11
+	WORD $0x6e21dd6b // fmul v11.4s, v11.4s, v1.4s
+	FMOVS 0(R6), F5
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVS 0(R7), F15
+	WORD $0x6e23ddef // fmul v15.4s, v15.4s, v3.4s
+	WORD $0x4e2bd504 // fadd v4.4s, v8.4s, v11.4s
+	WORD $0x4eabd50b // fsub v11.4s, v8.4s, v11.4s
+	WORD $0x4e2fd4a8 // fadd v8.4s, v5.4s, v15.4s
+	WORD $0x4eafd4af // fsub v15.4s, v5.4s, v15.4s
+	WORD $0x4e28d485 // fadd v5.4s, v4.4s, v8.4s
+	WORD $0x4e2fd56a // fadd v10.4s, v11.4s, v15.4s
+	WORD $0x4ea8d488 // fsub v8.4s, v4.4s, v8.4s
+	WORD $0x4eafd56f // fsub v15.4s, v11.4s, v15.4s
+	FMOVS F5, 0(R8)
+	FMOVS F10, 0(R9)
+	FMOVS F8, 0(R10)
+	FMOVS F15, 0(R11)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R11
+	ADD $4, R8
+	ADD $4, R9
+	ADD $4, R10
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecButterflies_neon(p *vector)
+TEXT ·vecButterflies_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	MOVD 24(R0), R6
+	MOVD 32(R0), R7
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 0(R5), F4
+	FMOVQ 16(R5), F5
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F7
+	FMOVQ 0(R6), F8
+	FMOVQ 16(R6), F9
+	FMOVQ 32(R6), F10
+	FMOVQ 48(R6), F11
+	FMOVQ 0(R7), F12
+	FMOVQ 16(R7), F13
+	FMOVQ 32(R7), F14
+	FMOVQ 48(R7), F15
+	WORD $0x4e24d410 // fadd v16.4s, v0.4s, v4.4s
+	WORD $0x4e25d431 // fadd v17.4s, v1.4s, v5.4s
+	WORD $0x4e26d452 // fadd v18.4s, v2.4s, v6.4s
+	WORD $0x4e27d473 // fadd v19.4s, v3.4s, v7.4s
+	WORD $0x4ea4d404 // fsub v4.4s, v0.4s, v4.4s
+	WORD $0x4ea5d425 // fsub v5.4s, v1.4s, v5.4s
+	WORD $0x4ea6d446 // fsub v6.4s, v2.4s, v6.4s
+	WORD $0x4ea7d467 // fsub v7.4s, v3.4s, v7.4s
+	WORD $0x4e2cd503 // fadd v3.4s, v8.4s, v12.4s
+	WORD $0x4e2dd522 // fadd v2.4s, v9.4s, v13.4s
+	WORD $0x4e2ed541 // fadd v1.4s, v10.4s, v14.4s
+	WORD $0x4e2fd560 // fadd v0.4s, v11.4s, v15.4s
+	WORD $0x4eacd50c // fsub v12.4s, v8.4s, v12.4s
+	WORD $0x4eadd52d // fsub v13.4s, v9.4s, v13.4s
+	WORD $0x4eaed54e // fsub v14.4s, v10.4s, v14.4s
+	WORD $0x4eafd56f // fsub v15.4s, v11.4s, v15.4s
+	WORD $0x4e23d60b // fadd v11.4s, v16.4s, v3.4s
+	WORD $0x4e22d62a // fadd v10.4s, v17.4s, v2.4s
+	WORD $0x4e21d649 // fadd v9.4s, v18.4s, v1.4s
+	WORD $0x4e20d668 // fadd v8.4s, v19.4s, v0.4s
+	WORD $0x4e2cd494 // fadd v20.4s, v4.4s, v12.4s
+	WORD $0x4e2dd4b5 // fadd v21.4s, v5.4s, v13.4s
+	WORD $0x4e2ed4d6 // fadd v22.4s, v6.4s, v14.4s
+	WORD $0x4e2fd4f7 // fadd v23.4s, v7.4s, v15.4s
+	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
+	WORD $0x4ea2d622 // fsub v2.4s, v17.4s, v2.4s
+	WORD $0x4ea1d641 // fsub v1.4s, v18.4s, v1.4s
+	WORD $0x4ea0d660 // fsub v0.4s, v19.4s, v0.4s
+	WORD $0x4eacd48c // fsub v12.4s, v4.4s, v12.4s
+	WORD $0x4eadd4ad // fsub v13.4s, v5.4s, v13.4s
+	WORD $0x4eaed4ce // fsub v14.4s, v6.4s, v14.4s
+	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
+	FMOVQ F11, 0(R4)
+	FMOVQ F20, 0(R5)
+	FMOVQ F3, 0(R6)
+	FMOVQ F12, 0(R7)
+	FMOVQ F10, 16(R4)
+	FMOVQ F21, 16(R5)
+	FMOVQ F2, 16(R6)
+	FMOVQ F13, 16(R7)
+	FMOVQ F9, 32(R4)
+	FMOVQ F22, 32(R5)
+	FMOVQ F1, 32(R6)
+	FMOVQ F14, 32(R7)
+	FMOVQ F8, 48(R4)
+	FMOVQ F23, 48(R5)
+	FMOVQ F0, 48(R6)
+	FMOVQ F15, 48(R7)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F15
+	FMOVQ 0(R5), F0
+	FMOVQ 0(R6), F23
+	FMOVQ 0(R7), F8
+	WORD $0x4e20d5ee // fadd v14.4s, v15.4s, v0.4s
+	WORD $0x4ea0d5e0 // fsub v0.4s, v15.4s, v0.4s
+	WORD $0x4e28d6ef // fadd v15.4s, v23.4s, v8.4s
+	WORD $0x4ea8d6e8 // fsub v8.4s, v23.4s, v8.4s
+	WORD $0x4e2fd5d7 // fadd v23.4s, v14.4s, v15.4s
+	WORD $0x4e28d401 // fadd v1.4s, v0.4s, v8.4s
+	WORD $0x4eafd5cf // fsub v15.4s, v14.4s, v15.4s
+	WORD $0x4ea8d408 // fsub v8.4s, v0.4s, v8.4s
+	FMOVQ F23, 0(R4)
+	FMOVQ F1, 0(R5)
+	FMOVQ F15, 0(R6)
+	FMOVQ F8, 0(R7)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F8
+	FMOVS 0(R5), F15
+	FMOVS 0(R6), F1
+	FMOVS 0(R7), F23
+	WORD $0x4e2fd500 // fadd v0.4s, v8.4s, v15.4s
+	WORD $0x4eafd50f // fsub v15.4s, v8.4s, v15.4s
+	WORD $0x4e37d428 // fadd v8.4s, v1.4s, v23.4s
+	WORD $0x4eb7d437 // fsub v23.4s, v1.4s, v23.4s
+	WORD $0x4e28d401 // fadd v1.4s, v0.4s, v8.4s
+	WORD $0x4e37d5ee // fadd v14.4s, v15.4s, v23.4s
+	WORD $0x4ea8d408 // fsub v8.4s, v0.4s, v8.4s
+	WORD $0x4eb7d5f7 // fsub v23.4s, v15.4s, v23.4s
+	FMOVS F1, 0(R4)
+	FMOVS F14, 0(R5)
+	FMOVS F8, 0(R6)
+	FMOVS F23, 0(R7)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecGroupBounds_neon(p *vector)
+TEXT ·vecGroupBounds_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 56(R0), R4
+	MOVD 64(R0), R5
+	MOVD 8(R0), R6
+	MOVD 16(R0), R7
+	MOVD 24(R0), R8
+	MOVD 32(R0), R9
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 0(R5), F2
+	FMOVQ 16(R5), F3
+	FMOVQ 0(R6), F4
+	FMOVQ 16(R6), F5
+	FMOVQ 0(R7), F6
+	FMOVQ 16(R7), F7
+	FMOVQ 0(R8), F8
+	FMOVQ 16(R8), F9
+	FMOVQ 0(R9), F10
+	FMOVQ 16(R9), F11
+	FMOVQ 496(R3), F12
+	VAND V12.B16, V4.B16, V13.B16
+	VAND V12.B16, V5.B16, V14.B16
+	WORD $0x6ea0e5ac // fcmgt v12.4s, v13.4s, v0.4s
+	VBSL V0.B16, V13.B16, V12.B16
+	WORD $0x6ea1e5c0 // fcmgt v0.4s, v14.4s, v1.4s
+	VBSL V1.B16, V14.B16, V0.B16
+	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
+	WORD $0x6e25dca5 // fmul v5.4s, v5.4s, v5.4s
+	WORD $0x4e24d444 // fadd v4.4s, v2.4s, v4.4s
+	WORD $0x4e25d465 // fadd v5.4s, v3.4s, v5.4s
+	FMOVQ 496(R3), F3
+	VAND V3.B16, V6.B16, V2.B16
+	VAND V3.B16, V7.B16, V1.B16
+	WORD $0x6eace443 // fcmgt v3.4s, v2.4s, v12.4s
+	VBSL V12.B16, V2.B16, V3.B16
+	WORD $0x6ea0e42c // fcmgt v12.4s, v1.4s, v0.4s
+	VBSL V0.B16, V1.B16, V12.B16
+	WORD $0x6e26dcc6 // fmul v6.4s, v6.4s, v6.4s
+	WORD $0x6e27dce7 // fmul v7.4s, v7.4s, v7.4s
+	WORD $0x4e26d486 // fadd v6.4s, v4.4s, v6.4s
+	WORD $0x4e27d4a7 // fadd v7.4s, v5.4s, v7.4s
+	FMOVQ 496(R3), F5
+	VAND V5.B16, V8.B16, V4.B16
+	VAND V5.B16, V9.B16, V0.B16
+	WORD $0x6ea3e485 // fcmgt v5.4s, v4.4s, v3.4s
+	VBSL V3.B16, V4.B16, V5.B16
+	WORD $0x6eace403 // fcmgt v3.4s, v0.4s, v12.4s
+	VBSL V12.B16, V0.B16, V3.B16
+	WORD $0x6e28dd08 // fmul v8.4s, v8.4s, v8.4s
+	WORD $0x6e29dd29 // fmul v9.4s, v9.4s, v9.4s
+	WORD $0x4e28d4c8 // fadd v8.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V10.B16, V6.B16
+	VAND V7.B16, V11.B16, V12.B16
+	WORD $0x6ea5e4c7 // fcmgt v7.4s, v6.4s, v5.4s
+	VBSL V5.B16, V6.B16, V7.B16
+	WORD $0x6ea3e585 // fcmgt v5.4s, v12.4s, v3.4s
+	VBSL V3.B16, V12.B16, V5.B16
+	WORD $0x6e2add4a // fmul v10.4s, v10.4s, v10.4s
+	WORD $0x6e2bdd6b // fmul v11.4s, v11.4s, v11.4s
+	WORD $0x4e2ad50a // fadd v10.4s, v8.4s, v10.4s
+	WORD $0x4e2bd52b // fadd v11.4s, v9.4s, v11.4s
+	FMOVQ F7, 0(R4)
+	FMOVQ F10, 0(R5)
+	FMOVQ F5, 16(R4)
+	FMOVQ F11, 16(R5)
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $32, R9
+	ADD $32, R4
+	ADD $32, R5
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F11
+	FMOVQ 0(R5), F5
+	FMOVQ 0(R6), F10
+	FMOVQ 0(R7), F7
+	FMOVQ 0(R8), F9
+	FMOVQ 0(R9), F8
+	FMOVQ 496(R3), F3
+	VAND V3.B16, V10.B16, V12.B16
+	WORD $0x6eabe583 // fcmgt v3.4s, v12.4s, v11.4s
+	VBSL V11.B16, V12.B16, V3.B16
+	WORD $0x6e2add4a // fmul v10.4s, v10.4s, v10.4s
+	WORD $0x4e2ad4aa // fadd v10.4s, v5.4s, v10.4s
+	FMOVQ 496(R3), F5
+	VAND V5.B16, V7.B16, V11.B16
+	WORD $0x6ea3e565 // fcmgt v5.4s, v11.4s, v3.4s
+	VBSL V3.B16, V11.B16, V5.B16
+	WORD $0x6e27dce7 // fmul v7.4s, v7.4s, v7.4s
+	WORD $0x4e27d547 // fadd v7.4s, v10.4s, v7.4s
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V9.B16, V3.B16
+	WORD $0x6ea5e46a // fcmgt v10.4s, v3.4s, v5.4s
+	VBSL V5.B16, V3.B16, V10.B16
+	WORD $0x6e29dd29 // fmul v9.4s, v9.4s, v9.4s
+	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V8.B16, V5.B16
+	WORD $0x6eaae4a7 // fcmgt v7.4s, v5.4s, v10.4s
+	VBSL V10.B16, V5.B16, V7.B16
+	WORD $0x6e28dd08 // fmul v8.4s, v8.4s, v8.4s
+	WORD $0x4e28d528 // fadd v8.4s, v9.4s, v8.4s
+	FMOVQ F7, 0(R4)
+	FMOVQ F8, 0(R5)
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $16, R9
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F8
+	FMOVS 0(R5), F7
+	FMOVS 0(R6), F9
+	FMOVS 0(R7), F10
+	FMOVS 0(R8), F5
+	FMOVS 0(R9), F3
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V9.B16, V12.B16
+	WORD $0x6ea8e58b // fcmgt v11.4s, v12.4s, v8.4s
+	VBSL V8.B16, V12.B16, V11.B16
+	WORD $0x6e29dd29 // fmul v9.4s, v9.4s, v9.4s
+	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V10.B16, V8.B16
+	WORD $0x6eabe507 // fcmgt v7.4s, v8.4s, v11.4s
+	VBSL V11.B16, V8.B16, V7.B16
+	WORD $0x6e2add4a // fmul v10.4s, v10.4s, v10.4s
+	WORD $0x4e2ad52a // fadd v10.4s, v9.4s, v10.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V5.B16, V11.B16
+	WORD $0x6ea7e569 // fcmgt v9.4s, v11.4s, v7.4s
+	VBSL V7.B16, V11.B16, V9.B16
+	WORD $0x6e25dca5 // fmul v5.4s, v5.4s, v5.4s
+	WORD $0x4e25d545 // fadd v5.4s, v10.4s, v5.4s
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V3.B16, V7.B16
+	WORD $0x6ea9e4ea // fcmgt v10.4s, v7.4s, v9.4s
+	VBSL V9.B16, V7.B16, V10.B16
+	WORD $0x6e23dc63 // fmul v3.4s, v3.4s, v3.4s
+	WORD $0x4e23d4a3 // fadd v3.4s, v5.4s, v3.4s
+	FMOVS F10, 0(R4)
+	FMOVS F3, 0(R5)
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $4, R9
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecJoinBounds_neon(p *vector)
+TEXT ·vecJoinBounds_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 56(R0), R5
+	MOVD 16(R0), R6
+	MOVD 64(R0), R7
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 0(R5), F4
+	FMOVQ 16(R5), F5
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F7
+	WORD $0x6ea4e408 // fcmgt v8.4s, v0.4s, v4.4s
+	VBSL V4.B16, V0.B16, V8.B16
+	WORD $0x6ea5e424 // fcmgt v4.4s, v1.4s, v5.4s
+	VBSL V5.B16, V1.B16, V4.B16
+	WORD $0x6ea6e445 // fcmgt v5.4s, v2.4s, v6.4s
+	VBSL V6.B16, V2.B16, V5.B16
+	WORD $0x6ea7e466 // fcmgt v6.4s, v3.4s, v7.4s
+	VBSL V7.B16, V3.B16, V6.B16
+	FMOVQ 0(R6), F7
+	FMOVQ 16(R6), F3
+	FMOVQ 32(R6), F2
+	FMOVQ 48(R6), F1
+	FMOVQ 432(R3), F0
+	WORD $0x6ea0e4e9 // fcmgt v9.4s, v7.4s, v0.4s
+	VBSL V7.B16, V0.B16, V9.B16
+	WORD $0x6ea0e46a // fcmgt v10.4s, v3.4s, v0.4s
+	VBSL V3.B16, V0.B16, V10.B16
+	WORD $0x6ea0e44b // fcmgt v11.4s, v2.4s, v0.4s
+	VBSL V2.B16, V0.B16, V11.B16
+	WORD $0x6ea0e42c // fcmgt v12.4s, v1.4s, v0.4s
+	VBSL V1.B16, V0.B16, V12.B16
+	WORD $0x4e29d509 // fadd v9.4s, v8.4s, v9.4s
+	WORD $0x4e2ad48a // fadd v10.4s, v4.4s, v10.4s
+	WORD $0x4e2bd4ab // fadd v11.4s, v5.4s, v11.4s
+	WORD $0x4e2cd4cc // fadd v12.4s, v6.4s, v12.4s
+	FMOVQ 0(R7), F6
+	FMOVQ 16(R7), F5
+	FMOVQ 32(R7), F4
+	FMOVQ 48(R7), F8
+	WORD $0x6ea6e4e0 // fcmgt v0.4s, v7.4s, v6.4s
+	VBSL V6.B16, V7.B16, V0.B16
+	WORD $0x6ea5e466 // fcmgt v6.4s, v3.4s, v5.4s
+	VBSL V5.B16, V3.B16, V6.B16
+	WORD $0x6ea4e445 // fcmgt v5.4s, v2.4s, v4.4s
+	VBSL V4.B16, V2.B16, V5.B16
+	WORD $0x6ea8e424 // fcmgt v4.4s, v1.4s, v8.4s
+	VBSL V8.B16, V1.B16, V4.B16
+	FMOVQ F9, 0(R5)
+	FMOVQ F0, 0(R7)
+	FMOVQ F10, 16(R5)
+	FMOVQ F6, 16(R7)
+	FMOVQ F11, 32(R5)
+	FMOVQ F5, 32(R7)
+	FMOVQ F12, 48(R5)
+	FMOVQ F4, 48(R7)
+	ADD $64, R4
+	ADD $64, R6
+	ADD $64, R5
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F4
+	FMOVQ 0(R5), F12
+	WORD $0x6eace485 // fcmgt v5.4s, v4.4s, v12.4s
+	VBSL V12.B16, V4.B16, V5.B16
+	FMOVQ 0(R6), F12
+	FMOVQ 432(R3), F4
+	WORD $0x6ea4e58b // fcmgt v11.4s, v12.4s, v4.4s
+	VBSL V12.B16, V4.B16, V11.B16
+	WORD $0x4e2bd4ab // fadd v11.4s, v5.4s, v11.4s
+	FMOVQ 0(R7), F5
+	WORD $0x6ea5e584 // fcmgt v4.4s, v12.4s, v5.4s
+	VBSL V5.B16, V12.B16, V4.B16
+	FMOVQ F11, 0(R5)
+	FMOVQ F4, 0(R7)
+	ADD $16, R4
+	ADD $16, R6
+	ADD $16, R5
+	ADD $16, R7
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F4
+	FMOVS 0(R5), F11
+	WORD $0x6eabe485 // fcmgt v5.4s, v4.4s, v11.4s
+	VBSL V11.B16, V4.B16, V5.B16
+	FMOVS 0(R6), F11
+	FMOVQ 432(R3), F4
+	WORD $0x6ea4e56c // fcmgt v12.4s, v11.4s, v4.4s
+	VBSL V11.B16, V4.B16, V12.B16
+	WORD $0x4e2cd4ac // fadd v12.4s, v5.4s, v12.4s
+	FMOVS 0(R7), F5
+	WORD $0x6ea5e564 // fcmgt v4.4s, v11.4s, v5.4s
+	VBSL V5.B16, V11.B16, V4.B16
+	FMOVS F12, 0(R5)
+	FMOVS F4, 0(R7)
+	ADD $4, R4
+	ADD $4, R6
+	ADD $4, R5
+	ADD $4, R7
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecBytesOfStrip_neon(p *vector)
+TEXT ·vecBytesOfStrip_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	MOVD 24(R0), R6
+	MOVD 32(R0), R7
+	MOVD 40(R0), R8
+	FMOVS 120(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 56(R0), R9
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F1
+	FMOVQ 16(R4), F2
+	FMOVQ 32(R4), F3
+	FMOVQ 48(R4), F4
+	FMOVQ 0(R5), F5
+	FMOVQ 16(R5), F6
+	FMOVQ 32(R5), F7
+	FMOVQ 48(R5), F8
+	FMOVQ 0(R6), F9
+	FMOVQ 16(R6), F10
+	FMOVQ 32(R6), F11
+	FMOVQ 48(R6), F12
+	FMOVQ 0(R7), F13
+	FMOVQ 16(R7), F14
+	FMOVQ 32(R7), F15
+	FMOVQ 48(R7), F16
+	FMOVQ 0(R8), F17
+	FMOVQ 16(R8), F18
+	FMOVQ 32(R8), F19
+	FMOVQ 48(R8), F20
+	FMOVQ 976(R3), F21
+	VFMLA V17.S4, V1.S4, V21.S4
+	FMOVQ 976(R3), F1
+	VFMLA V18.S4, V2.S4, V1.S4
+	FMOVQ 976(R3), F2
+	VFMLA V19.S4, V3.S4, V2.S4
+	FMOVQ 976(R3), F3
+	VFMLA V20.S4, V4.S4, V3.S4
+	FMOVQ 976(R3), F4
+	VFMLA V17.S4, V5.S4, V4.S4
+	FMOVQ 976(R3), F5
+	VFMLA V18.S4, V6.S4, V5.S4
+	FMOVQ 976(R3), F6
+	VFMLA V19.S4, V7.S4, V6.S4
+	FMOVQ 976(R3), F7
+	VFMLA V20.S4, V8.S4, V7.S4
+	VSHL $8, V4.S4, V4.S4
+	VSHL $8, V5.S4, V5.S4
+	VSHL $8, V6.S4, V6.S4
+	VSHL $8, V7.S4, V7.S4
+	VADD V4.S4, V21.S4, V4.S4
+	VADD V5.S4, V1.S4, V5.S4
+	VADD V6.S4, V2.S4, V6.S4
+	VADD V7.S4, V3.S4, V7.S4
+	FMOVQ 976(R3), F3
+	VFMLA V17.S4, V9.S4, V3.S4
+	FMOVQ 976(R3), F9
+	VFMLA V18.S4, V10.S4, V9.S4
+	FMOVQ 976(R3), F10
+	VFMLA V19.S4, V11.S4, V10.S4
+	FMOVQ 976(R3), F11
+	VFMLA V20.S4, V12.S4, V11.S4
+	VSHL $16, V3.S4, V3.S4
+	VSHL $16, V9.S4, V9.S4
+	VSHL $16, V10.S4, V10.S4
+	VSHL $16, V11.S4, V11.S4
+	VADD V3.S4, V4.S4, V3.S4
+	VADD V9.S4, V5.S4, V9.S4
+	VADD V10.S4, V6.S4, V10.S4
+	VADD V11.S4, V7.S4, V11.S4
+	FMOVQ 976(R3), F7
+	VFMLA V17.S4, V13.S4, V7.S4
+	FMOVQ 976(R3), F17
+	VFMLA V18.S4, V14.S4, V17.S4
+	FMOVQ 976(R3), F18
+	VFMLA V19.S4, V15.S4, V18.S4
+	FMOVQ 976(R3), F19
+	VFMLA V20.S4, V16.S4, V19.S4
+	VSHL $24, V7.S4, V7.S4
+	VSHL $24, V17.S4, V17.S4
+	VSHL $24, V18.S4, V18.S4
+	VSHL $24, V19.S4, V19.S4
+	VADD V7.S4, V3.S4, V7.S4
+	VADD V17.S4, V9.S4, V17.S4
+	VADD V18.S4, V10.S4, V18.S4
+	VADD V19.S4, V11.S4, V19.S4
+	FMOVQ 992(R3), F11
+	VSUB V11.S4, V7.S4, V7.S4
+	VSUB V11.S4, V17.S4, V17.S4
+	VSUB V11.S4, V18.S4, V18.S4
+	VSUB V11.S4, V19.S4, V19.S4
+	VEOR V0.B16, V7.B16, V7.B16
+	VEOR V0.B16, V17.B16, V17.B16
+	VEOR V0.B16, V18.B16, V18.B16
+	VEOR V0.B16, V19.B16, V19.B16
+	FMOVQ F7, 0(R9)
+	FMOVQ F17, 16(R9)
+	FMOVQ F18, 32(R9)
+	FMOVQ F19, 48(R9)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $64, R8
+	ADD $64, R9
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F19
+	FMOVQ 0(R5), F18
+	FMOVQ 0(R6), F17
+	FMOVQ 0(R7), F7
+	FMOVQ 0(R8), F11
+	FMOVQ 976(R3), F10
+	VFMLA V11.S4, V19.S4, V10.S4
+	FMOVQ 976(R3), F19
+	VFMLA V11.S4, V18.S4, V19.S4
+	VSHL $8, V19.S4, V19.S4
+	VADD V19.S4, V10.S4, V19.S4
+	FMOVQ 976(R3), F10
+	VFMLA V11.S4, V17.S4, V10.S4
+	VSHL $16, V10.S4, V10.S4
+	VADD V10.S4, V19.S4, V10.S4
+	FMOVQ 976(R3), F19
+	VFMLA V11.S4, V7.S4, V19.S4
+	VSHL $24, V19.S4, V19.S4
+	VADD V19.S4, V10.S4, V19.S4
+	FMOVQ 992(R3), F10
+	VSUB V10.S4, V19.S4, V19.S4
+	VEOR V0.B16, V19.B16, V19.B16
+	FMOVQ F19, 0(R9)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $16, R9
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F19
+	FMOVS 0(R5), F10
+	FMOVS 0(R6), F11
+	FMOVS 0(R7), F7
+	FMOVS 0(R8), F17
+	FMOVQ 976(R3), F18
+	VFMLA V17.S4, V19.S4, V18.S4
+	FMOVQ 976(R3), F19
+	VFMLA V17.S4, V10.S4, V19.S4
+	VSHL $8, V19.S4, V19.S4
+	VADD V19.S4, V18.S4, V19.S4
+	FMOVQ 976(R3), F18
+	VFMLA V17.S4, V11.S4, V18.S4
+	VSHL $16, V18.S4, V18.S4
+	VADD V18.S4, V19.S4, V18.S4
+	FMOVQ 976(R3), F19
+	VFMLA V17.S4, V7.S4, V19.S4
+	VSHL $24, V19.S4, V19.S4
+	VADD V19.S4, V18.S4, V19.S4
+	FMOVQ 992(R3), F18
+	VSUB V18.S4, V19.S4, V19.S4
+	VEOR V0.B16, V19.B16, V19.B16
+	FMOVS F19, 0(R9)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $4, R9
+	ADD $1, R2
 	SUBS $1, R1
 	BNE one
 

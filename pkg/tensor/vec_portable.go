@@ -388,6 +388,22 @@ func vecFromInt(v *vector) {
 	}
 }
 
+// vecDrain is p = float32(x) * s0 * s1 of integers x; x = 0.
+func vecDrain(v *vector) {
+	x := unsafe.Slice((*uint32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	s1 := math.Float32frombits(uint32(v.s1))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := float32(int32(v0))
+		v3 := float32(v1 * s0)
+		v5 := float32(v3 * s1)
+		p[i] = v5
+		x[i] = 0x0
+	}
+}
+
 // vecQuantize is p = x + round(y*s0) in integers x; part 0 is the greatest |y|.
 func vecQuantize(v *vector) {
 	y := unsafe.Slice((*float32)(v.y), v.n)
@@ -3361,6 +3377,169 @@ func vecQuantizeSums(v *vector) {
 	}
 }
 
+// vecSignedButterflies is p, q, r, a = the Hadamard transform of s0*x, s1*y, s2*z, s3*u.
+func vecSignedButterflies(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	r := unsafe.Slice((*float32)(v.r), v.n)
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * s0)
+		v3 := y[i]
+		v5 := float32(v3 * s1)
+		v6 := z[i]
+		v8 := float32(v6 * s2)
+		v9 := u[i]
+		v11 := float32(v9 * s3)
+		v12 := v2 + v5
+		v13 := v2 - v5
+		v14 := v8 + v11
+		v15 := v8 - v11
+		v16 := v12 + v14
+		v17 := v13 + v15
+		v18 := v12 - v14
+		v19 := v13 - v15
+		p[i] = v16
+		q[i] = v17
+		r[i] = v18
+		a[i] = v19
+	}
+}
+
+// vecButterflies is x, y, z, u = their Hadamard transform.
+func vecButterflies(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := z[i]
+		v3 := u[i]
+		v4 := v0 + v1
+		v5 := v0 - v1
+		v6 := v2 + v3
+		v7 := v2 - v3
+		v8 := v4 + v6
+		v9 := v5 + v7
+		v10 := v4 - v6
+		v11 := v5 - v7
+		x[i] = v8
+		y[i] = v9
+		z[i] = v10
+		u[i] = v11
+	}
+}
+
+// vecGroupBounds is p = max(p, |x|, |y|, |z|, |u|) without NaN; q = q + x² + y² + z² + u².
+func vecGroupBounds(v *vector) {
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	for i := range v.n {
+		v0 := p[i]
+		v1 := q[i]
+		v2 := x[i]
+		v3 := y[i]
+		v4 := z[i]
+		v5 := u[i]
+		v6 := math.Float32bits(v2)
+		v8 := v6 & 0x7fffffff
+		v9 := math.Float32frombits(v8)
+		v10 := max32(v9, v0)
+		v11 := float32(v2 * v2)
+		v12 := v1 + v11
+		v13 := math.Float32bits(v3)
+		v14 := v13 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v16 := max32(v15, v10)
+		v17 := float32(v3 * v3)
+		v18 := v12 + v17
+		v19 := math.Float32bits(v4)
+		v20 := v19 & 0x7fffffff
+		v21 := math.Float32frombits(v20)
+		v22 := max32(v21, v16)
+		v23 := float32(v4 * v4)
+		v24 := v18 + v23
+		v25 := math.Float32bits(v5)
+		v26 := v25 & 0x7fffffff
+		v27 := math.Float32frombits(v26)
+		v28 := max32(v27, v22)
+		v29 := float32(v5 * v5)
+		v30 := v24 + v29
+		p[i] = v28
+		q[i] = v30
+	}
+}
+
+// vecJoinBounds is p = max(x, p), or NaN if p or y is; q = max(y, q) of y >= 0.
+func vecJoinBounds(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := p[i]
+		v2 := max32(v0, v1)
+		v4 := y[i]
+		v5 := min32(0, v4)
+		v6 := v2 + v5
+		v7 := q[i]
+		v8 := max32(v4, v7)
+		p[i] = v6
+		q[i] = v8
+	}
+}
+
+// vecBytesOfStrip is p = the bytes of round(x*a) … round(u*a), each plus 128, xor s4.
+func vecBytesOfStrip(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	w4 := uint32(v.s4)
+	p := unsafe.Slice((*uint32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := z[i]
+		v3 := u[i]
+		v4 := a[i]
+		v6 := fma32(v0, v4, 1.258304e+07)
+		v7 := math.Float32bits(v6)
+		v8 := fma32(v1, v4, 1.258304e+07)
+		v9 := math.Float32bits(v8)
+		v10 := v9 << 8
+		v11 := v7 + v10
+		v12 := fma32(v2, v4, 1.258304e+07)
+		v13 := math.Float32bits(v12)
+		v14 := v13 << 16
+		v15 := v11 + v14
+		v16 := fma32(v3, v4, 1.258304e+07)
+		v17 := math.Float32bits(v16)
+		v18 := v17 << 24
+		v19 := v15 + v18
+		v21 := v19 - 0x8b400000
+		v23 := v21 ^ w4
+		p[i] = v23
+	}
+}
+
 // vecRMSProp is g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4)).
 func vecRMSProp(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -3736,240 +3915,252 @@ func sigmoid32(v0 float32) float32 {
 
 // vectors are the element by element kernels.
 type vectors struct {
-	opAdd             func(v *vector) // p = x + y
-	opSub             func(v *vector) // p = x - y
-	opMul             func(v *vector) // p = x * y
-	opDiv             func(v *vector) // p = x / y
-	opAddInt          func(v *vector) // p = x + y in integers
-	opScale           func(v *vector) // p = s0*x
-	opAxpy            func(v *vector) // p = s0*x + y, rounded once
-	opCopy            func(v *vector) // p = x
-	opFill            func(v *vector) // p = s0
-	opExp             func(v *vector) // p = exp(x)
-	opLog             func(v *vector) // p = log(x)
-	opTanh            func(v *vector) // p = tanh(x)
-	opSigmoid         func(v *vector) // p = 1/(1+exp(-x))
-	opNormal          func(v *vector) // p = the normal distribution function of x
-	opFromInt         func(v *vector) // p = float32(x) * s0 of integers x
-	opQuantize        func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
-	opReLU            func(v *vector) // p = max(0, x)
-	opLeaky           func(v *vector) // p = x if x > 0, else s0*x
-	opELU             func(v *vector) // p = x if x > 0, else s0*(exp(x)-1)
-	opGELU            func(v *vector) // p = x times the normal distribution function of x
-	opSiLU            func(v *vector) // p = x/(1+exp(-x))
-	opSoftplus        func(v *vector) // p = log(1+exp(x))
-	opReLUBack        func(v *vector) // p = x where y > 0, else 0
-	opLeakyBack       func(v *vector) // p = x where y > 0, else s0*x
-	opELUBack         func(v *vector) // p = x where y > 0, else x*(y+s0)
-	opSigmoidBack     func(v *vector) // p = x*(y*(1-y))
-	opTanhBack        func(v *vector) // p = x*(1-y²)
-	opGELUBack        func(v *vector) // p = x times the derivative of GELU at y
-	opSiLUBack        func(v *vector) // p = x times the derivative of SiLU at y
-	opSoftplusBack    func(v *vector) // p = x/(1+exp(-y))
-	opReLU6           func(v *vector) // p = min(6, max(0, x))
-	opReLU6Back       func(v *vector) // p = x where 0 < y < 6, else 0
-	opHardSwish       func(v *vector) // p = x*min(1, max(0, x/6 + 1/2))
-	opHardSwishBack   func(v *vector) // p = x times the derivative of hard swish at y
-	opGELUTanh        func(v *vector) // p = the tanh approximation of GELU at x
-	opGELUTanhBack    func(v *vector) // p = x times the derivative of the tanh approximation of GELU at y
-	opSum             func(v *vector) // part 0 += x
-	opDot             func(v *vector) // part 0 += x*y, rounded once
-	opMax             func(v *vector) // part 0 = the greatest x
-	opMaxAbs          func(v *vector) // part 0 = the greatest |x|; NaN is above Inf
-	opExpSum          func(v *vector) // p = exp(x-s0); part 0 += p
-	opSoftmaxBack     func(v *vector) // p = y*(x-s0)
-	opChannel         func(v *vector) // p = s0*x - s1, both rounded
-	opSquares         func(v *vector) // part 0 += (x - s0)², rounded once
-	opPixelSquares    func(v *vector) // p += (x - z)², rounded once
-	opPixelMax        func(v *vector) // p = x and q = s0 where x is greater than p, or the first NaN
-	opPixel           func(v *vector) // p = (x - z)*u - a, all rounded
-	opPixelPlus       func(v *vector) // p = (x - z)*u - a + y, all rounded
-	opPixelSums       func(v *vector) // p += x; q += x*(y - z), rounded once
-	opPixelBack       func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x
-	opPixelReLU       func(v *vector) // p = (x - z)*u - a, all rounded; of it max(0, p)
-	opPixelPlusReLU   func(v *vector) // p = (x - z)*u - a + y, all rounded; of it max(0, p)
-	opPixelSumsReLU   func(v *vector) // p += x; q += x*(y - z), rounded once, where (y - z)*u - a > 0
-	opPixelBackReLU   func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a > 0
-	opPixelReLU6      func(v *vector) // p = (x - z)*u - a, all rounded; of it min(6, max(0, p))
-	opPixelPlusReLU6  func(v *vector) // p = (x - z)*u - a + y, all rounded; of it min(6, max(0, p))
-	opPixelSumsReLU6  func(v *vector) // p += x; q += x*(y - z), rounded once, where (y - z)*u - a is between 0 and 6
-	opPixelBackReLU6  func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a is between 0 and 6
-	opPlane           func(v *vector) // p = (x - s0)*s1 - s2, all rounded
-	opPlanePlus       func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded
-	opPlaneSums       func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once
-	opPlaneBack       func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x
-	opPlaneReLU       func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it max(0, p)
-	opPlanePlusReLU   func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it max(0, p)
-	opPlaneSumsReLU   func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 > 0
-	opPlaneBackReLU   func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 > 0
-	opPlaneReLU6      func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it min(6, max(0, p))
-	opPlanePlusReLU6  func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it min(6, max(0, p))
-	opPlaneSumsReLU6  func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 is between 0 and 6
-	opPlaneBackReLU6  func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 is between 0 and 6
-	opChannels        func(v *vector) // p = y*x - z, both rounded
-	opChannelsBack    func(v *vector) // p = (z*x - u*y) - a, all rounded
-	opCentre          func(v *vector) // p = x - s0; part 0 += p*p, rounded once
-	opNormalize       func(v *vector) // p = s0*x; q = p*y + z, both rounded
-	opNormSums        func(v *vector) // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
-	opNormBack        func(v *vector) // p = ((x*y - s0) - z*s1)*s2, all rounded
-	opNormBackAdd     func(v *vector) // p += ((x*y - s0) - z*s1)*s2, all rounded
-	opRootNorm        func(v *vector) // p = s0*x; q = p*y
-	opRootNormBack    func(v *vector) // p = (s0*z + x*y)*s1; s0*z is not rounded
-	opRootNormBackAdd func(v *vector) // p += (s0*z + x*y)*s1; s0*z is not rounded
-	opSGD             func(v *vector) // g = y + s1*x; p = x - s0*g
-	opMomentum        func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*q
-	opNesterov        func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
-	opAdam            func(v *vector) // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
-	opKeep            func(v *vector) // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
-	opUniform         func(v *vector) // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
-	opMaxPool         func(v *vector) // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
-	opMaxPool3        func(v *vector) // p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row
-	opMaxPoolBack     func(v *vector) // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
-	opAvgPool         func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
-	opSplit           func(v *vector) // p = x[2i], q = x[2i+1]
-	opJoin            func(v *vector) // p[2i] = x, p[2i+1] = y
-	opWiden           func(v *vector) // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
-	opLSTM            func(v *vector) // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
-	opLSTMBack        func(v *vector) // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
-	opGRU             func(v *vector) // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
-	opGRUBack         func(v *vector) // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
-	opRound           func(v *vector) // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
-	opPush8           func(v *vector) // p = x<<8 + y in integers
-	opPop8            func(v *vector) // p = the low 8 bits of x with their sign, q = (x - p)>>8
-	opPush16          func(v *vector) // p = x<<16 + y in integers
-	opPop16           func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
-	opTopOfA          func(v *vector) // part 0 is the greatest |x| + |y| and |z| + |u|
-	opTopOfB          func(v *vector) // part 0 is the greatest |x|
-	opTopsOfA         func(v *vector) // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum
-	opTopsOfB         func(v *vector) // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum
-	opBytesOfRow      func(v *vector) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum
-	opBytesOfColumns  func(v *vector) // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
-	opScaleSums       func(v *vector) // p = float32(x + s0)*y * s1 + z of integers x and s0
-	opQuantizeSums    func(v *vector) // p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|
-	opRMSProp         func(v *vector) // g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4))
-	opRMSPropM        func(v *vector) // vecRMSProp with momentum s6 in a
-	opRMSPropC        func(v *vector) // vecRMSProp centred by the mean in u
-	opRMSPropCM       func(v *vector) // vecRMSPropC with momentum s6 in a
-	opAdadelta        func(v *vector) // g and z as in vecRMSProp; d = g*sqrt((u + s4)/(z + s4)); u = s2*u + s3*d²; p = x - s0*d
+	opAdd               func(v *vector) // p = x + y
+	opSub               func(v *vector) // p = x - y
+	opMul               func(v *vector) // p = x * y
+	opDiv               func(v *vector) // p = x / y
+	opAddInt            func(v *vector) // p = x + y in integers
+	opScale             func(v *vector) // p = s0*x
+	opAxpy              func(v *vector) // p = s0*x + y, rounded once
+	opCopy              func(v *vector) // p = x
+	opFill              func(v *vector) // p = s0
+	opExp               func(v *vector) // p = exp(x)
+	opLog               func(v *vector) // p = log(x)
+	opTanh              func(v *vector) // p = tanh(x)
+	opSigmoid           func(v *vector) // p = 1/(1+exp(-x))
+	opNormal            func(v *vector) // p = the normal distribution function of x
+	opFromInt           func(v *vector) // p = float32(x) * s0 of integers x
+	opDrain             func(v *vector) // p = float32(x) * s0 * s1 of integers x; x = 0
+	opQuantize          func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
+	opReLU              func(v *vector) // p = max(0, x)
+	opLeaky             func(v *vector) // p = x if x > 0, else s0*x
+	opELU               func(v *vector) // p = x if x > 0, else s0*(exp(x)-1)
+	opGELU              func(v *vector) // p = x times the normal distribution function of x
+	opSiLU              func(v *vector) // p = x/(1+exp(-x))
+	opSoftplus          func(v *vector) // p = log(1+exp(x))
+	opReLUBack          func(v *vector) // p = x where y > 0, else 0
+	opLeakyBack         func(v *vector) // p = x where y > 0, else s0*x
+	opELUBack           func(v *vector) // p = x where y > 0, else x*(y+s0)
+	opSigmoidBack       func(v *vector) // p = x*(y*(1-y))
+	opTanhBack          func(v *vector) // p = x*(1-y²)
+	opGELUBack          func(v *vector) // p = x times the derivative of GELU at y
+	opSiLUBack          func(v *vector) // p = x times the derivative of SiLU at y
+	opSoftplusBack      func(v *vector) // p = x/(1+exp(-y))
+	opReLU6             func(v *vector) // p = min(6, max(0, x))
+	opReLU6Back         func(v *vector) // p = x where 0 < y < 6, else 0
+	opHardSwish         func(v *vector) // p = x*min(1, max(0, x/6 + 1/2))
+	opHardSwishBack     func(v *vector) // p = x times the derivative of hard swish at y
+	opGELUTanh          func(v *vector) // p = the tanh approximation of GELU at x
+	opGELUTanhBack      func(v *vector) // p = x times the derivative of the tanh approximation of GELU at y
+	opSum               func(v *vector) // part 0 += x
+	opDot               func(v *vector) // part 0 += x*y, rounded once
+	opMax               func(v *vector) // part 0 = the greatest x
+	opMaxAbs            func(v *vector) // part 0 = the greatest |x|; NaN is above Inf
+	opExpSum            func(v *vector) // p = exp(x-s0); part 0 += p
+	opSoftmaxBack       func(v *vector) // p = y*(x-s0)
+	opChannel           func(v *vector) // p = s0*x - s1, both rounded
+	opSquares           func(v *vector) // part 0 += (x - s0)², rounded once
+	opPixelSquares      func(v *vector) // p += (x - z)², rounded once
+	opPixelMax          func(v *vector) // p = x and q = s0 where x is greater than p, or the first NaN
+	opPixel             func(v *vector) // p = (x - z)*u - a, all rounded
+	opPixelPlus         func(v *vector) // p = (x - z)*u - a + y, all rounded
+	opPixelSums         func(v *vector) // p += x; q += x*(y - z), rounded once
+	opPixelBack         func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x
+	opPixelReLU         func(v *vector) // p = (x - z)*u - a, all rounded; of it max(0, p)
+	opPixelPlusReLU     func(v *vector) // p = (x - z)*u - a + y, all rounded; of it max(0, p)
+	opPixelSumsReLU     func(v *vector) // p += x; q += x*(y - z), rounded once, where (y - z)*u - a > 0
+	opPixelBackReLU     func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a > 0
+	opPixelReLU6        func(v *vector) // p = (x - z)*u - a, all rounded; of it min(6, max(0, p))
+	opPixelPlusReLU6    func(v *vector) // p = (x - z)*u - a + y, all rounded; of it min(6, max(0, p))
+	opPixelSumsReLU6    func(v *vector) // p += x; q += x*(y - z), rounded once, where (y - z)*u - a is between 0 and 6
+	opPixelBackReLU6    func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a is between 0 and 6
+	opPlane             func(v *vector) // p = (x - s0)*s1 - s2, all rounded
+	opPlanePlus         func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded
+	opPlaneSums         func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once
+	opPlaneBack         func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x
+	opPlaneReLU         func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it max(0, p)
+	opPlanePlusReLU     func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it max(0, p)
+	opPlaneSumsReLU     func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 > 0
+	opPlaneBackReLU     func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 > 0
+	opPlaneReLU6        func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it min(6, max(0, p))
+	opPlanePlusReLU6    func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it min(6, max(0, p))
+	opPlaneSumsReLU6    func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 is between 0 and 6
+	opPlaneBackReLU6    func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 is between 0 and 6
+	opChannels          func(v *vector) // p = y*x - z, both rounded
+	opChannelsBack      func(v *vector) // p = (z*x - u*y) - a, all rounded
+	opCentre            func(v *vector) // p = x - s0; part 0 += p*p, rounded once
+	opNormalize         func(v *vector) // p = s0*x; q = p*y + z, both rounded
+	opNormSums          func(v *vector) // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
+	opNormBack          func(v *vector) // p = ((x*y - s0) - z*s1)*s2, all rounded
+	opNormBackAdd       func(v *vector) // p += ((x*y - s0) - z*s1)*s2, all rounded
+	opRootNorm          func(v *vector) // p = s0*x; q = p*y
+	opRootNormBack      func(v *vector) // p = (s0*z + x*y)*s1; s0*z is not rounded
+	opRootNormBackAdd   func(v *vector) // p += (s0*z + x*y)*s1; s0*z is not rounded
+	opSGD               func(v *vector) // g = y + s1*x; p = x - s0*g
+	opMomentum          func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*q
+	opNesterov          func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
+	opAdam              func(v *vector) // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
+	opKeep              func(v *vector) // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
+	opUniform           func(v *vector) // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
+	opMaxPool           func(v *vector) // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
+	opMaxPool3          func(v *vector) // p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row
+	opMaxPoolBack       func(v *vector) // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
+	opAvgPool           func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
+	opSplit             func(v *vector) // p = x[2i], q = x[2i+1]
+	opJoin              func(v *vector) // p[2i] = x, p[2i+1] = y
+	opWiden             func(v *vector) // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
+	opLSTM              func(v *vector) // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
+	opLSTMBack          func(v *vector) // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
+	opGRU               func(v *vector) // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
+	opGRUBack           func(v *vector) // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
+	opRound             func(v *vector) // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
+	opPush8             func(v *vector) // p = x<<8 + y in integers
+	opPop8              func(v *vector) // p = the low 8 bits of x with their sign, q = (x - p)>>8
+	opPush16            func(v *vector) // p = x<<16 + y in integers
+	opPop16             func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
+	opTopOfA            func(v *vector) // part 0 is the greatest |x| + |y| and |z| + |u|
+	opTopOfB            func(v *vector) // part 0 is the greatest |x|
+	opTopsOfA           func(v *vector) // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum
+	opTopsOfB           func(v *vector) // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum
+	opBytesOfRow        func(v *vector) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum
+	opBytesOfColumns    func(v *vector) // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
+	opScaleSums         func(v *vector) // p = float32(x + s0)*y * s1 + z of integers x and s0
+	opQuantizeSums      func(v *vector) // p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|
+	opSignedButterflies func(v *vector) // p, q, r, a = the Hadamard transform of s0*x, s1*y, s2*z, s3*u
+	opButterflies       func(v *vector) // x, y, z, u = their Hadamard transform
+	opGroupBounds       func(v *vector) // p = max(p, |x|, |y|, |z|, |u|) without NaN; q = q + x² + y² + z² + u²
+	opJoinBounds        func(v *vector) // p = max(x, p), or NaN if p or y is; q = max(y, q) of y >= 0
+	opBytesOfStrip      func(v *vector) // p = the bytes of round(x*a) … round(u*a), each plus 128, xor s4
+	opRMSProp           func(v *vector) // g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4))
+	opRMSPropM          func(v *vector) // vecRMSProp with momentum s6 in a
+	opRMSPropC          func(v *vector) // vecRMSProp centred by the mean in u
+	opRMSPropCM         func(v *vector) // vecRMSPropC with momentum s6 in a
+	opAdadelta          func(v *vector) // g and z as in vecRMSProp; d = g*sqrt((u + s4)/(z + s4)); u = s2*u + s3*d²; p = x - s0*d
 }
 
 // vectors_portable lists the kernels.
 func vectors_portable() vectors {
 	return vectors{
-		opAdd:             vecAdd,
-		opSub:             vecSub,
-		opMul:             vecMul,
-		opDiv:             vecDiv,
-		opAddInt:          vecAddInt,
-		opScale:           vecScale,
-		opAxpy:            vecAxpy,
-		opCopy:            vecCopy,
-		opFill:            vecFill,
-		opExp:             vecExp,
-		opLog:             vecLog,
-		opTanh:            vecTanh,
-		opSigmoid:         vecSigmoid,
-		opNormal:          vecNormal,
-		opFromInt:         vecFromInt,
-		opQuantize:        vecQuantize,
-		opReLU:            vecReLU,
-		opLeaky:           vecLeaky,
-		opELU:             vecELU,
-		opGELU:            vecGELU,
-		opSiLU:            vecSiLU,
-		opSoftplus:        vecSoftplus,
-		opReLUBack:        vecReLUBack,
-		opLeakyBack:       vecLeakyBack,
-		opELUBack:         vecELUBack,
-		opSigmoidBack:     vecSigmoidBack,
-		opTanhBack:        vecTanhBack,
-		opGELUBack:        vecGELUBack,
-		opSiLUBack:        vecSiLUBack,
-		opSoftplusBack:    vecSoftplusBack,
-		opReLU6:           vecReLU6,
-		opReLU6Back:       vecReLU6Back,
-		opHardSwish:       vecHardSwish,
-		opHardSwishBack:   vecHardSwishBack,
-		opGELUTanh:        vecGELUTanh,
-		opGELUTanhBack:    vecGELUTanhBack,
-		opSum:             vecSum,
-		opDot:             vecDot,
-		opMax:             vecMax,
-		opMaxAbs:          vecMaxAbs,
-		opExpSum:          vecExpSum,
-		opSoftmaxBack:     vecSoftmaxBack,
-		opChannel:         vecChannel,
-		opSquares:         vecSquares,
-		opPixelSquares:    vecPixelSquares,
-		opPixelMax:        vecPixelMax,
-		opPixel:           vecPixel,
-		opPixelPlus:       vecPixelPlus,
-		opPixelSums:       vecPixelSums,
-		opPixelBack:       vecPixelBack,
-		opPixelReLU:       vecPixelReLU,
-		opPixelPlusReLU:   vecPixelPlusReLU,
-		opPixelSumsReLU:   vecPixelSumsReLU,
-		opPixelBackReLU:   vecPixelBackReLU,
-		opPixelReLU6:      vecPixelReLU6,
-		opPixelPlusReLU6:  vecPixelPlusReLU6,
-		opPixelSumsReLU6:  vecPixelSumsReLU6,
-		opPixelBackReLU6:  vecPixelBackReLU6,
-		opPlane:           vecPlane,
-		opPlanePlus:       vecPlanePlus,
-		opPlaneSums:       vecPlaneSums,
-		opPlaneBack:       vecPlaneBack,
-		opPlaneReLU:       vecPlaneReLU,
-		opPlanePlusReLU:   vecPlanePlusReLU,
-		opPlaneSumsReLU:   vecPlaneSumsReLU,
-		opPlaneBackReLU:   vecPlaneBackReLU,
-		opPlaneReLU6:      vecPlaneReLU6,
-		opPlanePlusReLU6:  vecPlanePlusReLU6,
-		opPlaneSumsReLU6:  vecPlaneSumsReLU6,
-		opPlaneBackReLU6:  vecPlaneBackReLU6,
-		opChannels:        vecChannels,
-		opChannelsBack:    vecChannelsBack,
-		opCentre:          vecCentre,
-		opNormalize:       vecNormalize,
-		opNormSums:        vecNormSums,
-		opNormBack:        vecNormBack,
-		opNormBackAdd:     vecNormBackAdd,
-		opRootNorm:        vecRootNorm,
-		opRootNormBack:    vecRootNormBack,
-		opRootNormBackAdd: vecRootNormBackAdd,
-		opSGD:             vecSGD,
-		opMomentum:        vecMomentum,
-		opNesterov:        vecNesterov,
-		opAdam:            vecAdam,
-		opKeep:            vecKeep,
-		opUniform:         vecUniform,
-		opMaxPool:         vecMaxPool,
-		opMaxPool3:        vecMaxPool3,
-		opMaxPoolBack:     vecMaxPoolBack,
-		opAvgPool:         vecAvgPool,
-		opSplit:           vecSplit,
-		opJoin:            vecJoin,
-		opWiden:           vecWiden,
-		opLSTM:            vecLSTM,
-		opLSTMBack:        vecLSTMBack,
-		opGRU:             vecGRU,
-		opGRUBack:         vecGRUBack,
-		opRound:           vecRound,
-		opPush8:           vecPush8,
-		opPop8:            vecPop8,
-		opPush16:          vecPush16,
-		opPop16:           vecPop16,
-		opTopOfA:          vecTopOfA,
-		opTopOfB:          vecTopOfB,
-		opTopsOfA:         vecTopsOfA,
-		opTopsOfB:         vecTopsOfB,
-		opBytesOfRow:      vecBytesOfRow,
-		opBytesOfColumns:  vecBytesOfColumns,
-		opScaleSums:       vecScaleSums,
-		opQuantizeSums:    vecQuantizeSums,
-		opRMSProp:         vecRMSProp,
-		opRMSPropM:        vecRMSPropM,
-		opRMSPropC:        vecRMSPropC,
-		opRMSPropCM:       vecRMSPropCM,
-		opAdadelta:        vecAdadelta,
+		opAdd:               vecAdd,
+		opSub:               vecSub,
+		opMul:               vecMul,
+		opDiv:               vecDiv,
+		opAddInt:            vecAddInt,
+		opScale:             vecScale,
+		opAxpy:              vecAxpy,
+		opCopy:              vecCopy,
+		opFill:              vecFill,
+		opExp:               vecExp,
+		opLog:               vecLog,
+		opTanh:              vecTanh,
+		opSigmoid:           vecSigmoid,
+		opNormal:            vecNormal,
+		opFromInt:           vecFromInt,
+		opDrain:             vecDrain,
+		opQuantize:          vecQuantize,
+		opReLU:              vecReLU,
+		opLeaky:             vecLeaky,
+		opELU:               vecELU,
+		opGELU:              vecGELU,
+		opSiLU:              vecSiLU,
+		opSoftplus:          vecSoftplus,
+		opReLUBack:          vecReLUBack,
+		opLeakyBack:         vecLeakyBack,
+		opELUBack:           vecELUBack,
+		opSigmoidBack:       vecSigmoidBack,
+		opTanhBack:          vecTanhBack,
+		opGELUBack:          vecGELUBack,
+		opSiLUBack:          vecSiLUBack,
+		opSoftplusBack:      vecSoftplusBack,
+		opReLU6:             vecReLU6,
+		opReLU6Back:         vecReLU6Back,
+		opHardSwish:         vecHardSwish,
+		opHardSwishBack:     vecHardSwishBack,
+		opGELUTanh:          vecGELUTanh,
+		opGELUTanhBack:      vecGELUTanhBack,
+		opSum:               vecSum,
+		opDot:               vecDot,
+		opMax:               vecMax,
+		opMaxAbs:            vecMaxAbs,
+		opExpSum:            vecExpSum,
+		opSoftmaxBack:       vecSoftmaxBack,
+		opChannel:           vecChannel,
+		opSquares:           vecSquares,
+		opPixelSquares:      vecPixelSquares,
+		opPixelMax:          vecPixelMax,
+		opPixel:             vecPixel,
+		opPixelPlus:         vecPixelPlus,
+		opPixelSums:         vecPixelSums,
+		opPixelBack:         vecPixelBack,
+		opPixelReLU:         vecPixelReLU,
+		opPixelPlusReLU:     vecPixelPlusReLU,
+		opPixelSumsReLU:     vecPixelSumsReLU,
+		opPixelBackReLU:     vecPixelBackReLU,
+		opPixelReLU6:        vecPixelReLU6,
+		opPixelPlusReLU6:    vecPixelPlusReLU6,
+		opPixelSumsReLU6:    vecPixelSumsReLU6,
+		opPixelBackReLU6:    vecPixelBackReLU6,
+		opPlane:             vecPlane,
+		opPlanePlus:         vecPlanePlus,
+		opPlaneSums:         vecPlaneSums,
+		opPlaneBack:         vecPlaneBack,
+		opPlaneReLU:         vecPlaneReLU,
+		opPlanePlusReLU:     vecPlanePlusReLU,
+		opPlaneSumsReLU:     vecPlaneSumsReLU,
+		opPlaneBackReLU:     vecPlaneBackReLU,
+		opPlaneReLU6:        vecPlaneReLU6,
+		opPlanePlusReLU6:    vecPlanePlusReLU6,
+		opPlaneSumsReLU6:    vecPlaneSumsReLU6,
+		opPlaneBackReLU6:    vecPlaneBackReLU6,
+		opChannels:          vecChannels,
+		opChannelsBack:      vecChannelsBack,
+		opCentre:            vecCentre,
+		opNormalize:         vecNormalize,
+		opNormSums:          vecNormSums,
+		opNormBack:          vecNormBack,
+		opNormBackAdd:       vecNormBackAdd,
+		opRootNorm:          vecRootNorm,
+		opRootNormBack:      vecRootNormBack,
+		opRootNormBackAdd:   vecRootNormBackAdd,
+		opSGD:               vecSGD,
+		opMomentum:          vecMomentum,
+		opNesterov:          vecNesterov,
+		opAdam:              vecAdam,
+		opKeep:              vecKeep,
+		opUniform:           vecUniform,
+		opMaxPool:           vecMaxPool,
+		opMaxPool3:          vecMaxPool3,
+		opMaxPoolBack:       vecMaxPoolBack,
+		opAvgPool:           vecAvgPool,
+		opSplit:             vecSplit,
+		opJoin:              vecJoin,
+		opWiden:             vecWiden,
+		opLSTM:              vecLSTM,
+		opLSTMBack:          vecLSTMBack,
+		opGRU:               vecGRU,
+		opGRUBack:           vecGRUBack,
+		opRound:             vecRound,
+		opPush8:             vecPush8,
+		opPop8:              vecPop8,
+		opPush16:            vecPush16,
+		opPop16:             vecPop16,
+		opTopOfA:            vecTopOfA,
+		opTopOfB:            vecTopOfB,
+		opTopsOfA:           vecTopsOfA,
+		opTopsOfB:           vecTopsOfB,
+		opBytesOfRow:        vecBytesOfRow,
+		opBytesOfColumns:    vecBytesOfColumns,
+		opScaleSums:         vecScaleSums,
+		opQuantizeSums:      vecQuantizeSums,
+		opSignedButterflies: vecSignedButterflies,
+		opButterflies:       vecButterflies,
+		opGroupBounds:       vecGroupBounds,
+		opJoinBounds:        vecJoinBounds,
+		opBytesOfStrip:      vecBytesOfStrip,
+		opRMSProp:           vecRMSProp,
+		opRMSPropM:          vecRMSPropM,
+		opRMSPropC:          vecRMSPropC,
+		opRMSPropCM:         vecRMSPropCM,
+		opAdadelta:          vecAdadelta,
 	}
 }

@@ -25,13 +25,13 @@ func mixed(def define) {
 	})
 	def("vecBytesOfRow", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum", func(p *prog) {
 		p.prefetchOnly("x", "y", "z", "u")
-		word, sum := p.bytes(p.steps(false), p.scalar(0))
+		word, sum := p.bytes(p.steps(false), p.scalar(0), true)
 		p.out(0, word)
 		p.sum(p.fromInt(sum))
 	})
 	def("vecBytesOfColumns", "p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum", func(p *prog) {
 		p.prefetchOnly("x", "y", "z", "u")
-		word, sum := p.bytes(p.steps(true), p.in(4))
+		word, sum := p.bytes(p.steps(true), p.in(4), true)
 		p.out(0, word)
 		p.out(1, p.iadd(p.inWord(outputBase+1), sum))
 	})
@@ -77,20 +77,27 @@ func (p *prog) pairSums(v [4]value) (first, second value) {
 // sticky returns the greater of two magnitudes, and a positive NaN or Inf if one is not finite.
 func (p *prog) sticky(a, b value) value { return p.abs(p.fma(a, p.f(0), p.max(a, b))) }
 
-// bytes rounds four products to integers between -127 and 127, and returns their word and their sum.
+// bytes rounds four products to integers between -127 and 127, and returns their word and, if summed, their sum.
 // Adding 1.5 * 2^23 leaves the rounded number in the low bits of a float32.
-func (p *prog) bytes(v [4]value, factor value) (packed, sum value) {
+func (p *prog) bytes(v [4]value, factor value, summed bool) (packed, sum value) {
 	const zero = 0x4b400080 // the bits of 1.5 * 2^23 + 128
 	for i, x := range v {
 		b := p.word(p.fma(x, factor, p.f(3<<22+128)))
 		if i == 0 {
 			packed, sum = b, b
-		} else {
-			packed, sum = p.iadd(packed, p.shl(b, 8*uint32(i))), p.iadd(sum, b)
+			continue
+		}
+		packed = p.iadd(packed, p.shl(b, 8*uint32(i)))
+		if summed {
+			sum = p.iadd(sum, b)
 		}
 	}
 	const excess = (zero - 128) * 0x01010101 % (1 << 32)
-	return p.add1("xor", word, 0, p.isub(packed, p.bits(excess)), p.scalarWord(4)), p.isub(sum, p.bits(4*zero%(1<<32)))
+	packed = p.add1("xor", word, 0, p.isub(packed, p.bits(excess)), p.scalarWord(4))
+	if summed {
+		sum = p.isub(sum, p.bits(4*zero%(1<<32)))
+	}
+	return packed, sum
 }
 
 func (p *prog) scaledSum() value {

@@ -21,6 +21,7 @@ func programs(scalef bool) []*prog {
 	cells(def)
 	few(def)
 	mixed(def)
+	mixedStrips(def)
 	adaptive(def)
 	return all
 }
@@ -49,6 +50,10 @@ func arithmetic(def define) {
 		p.out(0, v)
 	})
 	def("vecFromInt", "p = float32(x) * s0 of integers x", func(p *prog) { p.out(0, p.mul(p.fromInt(p.inWord(0)), p.scalar(0))) })
+	def("vecDrain", "p = float32(x) * s0 * s1 of integers x; x = 0", func(p *prog) {
+		p.out(0, p.mul(p.mul(p.fromInt(p.inWord(0)), p.scalar(0)), p.scalar(1)))
+		p.back(0, p.bits(0))
+	})
 	def("vecQuantize", "p = x + round(y*s0) in integers x; part 0 is the greatest |y|", func(p *prog) {
 		y := p.in(1)
 		p.top(p.word(p.abs(y)))

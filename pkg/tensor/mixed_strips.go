@@ -1,0 +1,97 @@
+package tensor
+
+// A B that is stored as (k, n) is quantized in strips of columns, with the same result as its transposed form. Every
+// vector holds neighboring columns, so nothing is transposed, and several cache lines of a row are read together.
+
+// stripCols is the greatest width of a strip. A block of Int8Block rows then stays in L1.
+const stripCols = 64
+
+// strip quantizes n columns of B from j on, where a panel begins.
+func (r *mixedRows) strip(w *worker, j, n int) {
+	t, s, cols := r.term, w.mixedScratch(), w.k.int8.mixed.cols
+	depth := int8Blocks(r.k) * Int8Block
+	s.rotated = grow(s.rotated, depth*n)
+	strip := s.rotated[:depth*n]
+	for first := 0; first < depth; first += Int8Block {
+		r.rotateBlock(w, strip[first*n:][:Int8Block*n], first, j)
+	}
+
+	var inverses [stripCols]float32
+	tops, squares := w.stripBounds(strip, n)
+	for c := range n {
+		t.bScales[j+c], inverses[c] = mixedScale(tops[c], squares[c], true)
+	}
+	w.stripWords(strip, inverses[:n])
+
+	for at := 0; at < n; at += cols {
+		w.copyRows(t.b[(j+at)*t.words:], cols, strip[at:], n, min(cols, n-at), t.words)
+		w.arrangePanel(t, j+at)
+	}
+}
+
+// rotateBlock sets block (Int8Block, n) to the rotated rows of B from row first and column j on.
+func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
+	const rowsAhead = 8 // of the prefetches
+	n, signs := len(block)/Int8Block, w.bentSigns(Int8Block)
+	row := func(i int) []float32 {
+		if first+i >= r.k {
+			return w.mixed.zeros
+		}
+		return r.src[(first+i)*r.step+j:]
+	}
+
+	v := w.resetVec(n)
+	v.s8 = uint64(4 * rowsAhead * r.step)
+	for i := 0; i < Int8Block; i += 4 {
+		v.x, v.y, v.z, v.u = start(row(i)), start(row(i+1)), start(row(i+2)), start(row(i+3))
+		v.s0, v.s1, v.s2, v.s3 = bits(signs[i]), bits(signs[i+1]), bits(signs[i+2]), bits(signs[i+3])
+		v.p, v.q, v.r, v.a = start(block[i*n:]), start(block[(i+1)*n:]), start(block[(i+2)*n:]), start(block[(i+3)*n:])
+		w.k.opSignedButterflies(v)
+	}
+
+	for size := 16 * n; size <= len(block); size *= 4 {
+		for at := 0; at < len(block); at += size {
+			w.k.opButterflies(w.quarters(block[at:][:size]))
+		}
+	}
+}
+
+// stripBounds returns what rowTop and rowSquares would for each of the n columns of a strip.
+func (w *worker) stripBounds(strip []float32, n int) (tops, squares []float32) {
+	s, half := &w.mixed, len(strip)/2
+	size := half / (2 * groupWords) // one step of all groups of a half
+	s.squares = grow(s.squares, 4*size)
+	clear(s.squares)
+	tops, squares = s.squares[:2*size], s.squares[2*size:]
+
+	for at := 0; at < len(strip); at += 4 * size {
+		v := w.quarters(strip[at:][:4*size])
+		v.p, v.q = start(tops[at/half*size:]), start(squares[at/half*size:])
+		w.k.opGroupBounds(v)
+	}
+
+	v := w.resetVec(n)
+	v.p, v.q = start(tops), start(squares)
+	for at := 0; at < 2*size; at += n {
+		v.x, v.y = start(tops[at:]), start(squares[at:])
+		w.k.opJoinBounds(v)
+	}
+	return tops, squares
+}
+
+// stripWords replaces the first quarter of a strip by its words.
+func (w *worker) stripWords(strip, inverses []float32) {
+	s, quarter, run := &w.mixed, len(strip)/4, Int8Block/4*len(inverses)
+	s.words = grow(s.words, run)
+	for at := 0; at < run; at += len(inverses) {
+		copy(s.words[at:], inverses)
+	}
+
+	v := w.resetVec(run)
+	v.a, v.s4 = start(s.words), signsOf(true)
+	for at := 0; at < quarter; at += run {
+		v.x, v.y, v.z, v.u = start(strip[at:]), start(strip[quarter+at:]), start(strip[2*quarter+at:]), start(strip[3*quarter+at:])
+		v.p = v.x
+		w.k.opBytesOfStrip(v)
+	}
+}
