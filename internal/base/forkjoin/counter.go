@@ -11,6 +11,8 @@ const (
 	// depending on the CPU. Patience is counted in polls, since the clock stands still under testing/synctest.
 	looks    = 64
 	pollTime = 5 * time.Microsecond
+	// While a coarse or fake clock stands still, a poll reads it this often. That is about pollTime on x86.
+	stillReadings = 4
 	// A helper sleeps after idlePolls, however large the pool is.
 	idlePolls = 80
 	// A helper that is kept awake sleeps after helperPolls for each thread of the pool. The caller always does after
@@ -43,10 +45,10 @@ func (c *counter) set(n int) {
 	}
 }
 
-// poll reports whether the number becomes positive within pollTime. It gives up sooner if the clock stands still.
+// poll reports whether the number becomes positive within pollTime.
 func (c *counter) poll() bool {
 	began := time.Now()
-	for {
+	for readings := 1; ; readings++ {
 		for range looks {
 			if c.Load() > 0 {
 				return true
@@ -54,7 +56,7 @@ func (c *counter) poll() bool {
 			pause()
 		}
 
-		if elapsed := time.Since(began); elapsed == 0 || elapsed >= pollTime {
+		if elapsed := time.Since(began); elapsed >= pollTime || elapsed == 0 && readings >= stillReadings {
 			return false
 		}
 	}
