@@ -201,7 +201,7 @@ func (p Footprint) mixedScratch() (lane, perRow, perThread float64) {
 				if len(prm.Shape) > 2 {
 					size, perRow = 2*size, max(perRow, float64(p.Values[n.In[0]].Size+p.Values[n.OutValue].Size))
 				}
-				lane, perThread = max(lane, size), max(perThread, float64(50*max(prm.Shape[0], prm.Size()/prm.Shape[0])))
+				lane, perThread = max(lane, size), max(perThread, float64(90*max(prm.Shape[0], prm.Size()/prm.Shape[0])))
 			}
 		}
 	}

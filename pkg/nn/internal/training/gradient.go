@@ -177,21 +177,30 @@ func (g *Gradient) Average(n int, s *Stats) {
 
 // Mean sets dst to the mean gradient of parameter j, from an element of its sums on.
 func (g *Gradient) Mean(eng *tensor.Engine, dst []float32, j, from int) {
-	each := g.each[g.net(j)]
 	if g.Plan.Spec.Exact {
-		eng.Dequantise(dst, g.Views[j].Int[from:], float32(math.Ldexp(each, int(g.Exponents[j])-g.Plan.FixedPoint().Shift(j))))
+		eng.Dequantise(dst, g.Views[j].Int[from:], g.unit(j))
 		return
 	}
 	copy(dst, g.Views[j].Float[from:])
-	eng.Scale(dst, float32(each))
+	eng.Scale(dst, float32(g.each[g.net(j)]))
 }
 
-// take does what mean does, and zeroes the sums while they are in the cache.
-func (g *Gradient) take(eng *tensor.Engine, dst []float32, j, from int) {
-	if g.Mean(eng, dst, j, from); g.Plan.Spec.Exact {
-		eng.ClearInt(g.Views[j].Int[from:][:len(dst)])
-	} else {
-		eng.Fill(g.Views[j].Float[from:][:len(dst)], 0)
+// unit returns the mean gradient that 1 stands for in the integer sums of parameter j.
+func (g *Gradient) unit(j int) float32 {
+	return float32(math.Ldexp(g.each[g.net(j)], int(g.Exponents[j])-g.Plan.FixedPoint().Shift(j)))
+}
+
+// take sets dst to Mean times a factor, and zeroes the sums while they are in the cache.
+func (g *Gradient) take(eng *tensor.Engine, dst []float32, j, from int, factor float32) {
+	if g.Plan.Spec.Exact {
+		eng.Drain(dst, g.Views[j].Int[from:], g.unit(j), factor)
+		return
+	}
+
+	g.Mean(eng, dst, j, from)
+	eng.Fill(g.Views[j].Float[from:][:len(dst)], 0)
+	if factor != 1 {
+		eng.Scale(dst, factor)
 	}
 }
 

@@ -167,7 +167,7 @@ func (t *updateTask) updateRows(p piece, g, spare []float32) {
 		t.eng.Gather(t.parts[i], a, rows, columns)
 	}
 	t.grad.Mean(t.eng, g, p.param, p.from)
-	t.apply(g)
+	t.apply(g, t.clipScale)
 	for i, a := range t.arrays {
 		for k, row := range rows {
 			copy(a[int(row)*columns:][:columns], t.parts[i][k*columns:])
@@ -181,12 +181,15 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 		t.parts = append(t.parts, a[p.from:p.to])
 	}
 	switch {
+	case !t.param.Sparse() && t.net.Training.ClipValue == 0: // nothing precedes the factor of clip_norm
+		t.grad.take(t.eng, g, p.param, p.from, t.clipScale)
+		t.apply(g, 1)
 	case !t.param.Sparse():
-		t.grad.take(t.eng, g, p.param, p.from)
-		t.apply(g)
+		t.grad.take(t.eng, g, p.param, p.from, 1)
+		t.apply(g, t.clipScale)
 	case !t.rest(p):
 		t.grad.Expand(t.eng, g, p.param, p.from)
-		t.apply(g)
+		t.apply(g, t.clipScale)
 	}
 	if ema := t.opt.EMA; ema != nil {
 		movingAverage(t.eng, ema.Values[p.param][p.from:p.to], t.parts[0], g, float32(t.net.Training.EMA))
@@ -221,8 +224,8 @@ func (t *updateTask) arguments(g []float32) *optim.Update {
 }
 
 // apply updates t.parts from their mean gradient g, which it overwrites.
-func (t *updateTask) apply(g []float32) {
-	regularize(t.eng, g, t.parts[0], t.param, t.net, t.clipScale)
+func (t *updateTask) apply(g []float32, clipScale float32) {
+	regularize(t.eng, g, t.parts[0], t.param, t.net, clipScale)
 	t.opt.Plan.Rule(t.index).Update(t.arguments(g))
 	LimitNorms(t.eng, t.parts[0], t.param, t.net.Training.MaxNorm)
 }
