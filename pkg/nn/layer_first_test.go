@@ -2,9 +2,11 @@ package nn
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -141,5 +143,23 @@ func TestMixedWithUnreadPositionsHasOneResult(t *testing.T) {
 		}
 		trainRanks(t, 2, 3, resumed)
 		sameState(t, one, resumed)
+	}
+}
+
+func TestCostCountsUnreadPositionsAndOutlierChannels(t *testing.T) {
+	const width, positions = 256, 4
+	forward := func(skip, outliers bool) float64 {
+		spec := encoderSpec(width, nil, poolFirst())
+		spec.Mixed = true
+		spec.SkipUnreadPositions, spec.OutlierChannels = skip, outliers
+		return mustPlan(t, spec, encoderInput()).Cost(nil).Forward
+	}
+
+	plain := forward(false, false)
+	if got, want := plain-forward(true, false), cost.PerMultiplyAdd*4*(positions-1)*width*width; math.Abs(got-want) > 1 {
+		t.Errorf("skipping in four layers saves %g operations, want %g", got, want)
+	}
+	if got, want := forward(false, true)-plain, cost.PerOutlier*6.0*positions*16*width; math.Abs(got-want) > 1 {
+		t.Errorf("the outlier channels of six layers add %g operations, want %g", got, want)
 	}
 }

@@ -38,7 +38,11 @@ const (
 	PerDirection = 150
 	// PerMixedWeight is the cost of quantizing a weight for the forward and the backward pass. Like the
 	// update, every worker does that for all weights.
-	PerMixedWeight = 250
+	PerMixedWeight = 150
+	// PerMixedWeight07 replaces it without outlier channels. It is too high now, but the defaults of release 0.7 depend on it.
+	PerMixedWeight07 = 250
+	// PerOutlier is the cost of a multiply-add of an outlier channel. These products are thin, and wait for memory.
+	PerOutlier = 5
 )
 
 // ProbeWidth is the number of inputs and outputs of the layer that the speeds of a Worker are measured with.

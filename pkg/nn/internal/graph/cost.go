@@ -25,6 +25,12 @@ func (p costModel) total() cost.Network {
 			continue
 		}
 		forward, backward := p.nodeCost(n)
+		outliers := p.outlierProduct(n)
+		forward += outliers
+		if p.Values[p.Values[n.In[0]].Root].Grad {
+			backward += outliers
+		}
+
 		passes := 1 // forward
 		if recomputed[i] {
 			passes, backward = 2, backward+forward
@@ -136,6 +142,30 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.multiplied(n))
 }
 
+// outlierProduct returns the operations per record that outlier channels add to the forward pass of a node, and
+// again to the gradient of its input.
+func (p costModel) outlierProduct(n *Node) float64 {
+	if !p.Spec.OutlierChannels || !p.Recipe.Supervised {
+		return 0
+	}
+
+	outputs := 0
+	for i, j := range n.ParamIndices {
+		if prm := &p.Params[j]; prm.wide() && (n.Mixed || prm.Int8) {
+			outputs += layer.MixedRows(n.Params[i]) * prm.Shape[0]
+		}
+	}
+	return float64(cost.PerOutlier * outlierChannels * float64(outputs) * float64(n.Each) * p.multiplied(n))
+}
+
+// perMixedWeight returns the operations of quantizing a trained weight in a step.
+func (p costModel) perMixedWeight() float64 {
+	if p.Spec.OutlierChannels {
+		return cost.PerMixedWeight
+	}
+	return cost.PerMixedWeight07
+}
+
 // mixedProducts returns the weightProducts of a node in mixed precision, and their time over that of as many
 // products in the layer that speedups are measured with.
 func (p costModel) mixedProducts(n *Node) (products, factor float64) {
@@ -171,7 +201,7 @@ func (p costModel) addParameterCost(c *cost.Network) {
 		c.Exchanges += 2
 	}
 	each := cost.Bits(p.Spec.SumBits(), p.Spec.Lanes) / 8
-	c.Update, c.Bytes = update+float64(cost.PerMixedWeight*float64(p.Precision().MixedWeights())), summed*each
+	c.Update, c.Bytes = update+float64(p.perMixedWeight()*float64(p.Precision().MixedWeights())), summed*each
 	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
 	p.addDirectionCost(c)
 	if p.Local.Steps > 0 {
