@@ -26,10 +26,8 @@ from lockstep.torch._feed._arrays import Arrays
 from lockstep.torch._feed._lengths import Lengths
 from lockstep.torch._feed._reading import Splits
 from lockstep.torch._feed._seeds import job_seed
-from lockstep.torch._lower import _packing
-from lockstep.torch._lower._loss import BuiltIn
 from lockstep.torch._lower._model import lower
-from lockstep.torch._lower._network import Network, ordered
+from lockstep.torch._lower._network import Network
 from lockstep.torch._lower._operators import name_of
 from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
@@ -163,10 +161,7 @@ class Job:
             if (isinstance(x, nn.Parameter) or name.endswith(("running_mean", "running_var"))) and x.numel()
         }
         while True:
-            loss = (lowered := lower(program, self.step, weights, self._data.train, sizes)).loss
-            if lengths:
-                ignores = isinstance(loss, BuiltIn) and "ignore" in loss.data
-                loss.output = _packing.pack(ordered([loss.output]), lengths, ignores=ignores)
+            lowered = lower(program, self.step, weights, self._data.train, sizes, lengths, fused=True)
             if not (network := Network(lowered)).inputs:
                 raise InvalidJob("the output of the module does not depend on its inputs")
             if not (irregular := network.irregular()):

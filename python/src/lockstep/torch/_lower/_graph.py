@@ -14,7 +14,7 @@ import torch
 from torch import Tensor
 
 from lockstep.torch._private import disabled_torch_function, make_wrapper_subclass
-from lockstep.torch._weights import Part, Weight, constant
+from lockstep.torch._weights import CONSTANT, Part, Weight, constant
 
 Shape = Sequence[int]
 
@@ -44,8 +44,21 @@ class Layer:
     def size(self) -> int:
         return prod(self.shape)
 
+    @property
+    def unshaped(self) -> "Layer":
+        return self.inputs[0] if self.kind == "reshape" else self
+
+    @property
+    def is_constant(self) -> bool:
+        return self.kind == "parameter" and self.tensors["weight"].name.startswith(CONSTANT)
+
+    @property
+    def signature(self) -> str:
+        """All that defines the layer, except its inputs."""
+        return repr((self.kind, self.shape, self.fields, [part.name for part in self.tensors.values()]))
+
     def reshaped(self, shape: Shape) -> "Layer":
-        source, shape = self.inputs[0] if self.kind == "reshape" else self, tuple(shape) or (1,)
+        source, shape = self.unshaped, tuple(shape) or (1,)
         return source if shape == source.shape else Layer("reshape", [source], shape, shape=list(shape))
 
 
@@ -60,7 +73,7 @@ class Traced(Tensor):
         cls, layer: Layer, shape: Shape, dtype: torch.dtype = torch.float32, strides: Shape | None = None, offset: int = 0
     ) -> "Traced":
         self: Traced = make_wrapper_subclass(cls, tuple(shape), dtype=dtype)
-        self.layer, self.offset = layer.inputs[0] if layer.kind == "reshape" else layer, offset
+        self.layer, self.offset = layer.unshaped, offset
         self.strides = dense_strides(shape) if strides is None else tuple(strides)
         return self
 
@@ -96,6 +109,18 @@ class Traced(Tensor):
         moving = [axis for axis, length in enumerate(self.shape) if length > 1 and self.strides[axis]]
         ordered = iter(sorted(moving, key=lambda axis: -self.strides[axis]))
         return [next(ordered) if axis in moving else axis for axis in range(self.dim())]
+
+
+def ordered(results: Sequence[Layer], known: Sequence[Layer] = ()) -> list[Layer]:
+    """Return the known layers, and then the others that some results need, in the order of computation."""
+    done = dict.fromkeys(known)  # an ordered set
+    pending = [layer for layer in reversed(results) if layer not in done]
+    while pending:
+        if missing := [layer for layer in pending[-1].inputs if layer not in done]:
+            pending.append(missing[0])
+        else:
+            done[pending.pop()] = None
+    return list(done)
 
 
 def dense_strides(shape: Shape) -> tuple[int, ...]:

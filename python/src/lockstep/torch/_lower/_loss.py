@@ -9,10 +9,12 @@ from typing import Any, cast
 
 from torch import Tensor
 from torch.fx import Node
+from torch.nn import functional
 
 from lockstep.torch._capture._batch import MEAN, SUM, arguments, degree, reduction
 from lockstep.torch._capture._export import refusal
-from lockstep.torch._lower._graph import Layer, Traced, stored, traced
+from lockstep.torch._lower._graph import MAX_INDEX, Layer, Traced, stored, traced
+from lockstep.torch._lower._interpret import source_of
 from lockstep.torch._lower._operators import name_of
 from lockstep.torch._private import tree_leaves
 
@@ -55,6 +57,7 @@ class BuiltIn:
     output: Layer
     metrics: list[str]
     data: dict[str, int] = field(default_factory=dict)
+    labels: Layer | None = None  # computes the classes from the target, before the job reads them
 
 
 @dataclass
@@ -72,7 +75,7 @@ def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: s
     name, named = name_of(node.target), arguments(node)
     named |= dict(zip(named, args, strict=False)) | options
     mean = reduction(node) == MEAN
-    built_in = _built_in(name, named, targets) if mean else None
+    built_in = (_built_in(name, named, targets) or _with_derived_labels(name, named)) if mean else None
     if name in _CLASSIFIERS and not (y := traced(named["target"])).is_floating_point():
         ignored, weight, classes = named["ignore_index"], named["weight"], named["self"].shape[1]
         if y.layer.kind == "target" and y.is_whole() and (wrong := targets - {ignored, *range(classes)}):
@@ -112,6 +115,28 @@ def _built_in(name: str, named: dict[str, Any], targets: set[int]) -> BuiltIn | 
     )
     data = {"classes": classes} | ({"ignore": named["ignore_index"]} if named["ignore_index"] in targets else {})
     return BuiltIn({"cross_entropy": fields}, stored(x.movedim(1, -1), [*shape, classes]), ["accuracy"], data)
+
+
+def _with_derived_labels(name: str, named: dict[str, Any]) -> BuiltIn | None:
+    """Like _built_in, for a cross-entropy over positions whose labels are shifted or masked. It may skip the first or last positions."""
+    x, y = named.get("self"), named.get("target")
+    if name not in _CLASSIFIERS or not isinstance(x, Traced) or not isinstance(y, Traced) or y.is_floating_point() or y.numel() < 2:
+        return None
+
+    classes, ignored = x.shape[1], named["ignore_index"]
+    in_rows = x.movedim(1, -1).axes() == [(x.numel(), 1)] and x.offset % classes == x.layer.size % classes == 0
+    if x.layer.kind != "output" or not in_rows or abs(ignored) > MAX_INDEX:
+        return None
+
+    positions, skipped = x.layer.size // classes, x.offset // classes
+    labels = stored(functional.pad(y.flatten().long(), [skipped, positions - skipped - y.numel()], value=ignored), [positions])
+    source = source_of(labels)
+    if source is None or source.kind != "target":
+        return None
+
+    target = Traced(Layer("target", [], [positions], shape=[positions]), [positions], y.dtype)
+    loss = _built_in(name, named | {"self": Traced(x.layer, [positions, classes]), "target": target}, {ignored})
+    return loss and replace(loss, labels=labels)
 
 
 def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total:

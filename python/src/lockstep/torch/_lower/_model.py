@@ -17,10 +17,12 @@ from lockstep.torch._capture._split import check_mixing, model_nodes, needed
 from lockstep.torch._feed._arrays import Arrays
 from lockstep.torch._lower import _loss
 from lockstep.torch._lower._evaluate import Values, as_called, blaming, joined, operands, received, value_of
-from lockstep.torch._lower._graph import Layer, Traced, of_weight, stored
+from lockstep.torch._lower._graph import Layer, Traced, of_weight, ordered, stored
 from lockstep.torch._lower._loss import BuiltIn, NotLinear, Total
 from lockstep.torch._lower._operators import Lowering, name_of
+from lockstep.torch._lower._packing import pack
 from lockstep.torch._lower._whole import Tail, Whole
+from lockstep.torch._lower.fusion._rewrite import fuse
 from lockstep.torch._private import tree_leaves, tree_map_only
 from lockstep.torch._weights import Weight
 
@@ -43,8 +45,24 @@ class Lowered:
     targets: list[str]
 
 
-def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays, sizes: Sizes) -> Lowered:
-    """weights are found by the id of their tensor."""
+def lower(
+    program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays, sizes: Sizes, lengths: Mapping[int, str], *, fused: bool
+) -> Lowered:
+    """weights are found by the id of their tensor. lengths are as in _packing.pack.
+
+    Without fused, the layers are those that release 0.7 wrote.
+    """
+    lowered = _traced(program, step, weights, data, sizes, fused)
+    loss = lowered.loss
+    if fused:
+        loss.output = fuse(ordered([loss.output]))
+    if lengths:
+        ignores = isinstance(loss, BuiltIn) and "ignore" in loss.data
+        loss.output = pack(ordered([loss.output]), lengths, ignores=ignores, embeddings=fused)
+    return lowered
+
+
+def _traced(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays, sizes: Sizes, fused: bool) -> Lowered:
     _check_mutations(program)
     result = program.graph.output_node().args[0][-1]
     nodes = _ancestors(program, result)
@@ -60,7 +78,7 @@ def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], d
             if all(cause.node in records.sums for cause in records.mixed.values()):
                 run = _Run(records, data, dict(values))
                 output = run.split(nodes, [result]) if isinstance(step, FunctionStep) else run.module_then_loss(nodes)
-                return Lowered(_linear(output, run.values[result]), run.targets)
+                return Lowered(_linear(output, run.values[result], fused), run.targets)
         for weight in weights.values():
             weight.calls = 0
         run, tail = _Run(records, data, values), Tail(result, records)
@@ -68,11 +86,13 @@ def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], d
         return Lowered(tail.lower(output, run.values, sizes), run.targets)
 
 
-def _linear(output: Layer, loss: Total) -> BuiltIn | Composed:
+def _linear(output: Layer, loss: Total, fused: bool) -> BuiltIn | Composed:
     if loss.power not in (0, 1) or (loss.power and loss.divisor is not None):
         raise NotLinear
     divisor = None if loss.divisor is None else stored(loss.divisor, [1])
-    return loss.built_in or Composed(output, stored(loss.term, [1]), divisor, loss.power == 1)
+    if loss.built_in and (fused or not loss.built_in.labels):
+        return loss.built_in
+    return Composed(output, stored(loss.term, [1]), divisor, loss.power == 1)
 
 
 def _ancestors(program: ExportedProgram, result: Node) -> list[Node]:

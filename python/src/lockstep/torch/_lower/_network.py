@@ -2,7 +2,7 @@
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from math import prod
@@ -13,7 +13,8 @@ import numpy as np
 import torch
 
 from lockstep._errors import InvalidJob
-from lockstep.torch._lower._graph import MAX_INDEX, Layer
+from lockstep.torch._lower._graph import MAX_INDEX, Layer, ordered
+from lockstep.torch._lower._interpret import compute, source_of
 from lockstep.torch._lower._loss import BuiltIn
 from lockstep.torch._lower._model import Composed, Lowered
 from lockstep.torch._lower._whole import Whole
@@ -22,8 +23,8 @@ from lockstep.torch._weights import CONSTANT, Part, Weight
 Entry = dict[str, dict[str, Any]]
 
 _SOURCES = ("input", "output", "target", "records")
-_JOINED = "target"  # the array of a loss that reads several
-_CHUNK = 1 << 24  # elements of it that are written at once
+_DERIVED = "target"  # the array of a loss that reads several, or shifts its labels
+_CHUNK = 1 << 22  # elements of it that are written at once
 _MAX_LOSS_BYTES = 120_000  # apart from its model, a job file has at most 128 KiB
 _MAX_LISTED = 16  # a constant with more numbers is stored with the weights
 
@@ -33,6 +34,8 @@ class Network:
 
     def __init__(self, lowered: Lowered) -> None:
         self._loss, self._targets = lowered.loss, lowered.targets
+        self._labels = lowered.loss.labels if isinstance(lowered.loss, BuiltIn) else None
+        self._derives = len(self._targets) > 1 or self._labels is not None
         self._layers = ordered([lowered.loss.output])
         inputs = sorted((layer for layer in self._layers if layer.kind == "input"), key=lambda layer: layer.fields["name"])
         self.inputs = [layer for layer in inputs if "longest" not in layer.fields]
@@ -87,7 +90,7 @@ class Network:
         """Return model, loss and metrics, and the part of data that depends on them. Without random, layers draw no numbers."""
         tokens: dict[str, int] = {}
         for layer in self._layers:
-            if layer.kind == "embedding" and (source := _unshaped(layer.inputs[0])).kind == "input":
+            if layer.kind == "embedding" and (source := layer.inputs[0].unshaped).kind == "input":
                 tokens[source.fields["name"]] = min(
                     layer.fields["tokens"], tokens.get(source.fields["name"], layer.fields["tokens"])
                 )
@@ -96,7 +99,7 @@ class Network:
         )
         if self.lengths:
             data |= {"inputs": [*data["inputs"], *self.lengths], "lengths": self.lengths}
-        data["target"] = self._targets[0] if len(self._targets) == 1 else _JOINED
+        data["target"] = _DERIVED if self._derives else self._targets[0]
         model = _Writer(data["inputs"][0], list(tokens), random).write(self._layers)
         if isinstance(loss := self._loss, BuiltIn):
             return {"data": data | loss.data, "model": model, "loss": loss.loss} | (
@@ -105,20 +108,35 @@ class Network:
         composed = _whole_fields(loss, random) if isinstance(loss, Whole) else _composed_fields(loss, random)
         return {"data": data, "model": model, "loss": {"composed": {"name": "torch", "like": "raw"} | composed}}
 
+    def derived(self, arrays: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the job's one target for some records, unless it is among their arrays."""
+        if not self._derives:
+            return {}
+
+        parts = [arrays[name].reshape(len(arrays[name]), -1) for name in self._targets]
+        if any(x.dtype.kind in "iu" and max(int(x.max()), -int(x.min())) > MAX_INDEX for x in parts):
+            raise InvalidJob(f"the loss reads integers above {MAX_INDEX}, which float32 cannot hold; number them from 0")
+
+        target = np.concatenate(parts, 1, dtype="<f4")
+        if self._labels and (source := source_of(self._labels)):
+            target = compute(self._labels, {source: torch.from_numpy(target)}).int().contiguous().numpy()
+        return {_DERIVED: target}
+
     def write_target(self, folder: Path) -> None:
-        """Join the arrays of a split that the loss reads, if they are several: a job has one target."""
-        if len(self._targets) == 1:
+        """Add the derived target to a split."""
+        if not self._derives:
             return
-        parts = [np.load(folder / f"{name}.npy", mmap_mode="r") for name in self._targets]
-        parts = [x.reshape(len(x), -1) for x in parts]
-        records, width = len(parts[0]), sum(x.shape[1] for x in parts)
-        with (folder / f"{_JOINED}.npy").open("wb") as file:
-            np.lib.format.write_array_header_1_0(file, {"descr": "<f4", "fortran_order": False, "shape": (records, width)})
-            for start in range(0, records, rows := max(1, _CHUNK // width)):
-                chunks = [x[start : start + rows] for x in parts]
-                if any(x.dtype.kind in "iu" and max(int(x.max()), -int(x.min())) > MAX_INDEX for x in chunks):
-                    raise InvalidJob(f"the loss reads integers above {MAX_INDEX}, which float32 cannot hold; number them from 0")
-                file.write(np.concatenate(chunks, 1, dtype="<f4").tobytes())
+
+        arrays = {name: np.load(folder / f"{name}.npy", mmap_mode="r") for name in self._targets}
+        records = len(arrays[self._targets[0]])
+        rows = max(1, _CHUNK // sum(x[0].size for x in arrays.values()))
+        with (folder / f"{_DERIVED}.npy").open("wb") as file:
+            for start in range(0, records, rows):
+                chunk = self.derived({name: x[start : start + rows] for name, x in arrays.items()})[_DERIVED]
+                if start == 0:
+                    header = {"descr": chunk.dtype.str, "fortran_order": False, "shape": (records, chunk.shape[1])}
+                    np.lib.format.write_array_header_1_0(file, header)
+                file.write(chunk.tobytes())
 
 
 def _composed_fields(loss: Composed, random: bool) -> dict[str, Any]:
@@ -149,27 +167,8 @@ def _tile(weight: Weight, parts: set[Part]) -> bool:
     return [0, *(end for _, end in bounds)] == [*(start for start, _ in bounds), len(weight.value)]
 
 
-def ordered(results: Sequence[Layer]) -> list[Layer]:
-    done: dict[Layer, None] = {}  # an ordered set
-    pending = list(reversed(results))
-    while pending:
-        if missing := [layer for layer in pending[-1].inputs if layer not in done]:
-            pending.append(missing[0])
-        else:
-            done[pending.pop()] = None
-    return list(done)
-
-
-def _unshaped(layer: Layer) -> Layer:
-    return layer.inputs[0] if layer.kind == "reshape" else layer
-
-
-def _is_constant(layer: Layer) -> bool:
-    return layer.kind == "parameter" and layer.tensors["weight"].name.startswith(CONSTANT)
-
-
 def _is_listed(layer: Layer) -> bool:
-    return _is_constant(layer) and prod(layer.shape) <= _MAX_LISTED
+    return layer.is_constant and prod(layer.shape) <= _MAX_LISTED
 
 
 class _Writer:
@@ -203,11 +202,11 @@ class _Writer:
 
     def _layer(self, layer: Layer) -> str:
         kind, fields, inputs = layer.kind, dict(layer.fields), [self._names[source] for source in layer.inputs] or [self._anchor]
-        if _is_listed(layer) or (_is_constant(layer) and self._anchor == "output"):
+        if _is_listed(layer) or (layer.is_constant and self._anchor == "output"):
             values = layer.tensors["weight"].weight.value.flatten()
             name = self._add("values", inputs, _in_runs(values) if self._runs else {"of": values.tolist()})
             return name if len(layer.shape) == 1 else self._add("reshape", [name], {"shape": list(layer.shape)})
-        if kind == "embedding" and (source := _unshaped(layer.inputs[0])).kind == "input":  # ids allow a sparse gradient
+        if kind == "embedding" and (source := layer.inputs[0].unshaped).kind == "input":  # ids allow a sparse gradient
             inputs = [source.fields["name"]]
             inputs = inputs if len(source.shape) == 1 else [self._add("reshape", inputs, {"shape": [source.size]})]
         if not self._random:

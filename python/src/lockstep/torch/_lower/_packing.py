@@ -17,16 +17,19 @@ _ALONG_LAST_AXIS = ("dense", "layer_norm", "rms_norm", "softmax", "log_softmax",
 _ALONG_AN_AXIS = ("reduce", "slice", "concat")
 
 
-def pack(layers: Sequence[Layer], lengths: Mapping[int, str], *, ignores: bool) -> Layer:
+def pack(layers: Sequence[Layer], lengths: Mapping[int, str], *, ignores: bool, embeddings: bool) -> Layer:
     """Change layers, which are in the order of computation, and return what replaces the last.
 
     lengths names the input with the lengths for each number of positions. ignores says that the loss leaves out the padding
-    itself, and with it the work of a wide dense layer that it reads directly.
+    itself, and with it the work of a wide dense layer that it reads directly. embeddings packs a transformer from those on.
     """
     packer = _Packer(lengths)
-    last = layers[-1].inputs[0] if layers[-1].kind == "reshape" else layers[-1]
+    last = layers[-1].unshaped
+    early = embeddings and any(layer.kind == "dot_product_attention" for layer in layers)
     for layer in layers:
         packer.visit(layer, keep=ignores and layer is last and layer.kind == "dense")
+        if early and layer.kind == "embedding" and layer.shape[0] in lengths:
+            packer.begin(layer)
     return packer.fixed(layers[-1])
 
 
@@ -35,6 +38,10 @@ class _Packer:
         self._lengths = {steps: Layer("input", [], [steps], name=name, longest=steps) for steps, name in lengths.items()}
         self._twins: dict[Layer, Layer] = {}  # replaces a layer; it has the same elements, in a shape (positions, …)
         self._copies: dict[tuple[str, Layer, int], Layer] = {}
+
+    def begin(self, layer: Layer) -> None:
+        """Let the layers behind this one read it packed."""
+        self._twins[layer] = self._copy("pack", layer, layer.shape)
 
     def visit(self, layer: Layer, *, keep: bool) -> None:
         steps = next((self._twins[x].shape[0] for x in layer.inputs if x in self._twins), 0)
@@ -47,6 +54,8 @@ class _Packer:
 
     def fixed(self, layer: Layer) -> Layer:
         twin = self._twins.get(layer)
+        if twin and twin.kind == "pack":
+            return twin.inputs[1].reshaped(layer.shape)
         return self._copy("unpack", twin, twin.shape).reshaped(layer.shape) if twin else layer
 
     def _packed(self, layer: Layer, shape: Shape) -> Layer:
@@ -54,7 +63,7 @@ class _Packer:
         return (twin if twin and twin.shape[0] == shape[0] else self._copy("pack", self.fixed(layer), shape)).reshaped(shape)
 
     def _copy(self, kind: str, layer: Layer, shape: Shape) -> Layer:
-        key = kind, layer.inputs[0] if layer.kind == "reshape" else layer, shape[0]
+        key = kind, layer.unshaped, shape[0]
         return self._copies.setdefault(key, Layer(kind, [self._lengths[shape[0]], layer.reshaped(shape)], shape))
 
     def _twin(self, layer: Layer, steps: int) -> Layer | None:

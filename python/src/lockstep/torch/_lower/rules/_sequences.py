@@ -52,7 +52,7 @@ def _attention(
         scores = q @ k.mT * scale + (future if causal else 0) + (0 if mask is None else mask)
         blind = (scores == -math.inf).all(-1, keepdim=True)
         return dropout(scores.masked_fill(blind, 0).softmax(-1).masked_fill(blind, 0), rate, True) @ v
-    inputs = _side_by_side([traced(x).movedim(-2, 0) for x in (q, k, v)])
+    inputs = side_by_side([traced(x).movedim(-2, 0) for x in (q, k, v)])
     if mask is not None:
         mask = without_repeats(traced(mask).expand(*q.shape[:-1], keys))
         mask = mask.expand(*mask.shape[:-1], keys) if prod(mask.shape[:-2]) == 1 else mask.expand(*q.shape[:-1], keys)
@@ -63,7 +63,7 @@ def _attention(
     ).movedim(0, -2)
 
 
-def _side_by_side(sequences: list[Traced]) -> list[Layer]:
+def side_by_side(sequences: list[Traced]) -> list[Layer]:
     """Return the layer of which the sequences are the columns, if there is one; otherwise a layer for each."""
     source, length, widths = sequences[0].layer, len(sequences[0]), [x[0].numel() for x in sequences]
     if source.size == length * sum(widths) and all(x.layer is source and len(x) == length for x in sequences):

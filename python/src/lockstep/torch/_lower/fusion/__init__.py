@@ -1,0 +1,1 @@
+"""Replaces compositions of primitives by the fused layers that compute the same."""
