@@ -5,6 +5,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +21,9 @@ from lockstep.torch._capture import _inspection
 from lockstep.torch._capture._batch import Sizes
 from lockstep.torch._capture._export import FunctionStep, Step, capture, has_one_size, origin, sample_for
 from lockstep.torch._capture._modes import in_modes, modes_of, switch_parts
-from lockstep.torch._compare import _overrides, _step
+from lockstep.torch._compare import _heap, _overrides, _step
 from lockstep.torch._compare._reference import reference, restored, seeded_loss
+from lockstep.torch._compare._sample import Sampler
 from lockstep.torch._feed._arrays import Arrays
 from lockstep.torch._feed._lengths import Lengths
 from lockstep.torch._feed._reading import Splits
@@ -36,7 +38,6 @@ from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
 
-_SAMPLE = 8  # records of the comparison
 _LANES = 8  # the default of a job
 _MASKING = {"rand", "rand_like", "uniform", "bernoulli", "randint", "randint_like"}  # operators that may draw a mask
 
@@ -81,6 +82,7 @@ class Job:
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:
                     _overrides.compare(job, settings, self.step, self._sample, self._tensors, self._trained)
+        _heap.release()
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
@@ -102,9 +104,10 @@ class Job:
         if not (was_training := self.step.module.training):
             self.step.module.train()
         _inspection.check_modules(self.step)
-        train, sizes = self._data.train, self._sizes(self._data.epoch_records())
+        sizes = self._sizes(self._data.epoch_records())
+        self._sampler = Sampler(self._data, self._tensors, sizes[0])
         with restored(self._tensors):
-            self._sample = sample_for(self.step, train.sample, max(2, min(sizes[0], _SAMPLE)), sizes)
+            self._sample = sample_for(self.step, self._sampler.records, self._sampler.count, sizes)
             self._find_trained()
             modes = modes_of(self.step)
             if was_training:
@@ -112,9 +115,9 @@ class Job:
             self._modes = modes_of(self.step)
             if self._modes != modes:  # training may have further branches
                 self._find_trained()
-        program = capture(self.step, self._sample, max(2, sizes[0]), fixed=len(sizes) == 1)
+        program = capture(self.step, self._sampler.in_job(self._sample), max(2, sizes[0]), fixed=len(sizes) == 1)
         if has_one_size(program):
-            self._sample = train.sample(sizes[0])
+            self._sample = self._sampler.records(sizes[0])
         return program
 
     def _find_trained(self) -> None:
@@ -125,17 +128,29 @@ class Job:
         """Return a network that agrees with PyTorch: if possible, one that skips the padding."""
         masks = any(name_of(node.target) in _MASKING for node in program.graph.nodes if node.op == "call_function")
         # An empty random mask would hide from the comparison what the loss reads of the padding.
-        network = self._network(program, self._lengths.names if self._lengths and not masks else {})
+        lengths = self._lengths.names if self._lengths and not masks else {}
+        network = self._network(program, lengths)
+        if network.batch_sizes and len(self._sample[0]) == self._sampler.count < self._sampler.full_count:
+            self._sample = self._sampler.records(self._sampler.full_count)
+            network = self._network(program, lengths)
+
         _inspection.check_stateless(self.step, self._sample, self._tensors)
         if network.batch_sizes:
             self._check_batches(network.batch_sizes)
-        for level in (0.5, 0.001, 0.999) if masks else (0.5,):
-            _step.check_padding(self.step, self._data, len(self._sample[0]), self._tensors, level)
+
+        check_padding = partial(_step.check_padding, self.step, self._data, self._sampler, len(self._sample[0]), self._tensors)
+        implied = network.lengths and self._sampler.shows_padding()  # by the comparison, if that succeeds
+        if not implied:
+            for level in (0.5, 0.001, 0.999) if masks else (0.5,):
+                check_padding(level)
+
         if network.lengths:
             with suppress(Error):  # zeros in place of the padding can also make the loss NaN
                 if self._difference(network, self._sample) is None:
                     _report(None, program)
                     return network
+            if implied:
+                check_padding(0.5)
             network = self._network(program, {})
         _report(self._difference(network, self._sample), program)
         return network
@@ -174,7 +189,7 @@ class Job:
         size = self._sizes(self._data.epoch_records())[-1]
         if size in network.batch_sizes and size < len(self._sample[0]):
             with suppress(ValueError, Error):  # PyTorch's batch norm or loss may need more records
-                want = reference(self.step, records := self._data.train.sample(size), self._tensors).tensors
+                want = reference(self.step, records := self._sampler.records(size), self._tensors).tensors
                 trained = all(name in want for name in self._trained)
                 if not trained or (any(want[name].any() for name in self._trained) and self._difference(network, records)):
                     warn(f"the job differs from PyTorch in the last batch of each epoch, whose size is {size}; use drop_last")
@@ -188,7 +203,7 @@ class Job:
         """Yield a job on some records, without randomness. Meanwhile the module has its weights."""
         with scratch() as folder, _step.revealed(self._tensors):
             sample = Arrays(Path(folder, "train"), list(self._data.train.files), "")
-            sample.append(records)
+            sample.append(self._sampler.in_job(records))
             sample.finish(sample.shapes)
             self._write(Path(folder), {"train": sample}, network, {"epochs": 1} | _batch(batch), random=False)
             yield Path(folder, JOB_FILE)

@@ -74,7 +74,8 @@ def restored(tensors: Mapping[str, Tensor]) -> Iterator[None]:
             yield
     finally:
         for name, tensor in tensors.items():
-            tensor.detach().copy_(saved[name])
+            if tensor.is_sparse or not tensor.equal(saved[name]):  # writing would copy the pages of a mapped file
+                tensor.detach().copy_(saved[name])
 
 
 def forward(step: Step, batch: Sequence[Tensor], level: float = 0.5) -> Tensor:

@@ -1,9 +1,8 @@
 """Compares one step of a job with PyTorch."""
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 
 import torch
@@ -14,8 +13,10 @@ from lockstep._program import Child, failure
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Step
 from lockstep.torch._capture._modes import in_modes, modes_of
+from lockstep.torch._compare import _heap
 from lockstep.torch._compare._reference import Reference, reference, restored
-from lockstep.torch._feed._collation import padded
+from lockstep.torch._compare._rounding import nudged, variants
+from lockstep.torch._compare._sample import Sampler
 from lockstep.torch._feed._layout import describe
 from lockstep.torch._feed._reading import Splits
 from lockstep.torch._weights import File
@@ -26,7 +27,6 @@ _FLOOR = 1e-5  # of the largest norm: a gradient that should be 0, as of a bias 
 _COARSE = 1e-6  # of the largest element of a gradient; smaller ones are near the resolution of the exact sums
 _NEGLIGIBLE = 1e-6  # losing such a gradient, as of an improbable token, does no harm
 _MAX_LOST = 0.01  # the fraction of a gradient that may underflow without a warning
-_NUDGE = 3e-6  # a relative change of the weights that has more effect than rounding
 
 
 @contextmanager
@@ -56,29 +56,27 @@ def validate(job: Path, *flags: str) -> str:
 def gradients(job: Path, *flags: str) -> File:
     """Return what the program computes for the first batch of a job."""
     out = job.with_name("gradients.safetensors")
+    _heap.release()
     validate(job, f"--gradients={out}", *flags)
     return File(out)
 
 
-def check_padding(step: Step, data: Splits, count: int, tensors: Mapping[str, Tensor], level: float) -> None:
+def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensors: Mapping[str, Tensor], level: float) -> None:
     """Refuse a step that gives other results in PyTorch if count records of a batch get the padding that they have in the job.
 
     level is the value of uniform random numbers.
     """
     for split, batch in {id(batch): (split, batch) for split, kept in data.narrowest.items() for batch in kept}.values():
-        if not (short := [i for i, x in enumerate(batch) if x.shape[1:] != data.train.shapes[i]]):
+        if not (short := sampler.short(batch)):
             continue
-        # The longest record matters most, because it had no padding at all.
-        filled = torch.stack([(batch[i] != data.padding[i]).flatten(1).sum(1) for i in short]).sum(0)
-        picked = filled.argsort(descending=True, stable=True).repeat(1 if split == "train" else count)[:count]
+        picked = sampler.longest_first(batch).repeat(1 if split == "train" else count)[:count]
         narrow = [x[picked].cpu() for x in batch]
         with revealed(tensors):
             want = reference(step, narrow, tensors, level)
-            got = reference(step, list(map(padded, narrow, data.train.shapes, data.padding)), tensors, level)
+            got = reference(step, sampler.widened(narrow), tensors, level)
             trained = [name for name in want.tensors if tensors[name].requires_grad]
             errors = _distances(got.loss, ((name, x) for name, x in got.tensors.items() if not x.equal(want.tensors[name])), want)
-            nudge = partial(_nudged, step, narrow, tensors, trained, level=level)
-            difference = math.isfinite(want.loss) and _unexplained(errors, want, nudge, trained)
+            difference = math.isfinite(want.loss) and _unexplained(errors, want, variants(step, narrow, tensors, trained, level), trained)
         if difference:
             places, held = list(data.layout.axes), " and ".join(list(data.arrays)[1:])
             how = ", ".join(f"{describe(places[i])} to {list(data.train.shapes[i])} with {data.padding[i]}" for i in short)
@@ -103,7 +101,7 @@ def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str
         return None
     errors = {name: sizes[name] for name in trained}  # for those that the file lacks
     errors |= _distances(float(got.metadata["loss"]), ((name, x) for name, x, _ in got.joined(tensors)), want)
-    if difference := _unexplained(errors, want, partial(_nudged, step, batch, tensors, trained), trained):
+    if difference := _unexplained(errors, want, variants(step, batch, tensors, trained), trained):
         return difference
     _warn_of_underflow(step, batch, tensors, want)
     _compare_inference(float(got.metadata["inference_loss"]), step, batch)
@@ -114,19 +112,14 @@ def _sizes(want: Reference) -> dict[str, float]:
     return {name: x.norm().item() for name, x in want.tensors.items() if x.is_floating_point()} | {_LOSS: abs(want.loss)}
 
 
-def _unexplained(
-    errors: Mapping[str, float], want: Reference, nudge: Callable[[int], Reference], trained: Sequence[str]
-) -> str | None:
-    """Describe one of the distances from want that is too large for rounding, if there is one."""
+def _unexplained(errors: Mapping[str, float], want: Reference, others: Iterator[Reference], trained: Sequence[str]) -> str | None:
+    """Describe one of the distances from want that is too large for rounding, if there is one. others are variants of want."""
     sizes = _sizes(want)
     largest = max(sizes[name] for name in trained)
     allowed = {name: _TOLERANCE * sizes[name] + _FLOOR * largest for name in errors}
-    # Rounding can flip a ReLU or a maximum, and deep networks amplify it. PyTorch's own sensitivity says by how much.
-    for sign in (1, -1):
-        if not all(errors[name] <= allowed[name] for name in errors):
-            nudged = nudge(sign)
-            moved = _distances(nudged.loss, nudged.tensors.items(), want)
-            allowed = {name: max(bound, 3 * moved[name]) for name, bound in allowed.items()}
+    while not all(errors[name] <= allowed[name] for name in errors) and (other := next(others, None)):
+        moved = _distances(other.loss, other.tensors.items(), want)
+        allowed = {name: max(bound, 3 * moved[name]) for name, bound in allowed.items()}
     if wrong := [name for name in errors if not errors[name] <= allowed[name]]:
         name = wrong[-1]  # the nearest to the loss
         return f"{'the gradient of ' if name in trained else ''}{name} differs by {errors[name] / max(sizes[name], 1e-30):.1%}"
@@ -139,26 +132,17 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     lost = {}
     for name in trained:
         size = want.tensors[name].abs()
-        if (mask := (size > _NEGLIGIBLE) & (size < _COARSE * size.max())).float().mean() >= _MAX_LOST:
+        coarse = _COARSE * size.max()
+        if coarse > _NEGLIGIBLE and (mask := (size > _NEGLIGIBLE) & (size < coarse)).count_nonzero() >= _MAX_LOST * size.numel():
             lost[name] = mask
-    nudged = _nudged(step, batch, tensors, trained, 1).tensors if lost else {}
+    other = nudged(step, batch, tensors, trained, 1).tensors if lost else {}
     for name, mask in lost.items():
-        if (fraction := (mask & torch.isclose(nudged[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
+        if (fraction := (mask & torch.isclose(other[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
                 f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights may not learn; "
                 'normalize the inputs. With overrides={"arithmetic": "fast"} there is no such limit, but the hash depends on the workers'
             )
             return
-
-
-def _nudged(
-    step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], sign: int, level: float = 0.5
-) -> Reference:
-    generator = torch.Generator().manual_seed(0)
-    with restored({name: tensors[name] for name in trained}):
-        for name in trained:
-            tensors[name].detach().mul_(1 + sign * _NUDGE * torch.randn(tensors[name].shape, generator=generator))
-        return reference(step, batch, tensors, level)
 
 
 def _distances(loss: float, tensors: Iterable[tuple[str, Tensor]], want: Reference) -> dict[str, float]:

@@ -47,7 +47,9 @@ class _Packer:
         steps = next((self._twins[x].shape[0] for x in layer.inputs if x in self._twins), 0)
         if layer.kind in ("dense", "dot_product_attention") and len(layer.shape) == 2 and layer.shape[0] in self._lengths:
             steps = layer.shape[0]
-        if steps and not keep and (twin := self._twin(layer, steps)):
+        if layer.kind == "sequence_pool" and steps == layer.inputs[0].shape[0]:
+            layer.inputs = [self._packed(x, x.shape) for x in layer.inputs]
+        elif steps and not keep and (twin := self._twin(layer, steps)):
             self._twins[layer] = twin
         else:
             layer.inputs = [self.fixed(x) for x in layer.inputs]

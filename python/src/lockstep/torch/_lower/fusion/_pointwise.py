@@ -128,3 +128,12 @@ def frozen_padding(layer: Layer) -> Layer | None:
     _, stopped, x = layer.inputs
     is_same = stopped.shape == x.shape == layer.shape and _operand(stopped, "stop_gradient") is x.unshaped
     return x if is_same and not x.differentiable else None
+
+
+def first_position(layer: Layer) -> Layer | None:
+    """Match x[0] of a normalized sequence. The last block of a transformer then skips the other positions."""
+    x = layer.inputs[0].unshaped
+    is_start = layer.shape[0] == 1 and layer.fields["start"] == 0
+    if x.kind != "layer_norm" or not is_start or x.shape[1:] != (layer.size,):
+        return None
+    return Layer("sequence_pool", [x], [layer.size], kind="first")

@@ -22,6 +22,7 @@ def fuse(layers: Sequence[Layer]) -> Layer:
     patterns: dict[str, list[Pattern]] = {
         "multiply": [_pointwise.rms_norm, _pointwise.norm_weight, _pointwise.activation, _pointwise.softcap, _pointwise.adapter_scale],
         "divide": [_pointwise.rms_norm],
+        "slice": [_pointwise.first_position],
         "where": [_pointwise.frozen_padding],
         "dot_product_attention": [Heads().fuse, _masks.Masks().fuse],
     }

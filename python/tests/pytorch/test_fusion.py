@@ -1,0 +1,127 @@
+"""Language models become fused layers however they are written. What only resembles such a layer stays composed."""
+
+import json
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+from cluster import run
+from decoders import WORDS, Decoder, angles, halves, layers, saved, texts
+from test_loaders import follows_the_loop
+from torch import Tensor
+from torch.nn import functional as F
+
+ATTENTION = "dot_product_attention"
+
+
+def assert_fused(job: Path, **attention: Any) -> None:
+    """No layer but the last, which the loss computes, may see the padding."""
+    assert '\nloss: {"cross_entropy"' in job.read_text()
+    assert len(layers(job, "unpack")) == 1
+    assert "unpack" in job.read_text().partition("\nloss:")[0].splitlines()[-2]
+    assert not [kind for kind in ("reduce", "permute", "expand", "tanh", "sigmoid", "erf") if layers(job, kind)]
+    assert (attention | {"causal": True}).items() <= layers(job, ATTENTION)[0].items()
+
+
+def interleaved(x: Tensor) -> Tensor:
+    a, b = x.unflatten(-1, [-1, 2]).unbind(-1)
+    cos, sin = angles(x).cos(), angles(x).sin()
+    return torch.stack([a * cos - b * sin, a * sin + b * cos], -1).flatten(-2)
+
+
+# The parts of a Decoder, and the fields that its attention must get.
+SPELLINGS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
+    "interleaved": (
+        {
+            "rotate": interleaved,
+            "norm": lambda x, w: x / ((x * x).mean(-1, keepdim=True) + 1e-5).sqrt() * (1 + w),
+            "activation": lambda x: x * x.sigmoid(),
+            "loss": lambda z, y: F.cross_entropy(z.mT, F.pad(y, [0, 1], value=-100)[:, 1:], label_smoothing=0.1),
+        },
+        {},
+    ),
+    "backwards": (
+        {
+            "rotate": partial(halves, change=torch.neg),
+            "norm": lambda x, w: x * (x.square().mean(-1, keepdim=True) + 1e-5) ** -0.5 * w,
+            "activation": lambda x: x * 0.5 * (1 + (x / 2**0.5).erf()),
+            "loss": lambda z, y: F.cross_entropy(z[:, 2:-1].mT, y.masked_fill(y < 9, 0)[:, 3:], ignore_index=0),
+        },
+        {},
+    ),
+    "partial": (
+        {"rotate": lambda x: torch.cat([halves(x[..., :4]), x[..., 4:]], -1), "visible": lambda ones: ones.tril().triu(-2)},
+        {"rope_width": 4, "window": 3},
+    ),
+}
+
+
+@pytest.mark.parametrize("name", SPELLINGS)
+def test_spellings(name: str) -> None:
+    parts, fields = SPELLINGS[name]
+    assert_fused(saved(Decoder(**parts)), kv_heads=2, rope_theta=500, mask=False, **fields)
+
+
+def test_fused_job_follows_pytorch() -> None:
+    follows_the_loop(Decoder(), texts(), lambda module, batch: module(**batch))
+    assert_fused(Path("job/job.yaml"), kv_heads=2, rope_theta=500)
+
+
+def test_lookalikes_stay_composed() -> None:
+    module = Decoder(
+        norm=lambda x, w: x / (x.pow(2).mean(-1, keepdim=True).sqrt() + 1e-5) * w,
+        rotate=partial(halves, change=lambda angle: angle.clamp(max=38.99)),  # differs only at the last position
+        visible=lambda ones: ones.tril() & ~ones.tril(-38).triu(-38),
+        activation=lambda x: x * (1.0001 * x).sigmoid(),
+    )
+    job = saved(module)
+    (attention,) = layers(job, ATTENTION)
+    assert attention["mask"]
+    assert not {"rope_theta", "window"} & attention.keys()
+    assert not layers(job, "rms_norm") + layers(job, "silu")
+
+
+def test_alternating_heads_are_not_groups() -> None:
+    job = saved(Decoder(repeat=lambda x: x.repeat(1, 2, 1, 1)))
+    assert layers(job, ATTENTION)[0]["kv_heads"] == 4
+
+
+YARN = {"rope_type": "yarn", "rope_theta": 100.0, "factor": 4.0, "original_max_position_embeddings": 512}
+
+# Further settings of a configuration, and the fields that its first attention must get.
+FAMILIES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
+    "llama": ({"rope_parameters": YARN}, {"kv_heads": 2, "rope_theta": 100}),
+    "qwen3": ({}, {"kv_heads": 2, "rope_theta": 10000}),
+    "gemma2": ({"sliding_window": 6, "final_logit_softcapping": 0.5}, {"kv_heads": 2, "rope_theta": 10000, "window": 6}),
+    "gemma3_text": ({"sliding_window": 6}, {"kv_heads": 2, "rope_theta": 10000, "window": 6}),
+    "gpt2": ({}, {}),
+}
+
+
+@pytest.mark.filterwarnings("ignore:fan_in_fan_out")
+@pytest.mark.parametrize("family", FAMILIES)
+def test_published_families_with_lora(family: str) -> None:
+    transformers, peft = pytest.importorskip("transformers"), pytest.importorskip("peft")
+    settings, fields = FAMILIES[family]
+    sizes = {"vocab_size": WORDS, "hidden_size": 128, "intermediate_size": 128, "num_hidden_layers": 1, "pad_token_id": 0}
+    heads = {"num_attention_heads": 4, "num_key_value_heads": 2, "head_dim": 32}
+    torch.manual_seed(0)
+    base = transformers.AutoModelForCausalLM.from_config(transformers.AutoConfig.for_model(family, **sizes, **heads, **settings))
+    frozen = sum(x.numel() for name, x in base.named_parameters() if x.dim() == 2 and ".0." in name)
+
+    job = saved(peft.get_peft_model(base, peft.LoraConfig(r=4, lora_dropout=0.1)))
+    assert_fused(job, **fields)
+    assert json.loads(run("validate", "--json", "--gradients=mixed.safetensors", "--set=precision=mixed", job))["int8"] >= frozen
+
+
+def test_classifier_pools_its_first_position() -> None:
+    transformers = pytest.importorskip("transformers")
+    config = transformers.DistilBertConfig(vocab_size=WORDS, dim=16, n_layers=2, n_heads=2, hidden_dim=16)
+    data = [batch | {"labels": torch.arange(4) % 2} for batch in texts()]
+    job = saved(transformers.DistilBertForSequenceClassification(config), data)
+    assert layers(job, "pack")
+    assert layers(job, "sequence_pool")
+    assert not layers(job, "unpack")
+    assert len({layer["from"][-1] for layer in layers(job, ATTENTION)}) == 1  # one mask
