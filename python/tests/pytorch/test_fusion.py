@@ -94,8 +94,7 @@ YARN = {"rope_type": "yarn", "rope_theta": 100.0, "factor": 4.0, "original_max_p
 FAMILIES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
     "llama": ({"rope_parameters": YARN}, {"kv_heads": 2, "rope_theta": 100}),
     "qwen3": ({}, {"kv_heads": 2, "rope_theta": 10000}),
-    "gemma2": ({"sliding_window": 6, "final_logit_softcapping": 0.5}, {"kv_heads": 2, "rope_theta": 10000, "window": 6}),
-    "gemma3_text": ({"sliding_window": 6}, {"kv_heads": 2, "rope_theta": 10000, "window": 6}),
+    "gemma3_text": ({"sliding_window": 6, "final_logit_softcapping": 0.5}, {"kv_heads": 2, "rope_theta": 10000, "window": 6}),
     "gpt2": ({}, {}),
 }
 

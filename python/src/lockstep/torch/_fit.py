@@ -80,7 +80,7 @@ def fit(
     training, restore = Training(module, splits, *recipe, overrides or {}, flags, progress), snapshot(*splits.values())
     try:
         with scratch() as folder:
-            (job := Job(Path(folder), training)).write()
+            (job := Job(Path(folder), training)).write(local=cluster is None)
             with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.sample_loss, data) as lent:
                 model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags, temporary=True)
     except BaseException:

@@ -34,6 +34,7 @@ from lockstep.torch._lower._operators import name_of
 from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._training import Training
+from lockstep.torch._upgrade import continues_old_job
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
@@ -69,15 +70,18 @@ class Job:
         scheduled = any(key.partition(".")[0] == "schedule" for key in training.changed())
         self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm)
 
-    def write(self) -> None:
+    def write(self, *, local: bool = False) -> None:
+        """local means that the job may continue a checkpoint on this machine."""
         training, data = self._training, self._data
         with in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
-            network = self._compared_network(self._capture())
+            program = self._capture()
+            seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
+            self._fused = not (local and continues_old_job(self._name(), seed["seed"], training))
+            network = self._compared_network(program)
             self._compare_last_batch(network)
             if network.mixes_records:
                 data.permute()
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
-            seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
             self._write(self._folder, data.arrays, network, seed | length | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:
@@ -119,6 +123,9 @@ class Job:
         if has_one_size(program):
             self._sample = self._sampler.records(sizes[0])
         return program
+
+    def _name(self) -> str:
+        return re.sub(r"[^a-z0-9]+", "-", type(self.step.module).__name__.lower()).strip("-")[:40] or "module"
 
     def _find_trained(self) -> None:
         reached = set(reference(self.step, self._sample, self._tensors).tensors)  # optimizers skip the others
@@ -176,7 +183,7 @@ class Job:
             if (isinstance(x, nn.Parameter) or name.endswith(("running_mean", "running_var"))) and x.numel()
         }
         while True:
-            lowered = lower(program, self.step, weights, self._data.train, sizes, lengths, fused=True)
+            lowered = lower(program, self.step, weights, self._data.train, sizes, lengths, fused=self._fused)
             if not (network := Network(lowered)).inputs:
                 raise InvalidJob("the output of the module does not depend on its inputs")
             if not (irregular := network.irregular()):
@@ -214,10 +221,9 @@ class Job:
             network.write_target(split.folder)
             if self._lengths:
                 self._lengths.write(split, network.lengths)
-        name = re.sub(r"[^a-z0-9]+", "-", type(self.step.module).__name__.lower()).strip("-")[:40] or "module"
         fields = network.fields(random=random)
         data = {"format": "arrays"} | {split: split for split in splits} | fields.pop("data")
-        job = {"name": name} | job | {"data": data, "start": {"weights": "start.safetensors"}}
+        job = {"name": self._name()} | job | {"data": data, "start": {"weights": "start.safetensors"}}
         _weights.write(folder / job["start"]["weights"], network.parts)
         with (folder / JOB_FILE).open("w", encoding="utf-8") as file:
             for key, value in (job | self._optimizer.fields(network.parameters) | fields).items():

@@ -16,6 +16,7 @@ from lockstep.torch._capture._export import refusal
 from lockstep.torch._lower._graph import MAX_INDEX, Layer, Traced, stored, traced
 from lockstep.torch._lower._interpret import source_of
 from lockstep.torch._lower._operators import name_of
+from lockstep.torch._lower.fusion._pointwise import under_softcap
 from lockstep.torch._private import tree_leaves
 
 _CLASSIFIERS = {"cross_entropy_loss", "nll_loss", "nll_loss_nd", "nll_loss2d"}
@@ -125,7 +126,8 @@ def _with_derived_labels(name: str, named: dict[str, Any]) -> BuiltIn | None:
 
     classes, ignored = x.shape[1], named["ignore_index"]
     in_rows = x.movedim(1, -1).axes() == [(x.numel(), 1)] and x.offset % classes == x.layer.size % classes == 0
-    if x.layer.kind != "output" or not in_rows or abs(ignored) > MAX_INDEX:
+    logits = _logits(x.layer)
+    if logits is None or not in_rows or abs(ignored) > MAX_INDEX:
         return None
 
     positions, skipped = x.layer.size // classes, x.offset // classes
@@ -135,8 +137,20 @@ def _with_derived_labels(name: str, named: dict[str, Any]) -> BuiltIn | None:
         return None
 
     target = Traced(Layer("target", [], [positions], shape=[positions]), [positions], y.dtype)
-    loss = _built_in(name, named | {"self": Traced(x.layer, [positions, classes]), "target": target}, {ignored})
+    loss = _built_in(name, named | {"self": Traced(logits, [positions, classes]), "target": target}, {ignored})
     return loss and replace(loss, labels=labels)
+
+
+def _logits(layer: Layer) -> Layer | None:
+    """Return a layer of the loss as the output of the model, if it is that output or its soft cap, tanh(z / cap) * cap."""
+    if layer.kind == "output":
+        return layer
+    if not (capped := under_softcap(layer)) or capped.kind != "output":
+        return None
+
+    cap = layer.fields["value"]
+    z = Traced(capped.fields["source"], capped.shape)
+    return Layer("output", [], capped.shape, source=stored((z / cap).tanh() * cap))
 
 
 def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total:

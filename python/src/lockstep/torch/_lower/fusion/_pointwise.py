@@ -104,10 +104,15 @@ def activation(layer: Layer) -> Layer | None:
     return None
 
 
+def under_softcap(layer: Layer) -> Layer | None:
+    """Return z if a layer is tanh(z / cap) * cap."""
+    return _operand(_operand(_operand(layer, "multiply"), "tanh"), "divide", value=layer.fields.get("value"))
+
+
 def softcap(layer: Layer) -> Layer | None:
-    """Match tanh(dense(x) / cap) * cap. The loss skips padding only if it reads a dense layer directly."""
+    """Match the soft cap of a dense layer. The loss skips padding only if it reads a dense layer directly."""
     cap = layer.fields.get("value", 0)
-    dense = _operand(_operand(layer.inputs[0], "tanh"), "divide", value=cap)
+    dense = under_softcap(layer)
     if dense is None or dense.kind != "dense" or "softcap" in dense.fields or not 1e-6 <= cap <= 1e6:
         return None
     return Layer("dense", dense.inputs, dense.shape, dense.tensors, softcap=cap, **dense.fields)

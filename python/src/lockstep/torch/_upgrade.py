@@ -1,0 +1,49 @@
+"""Finds a call that was interrupted under release 0.7 or older. Its checkpoint fits only the job that the old release wrote."""
+
+import json
+import os
+import re
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from lockstep._warnings import warn
+from lockstep.torch._training import Training
+
+
+def continues_old_job(name: str, seed: int, training: Training) -> bool:
+    """Report whether a job with this name and seed needs the layers of such a release, and say so."""
+    folder = _interrupted(name, training.changed().get("seed", seed), training.flags)
+    if folder:
+        warn(
+            "an earlier release left a checkpoint of this module, so the job keeps that release's layers, which may be slower; "
+            f"if you do not want to continue it, add fresh=True or delete {folder}"
+        )
+    return folder is not None
+
+
+def _interrupted(name: str, seed: int, flags: Mapping[str, Any]) -> Path | None:
+    """Return the folder of the last local training of a job with this name and seed, if such a release began it."""
+    store = flags.get("checkpoint_dir") or os.environ.get("LOCKSTEP_CHECKPOINT_DIR") or _default_store()
+    if flags.get("fresh") or store == "none":
+        return None
+
+    found = []
+    for file in Path(store).glob(f"{name}-*/training.json"):
+        with suppress(OSError, ValueError, KeyError, TypeError):  # the program skips such a folder too
+            record = json.loads(file.read_bytes())
+            spec = record["job"]["spec"]
+            fields = dict(re.findall(r"^(name|seed): (.*)$", spec, re.MULTILINE))
+            if fields["name"] == name and int(fields.get("seed", seed)) == seed and "start.safetensors" in spec:  # 0.6 chose no seed
+                found.append((file.stat().st_mtime, "begun_by" not in record, file.parent))
+
+    _, is_old, folder = max(found, default=(0, False, None))
+    return folder if is_old else None
+
+
+def _default_store() -> Path:
+    home = Path(os.path.expanduser("~"))
+    folders = {"darwin": home / "Library/Application Support", "win32": os.environ.get("LOCALAPPDATA") or home}
+    return Path(folders.get(sys.platform) or os.environ.get("XDG_DATA_HOME") or home / ".local/share", "lockstep", "checkpoints")
