@@ -97,6 +97,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		return nil, err
 	}
 	root := cmp.Or(r.DataRoot, "/")
+	if spec.FeedSteps > 0 && !r.Feeds && !r.ValidateOnly {
+		return nil, errors.New("feed: the batches of this job come from a loader; run the script that calls lockstep.torch.fit, or write a job with its data by lockstep.torch.save")
+	}
 	if !pathscope.IsAbs(root) {
 		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
 	}
@@ -125,6 +128,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels, Rules: spec.Data.Rules(),
 		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
+	}
+	if spec.FeedSteps > 0 {
+		op.Fed, op.Baseline = true, nil // the sample gives no baseline
 	}
 	if spec.Edition > edition.First {
 		op.MinEdition = uint32(spec.Edition)

@@ -28,7 +28,7 @@ const (
 func (c *Client) Supervise(ctx context.Context, id, file string, decide func(context.Context, *pb.EpochResult) (stop bool, err error)) error {
 	last, aborts := &pb.PollEpochRequest{JobId: c.known.of(id)}, 0
 	for {
-		epoch, err := c.pollEpoch(ctx, last)
+		epoch, err := c.pollEpoch(ctx, last, false)
 		if epoch != nil {
 			end := c.keepWaiting(ctx, last)
 			if err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Epoch: epoch.Epoch}, file); err == nil {
@@ -52,7 +52,8 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 	}
 }
 
-func (c *Client) pollEpoch(ctx context.Context, r *pb.PollEpochRequest) (epoch *pb.EpochResult, err error) {
+func (c *Client) pollEpoch(ctx context.Context, last *pb.PollEpochRequest, busy bool) (epoch *pb.EpochResult, err error) {
+	r := &pb.PollEpochRequest{JobId: last.JobId, Decided: last.Decided, Stop: last.Stop, Busy: &busy}
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		answer, err := pb.NewSupervisionClient(conn).Poll(ctx, r)
 		epoch = answer.GetEpoch()
@@ -67,7 +68,7 @@ func (c *Client) keepWaiting(ctx context.Context, r *pb.PollEpochRequest) (end f
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		for ctxtime.Sleep(ctx, supervisorHeartbeat) == nil {
-			_, _ = c.pollEpoch(ctx, r) // the poll with the decision reports an error that lasts
+			_, _ = c.pollEpoch(ctx, r, true) // the poll with the decision reports an error that lasts
 		}
 	})
 	return func() {

@@ -15,7 +15,8 @@ import (
 //	                            the client decides, or asks for the epoch
 //
 // A waiting job keeps its share, but need not make progress before it yields to a job with a better claim. An idle
-// job has no share and no turn. A suspended one takes no workers, not even free ones.
+// job has no share and no turn. A suspended one takes no workers, not even free ones. A fed job without
+// its next batch waits in the same way, until the client sends one.
 
 const (
 	// clientGrace is the least time for which a job waits for its client before it yields to any job.
@@ -26,12 +27,16 @@ const (
 	awaitsClient = "waiting for its client"
 	// awaitsLostClient takes its place if the client is silent.
 	awaitsLostClient = awaitsClient + ", which is not connected"
+	// awaitsBatch is also part of it if a fed job lacks its next batch.
+	awaitsBatch = "the batch of step"
 )
 
-// ClientWait describes a supervised job that cannot go on without its client.
+// ClientWait describes a supervised or fed job that cannot go on without its client.
 type ClientWait struct {
 	// Epoch is the epoch that needs a decision, from 0.
 	Epoch int32
+	// Step is the step whose batch is missing, from 1; or 0 if the job waits for a decision.
+	Step int64
 	// For is how long the job has waited.
 	For time.Duration
 	// Silent is the time since the client's last call, or 0 if the client is connected.
@@ -42,6 +47,16 @@ type ClientWait struct {
 
 // Reason tells users what the job waits for.
 func (w ClientWait) Reason() string {
+	if w.Step > 0 && w.Silent == 0 {
+		return fmt.Sprintf("%s: the loader has not sent %s %d", awaitsClient, awaitsBatch, w.Step)
+	}
+	if w.Step > 0 && w.NoAttachKey {
+		return fmt.Sprintf("%s, to send %s %d: cancel the job if its program has ended", awaitsLostClient, awaitsBatch, w.Step)
+	}
+	if w.Step > 0 {
+		return fmt.Sprintf("%s, to send %s %d: repeat the call that started the job to attach to it, or cancel the job", awaitsLostClient, awaitsBatch, w.Step)
+	}
+
 	if w.Silent == 0 {
 		return fmt.Sprintf("%s: the callback after epoch %d has not returned", awaitsClient, w.Epoch+1)
 	}
@@ -56,9 +71,14 @@ func (j *Job) SuspendedForClient() bool {
 	return j.Phase == Waiting && strings.Contains(j.Reason, awaitsClient)
 }
 
+// SuspendedForBatch reports whether it waits for a batch, and not for a callback.
+func (j *Job) SuspendedForBatch() bool {
+	return j.SuspendedForClient() && strings.Contains(j.Reason, awaitsBatch)
+}
+
 // dropLostClient lets a job go on without its callback if it is suspended for a client that is not connected.
 func (j *Job) dropLostClient(c Command) {
-	if j.Supervised && strings.Contains(j.Reason, awaitsLostClient) {
+	if j.Supervised && !j.Fed && strings.Contains(j.Reason, awaitsLostClient) {
 		j.Supervised, j.WithOptimizer = false, false
 		j.log(c.At, c.Node, "resumed without its callback")
 	}

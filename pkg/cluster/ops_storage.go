@@ -34,7 +34,7 @@ func (j *Job) ModelBlobs() []Blob {
 // BaseBlobs returns those of ModelBlobs that other jobs may share.
 func (j *Job) BaseBlobs() []Blob { return j.ModelParts[min(len(j.ModelParts), 1):] }
 
-// Blobs returns the checkpoints and the files of the model that every coordinator must keep for the job.
+// Blobs returns the files of the model, the checkpoints and the batches that every coordinator must keep for the job.
 func (j *Job) Blobs() []Blob {
 	all := slices.Clone(j.ModelBlobs())
 	if k := j.stored(); k != nil {
@@ -43,7 +43,7 @@ func (j *Job) Blobs() []Blob {
 	for _, f := range j.Provenance.Fallbacks {
 		all = append(all, f.Checkpoint.blob())
 	}
-	return all
+	return append(all, j.Feed.blobs()...)
 }
 
 // Expendable returns the checkpoints that may make room for a newer one, or for the model, in the
@@ -136,6 +136,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 		}
 		k.Stored, k.Complete = true, true
 		j.Checkpoints = trim(j.Checkpoints)
+		j.Feed.dropBefore(j.globalStep(*o.Cursor))
 		j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: fmt.Sprintf("checkpoint at %s is durable", o.Cursor)})
 		return nil
 	})
@@ -158,6 +159,9 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: it does not need the file", ErrStale)
 		}
 		what := "checkpoint"
+		if slices.Contains(j.Feed.blobs(), o.Blob) {
+			j.Feed, what = Feed{}, "batches"
+		}
 		if ofModel {
 			j.ModelLost, what = true, "model"
 		}

@@ -68,6 +68,8 @@ type Submit struct {
 	Supervised bool `json:"supervised,omitempty"`
 	// WithOptimizer is as in Job.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
+	// Fed is as in Job.
+	Fed bool `json:"fed,omitzero" log:"5"`
 	// VerifyAll means that a second worker recomputes every lane.
 	VerifyAll bool `json:"verify_all,omitempty"`
 	// Memory is about how many bytes each worker needs if there are MaxWorkers.
@@ -140,7 +142,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	}
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
-		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised, WithOptimizer: o.WithOptimizer,
+		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised, WithOptimizer: o.WithOptimizer, Fed: o.Fed,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
@@ -247,8 +249,10 @@ func (o *Resume) apply(s *State, c Command) (string, error) {
 				return fmt.Errorf("%w: it was removed; add it again and submit the job anew", err)
 			}
 			j.Phase, j.Reason, j.Error = Queued, "queued: resumed", ""
-			j.EndedAt, j.Supervised = time.Time{}, false
-			j.WithOptimizer = false
+			j.EndedAt = time.Time{}
+			if !j.Fed { // a fed job needs its client again
+				j.Supervised, j.WithOptimizer = false, false
+			}
 			j.log(c.At, c.Node, "resumed")
 		}
 		j.Attempts, j.Suspended, j.Suspensions, j.Crashes, j.GuestDeaths = 0, nil, nil, nil, nil

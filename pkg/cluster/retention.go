@@ -128,9 +128,10 @@ func (s *State) LosingTrials() []*Job {
 	return trials
 }
 
-// StoredBytes returns the size of the job's Blobs, without its BaseBlobs.
+// StoredBytes returns the size of the job's Blobs, without its BaseBlobs and its batches.
 func (j *Job) StoredBytes() (bytes int64) {
-	for _, b := range slices.Compact(j.Blobs()) {
+	all := j.Blobs()
+	for _, b := range slices.Compact(all[:len(all)-len(j.Feed.Shards)]) {
 		if !slices.Contains(j.BaseBlobs(), b) {
 			bytes += b.Size
 		}

@@ -61,10 +61,14 @@ type Job struct {
 	Owner string `json:"owner,omitempty"`
 	// Search is the id of the search that the job is a trial of, if any.
 	Search string `json:"search,omitempty"`
-	// Supervised means that it waits for its client after each epoch. That client leaves when the job ends, so Resume clears it.
+	// Supervised means that it waits for its client after each epoch. That client leaves when the job ends, so Resume clears it,
+	// unless the job is fed.
 	Supervised bool `json:"supervised,omitempty"`
 	// WithOptimizer means that its client wants the optimizer's state. Resume clears it too.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
+	// Fed means that its client sends the batches while it trains. Feed has those that the coordinators keep.
+	Fed  bool `json:"fed,omitzero" log:"5"`
+	Feed Feed `json:"feed,omitzero" log:"5"`
 
 	// What was asked for; fixed at Submit.
 
@@ -349,5 +353,6 @@ func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
 	j.HeldAt, j.Invited, j.Crashes, j.GuestDeaths, j.Turn = time.Time{}, nil, nil, nil, Turn{Favoured: j.Turn.Favoured}
 	j.dropWarnings(nil)
+	j.Feed = Feed{}
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

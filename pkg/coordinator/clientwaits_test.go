@@ -42,7 +42,7 @@ func TestPollsThatWakeASuspendedJob(t *testing.T) {
 		w.polledInVain(j, now)
 
 		now = now.Add(c.pause)
-		w.polled(j, c.decided, now)
+		w.polled(j, c.decided, nil, now)
 		if _, waits := w.of(j, now); waits == c.wakes {
 			t.Errorf("after %s, the job waits: %t", name, waits)
 		}

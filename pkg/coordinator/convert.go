@@ -158,6 +158,7 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		return out
 	}
 	out.RecordsPerSecond, out.Cursor, out.StepFraction = p.rate, toCursor(p.cursor), p.fraction
+	out.FeedLimit = p.feed.limit
 	if cluster.Epochs(p.history) > cluster.Epochs(j.History) {
 		out.History = toHistory(p.history)
 	}

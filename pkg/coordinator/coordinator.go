@@ -236,6 +236,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
 	pb.RegisterSupervisionServer(c.server, &supervision{jobs: jobs})
+	pb.RegisterFeedServer(c.server, &feed{jobs: jobs})
 	pb.RegisterSubmissionsServer(c.server, &c.submissions)
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})

@@ -92,6 +92,7 @@ func forwards(method string) bool {
 		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName || method == pb.Maintenance_Drain_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Tokens_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Supervision_ServiceDesc.ServiceName+"/") ||
+		strings.HasPrefix(method, "/"+pb.Feed_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Searches_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||

@@ -27,6 +27,7 @@ type live struct {
 	reports    int       // counts reports of progress
 
 	waited time.Duration // for the job's client, since flushed
+	feed   liveFeed
 }
 
 // liveLocked returns the live part of j's current generation.

@@ -37,7 +37,8 @@ func requiredRole(method string) secure.Role {
 		pb.DataSets_List_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Limit_FullMethodName: // which itself refuses changes
 		return secure.View
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
-		pb.Submissions_Progress_FullMethodName, pb.Supervision_Poll_FullMethodName, pb.Supervision_Weights_FullMethodName:
+		pb.Submissions_Progress_FullMethodName, pb.Supervision_Poll_FullMethodName, pb.Supervision_Weights_FullMethodName,
+		pb.Feed_Poll_FullMethodName, pb.Feed_Append_FullMethodName:
 		return secure.Submit
 	case pb.Recovery_Report_FullMethodName, pb.Storage_Commit_FullMethodName: // the second restores the models of a backup
 		return secure.Admin
@@ -63,7 +64,8 @@ func forWorkers(method string) bool {
 		grpc_health_v1.Health_ServiceDesc.ServiceName:
 		return true
 	}
-	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName
+	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName ||
+		method == pb.Feed_Await_FullMethodName || method == pb.Feed_Read_FullMethodName
 }
 
 // A machine that calls for a user names the user and their role under these keys.

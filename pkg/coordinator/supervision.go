@@ -91,7 +91,7 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	if err != nil {
 		return nil, err
 	}
-	l.clients.polled(j, r.Decided, time.Now())
+	l.clients.polled(j, r.Decided, r.Busy, time.Now())
 
 	answer := &pb.PollEpochResponse{}
 	if conn := s.connect(l, j); conn != nil {

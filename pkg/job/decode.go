@@ -140,6 +140,7 @@ func (d *decoder) spec() *Spec {
 		InOrder:       d.Text("shuffle") == "none",
 		DropLast:      d.Bool("drop_last"),
 		Draws:         d.Int("draws"),
+		FeedSteps:     d.Mapping("feed").Int("steps_per_epoch"),
 		Exact:         d.Text("arithmetic") != "fast",
 		ScoreAnswers:  d.Int("score_answers"),
 		Calibrate:     d.Bool("calibrate"),
@@ -248,6 +249,7 @@ func (d *decoder) check(s *Spec) {
 		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
 	}
 	d.checkTarget(s)
+	d.checkFeed(s)
 	if !d.Has("epochs") && !d.Has("steps") && !hasTrainingDefaults(d.root) {
 		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)
 	}

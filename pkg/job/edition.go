@@ -38,6 +38,9 @@ func (d *decoder) edition() int {
 
 // fieldOfEdition10 returns a field of the job that release 0.7 does not know, or "".
 func (d *decoder) fieldOfEdition10() string {
+	if d.root.field("feed") != nil {
+		return "feed"
+	}
 	if d.root.field("start").field("optimizer") != nil {
 		return "start.optimizer"
 	}

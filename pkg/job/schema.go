@@ -35,6 +35,8 @@ func Schema() []nn.Field {
 		{Name: "drop_last", Type: nn.TypeBoolean, Default: false, Summary: "skips the last batch of an epoch if it is short"},
 		{Name: "draws", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e6),
 			Summary: "the training data are this many epochs of equal size, such as augmented copies; the job uses them in turn"},
+		{Name: "feed", Type: nn.TypeMapping, Fields: feedFields(),
+			Summary: "set by `lockstep.torch.fit`: the client sends the batches while the job trains. `data.train` is then only a sample of their arrays, and `global_batch` the size of the largest"},
 		{Name: "arithmetic", Type: nn.TypeText, Default: "exact", Values: []string{"exact", "fast"},
 			Summary: "exact is bit-identical for any number of workers; fast all-reduces gradients as float32"},
 		{Name: "gradients", Type: nn.TypeText, Default: "int32", Values: []string{"int32", "int16", "int8", "int4"},

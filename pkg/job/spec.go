@@ -48,6 +48,8 @@ type Spec struct {
 	DropLast bool
 	// Draws is the number of epochs that the training data hold, one after the other; 0 means 1.
 	Draws int
+	// FeedSteps is the number of steps in an epoch of a job whose client feeds the batches; otherwise 0.
+	FeedSteps int
 	// Exact is true for "arithmetic: exact".
 	Exact bool
 	// Calibrate asks for the calibration of quantiles, or of the probabilities of classes.

@@ -24,10 +24,10 @@ type Progress struct {
 
 // reporter turns the updates of jobs into calls of Options.Progress.
 type reporter struct {
-	reader job.Reader
 	report func(Progress)
 
-	mu     sync.Mutex     // guards epochs, and serializes report
+	mu     sync.Mutex // guards what follows, and serializes report
+	specs  runner.SpecCache
 	epochs map[string]int // by job: the number that were reported
 }
 
@@ -35,14 +35,14 @@ func newObserver(r job.Reader, report func(Progress)) runner.Observer {
 	if report == nil {
 		return nil
 	}
-	return (&reporter{reader: r, report: report, epochs: map[string]int{}}).update
+	return (&reporter{specs: runner.SpecCache{Reader: r}, report: report, epochs: map[string]int{}}).update
 }
 
 // update reports the new steps and epochs of a job, in their order.
 func (r *reporter) update(j *pb.Job, points []*pb.StepPoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	id, steps := j.GetId(), runner.TotalSteps(r.reader, j)
+	id, steps := j.GetId(), r.specs.TotalSteps(j)
 	stepsUpTo := func(last int64) {
 		for ; len(points) > 0 && points[0].GetGlobalStep() <= last; points = points[1:] {
 			p := points[0]

@@ -33,6 +33,8 @@ type Provenance struct {
 	Job string `json:"job"`
 	// Data describes each split that the job has.
 	Data map[shard.Split]DataDigest `json:"data"`
+	// BatchesSHA256 is the hex digest of all batches that a client has fed, in order; the training split is then only a sample.
+	BatchesSHA256 string `json:"batches_sha256,omitempty"`
 	// UnfinishedAt is the number of steps after which the weights were taken from an interrupted
 	// training, or 0 if the job has ended.
 	UnfinishedAt int64 `json:"unfinished_at,omitempty"`

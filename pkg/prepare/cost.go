@@ -14,7 +14,7 @@ func (j *Job) Cost() cost.Job {
 	net := j.Plan.Cost(meanLengths(m))
 	steps, epochs := j.Length()
 	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()) // per step
-	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
+	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
 		Forward: float64(records*net.Forward) + cached, Cached: cached,

@@ -122,7 +122,7 @@ func (j *Job) MemoryAdvice() string {
 // featureBytes returns the size of the frozen layers' output for all records that are read in every epoch.
 func (j *Job) featureBytes() int64 {
 	var records int64
-	if len(j.Spec.Augment) == 0 {
+	if len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 {
 		records = j.Train.Manifest.Records
 	}
 	if measured := cmp.Or(j.Validation, j.Test); measured != nil {

@@ -234,7 +234,7 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 			variable[f.Name] = true
 		}
 	}
-	if len(variable) == 0 {
+	if len(variable) == 0 || j.Spec.FeedSteps > 0 { // fed records may be longer than the sample
 		return j.Inference
 	}
 	in := dataset.InputOf(data.Train)

@@ -19,6 +19,11 @@ func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Dealer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if spec.FeedSteps > 0 {
+		d.SetFed(spec.FeedSteps)
+		return d, nil
+	}
+
 	draws, field := max(spec.Draws, 1), "drop_last"
 	if m.Records%int64(draws) != 0 {
 		field = "draws"

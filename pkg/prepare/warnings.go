@@ -32,7 +32,7 @@ func (j *Job) Warnings() []dataset.Warning {
 			warnings = append(warnings, dataset.Warning{Field: "data.columns." + w.Column, Message: w.Message})
 		}
 	}
-	if j.Data != nil {
+	if j.Data != nil && j.Spec.FeedSteps == 0 { // a sample says little about the data
 		warnings = append(warnings, withoutSpellings(j.Data.Warnings, warnings)...)
 	}
 	if j.folders != nil {

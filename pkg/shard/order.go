@@ -30,6 +30,13 @@ func (d *Dealer) SetEpochs(draws int, inOrder, dropLast bool) error {
 	return nil
 }
 
+// SetFed gives every epoch a number of full steps, for a job whose batches are not in the manifest. The dealer then
+// knows only sizes, and no shards.
+func (d *Dealer) SetFed(steps int) {
+	d.records = int64(steps) * int64(d.batch)
+	d.shuffle, d.ordered = false, true
+}
+
 // EpochRecords returns the number of records that an epoch uses.
 func (d *Dealer) EpochRecords() int64 {
 	if d.dropLast {

@@ -57,9 +57,9 @@ func meanTokens(j *prepare.Job) (mean float64) {
 }
 
 // moves reports whether the lanes of a job move in every step. With local steps a lane has a state,
-// and in fast arithmetic the result depends on which lanes a rank sums.
+// and in fast arithmetic the result depends on which lanes a rank sums. Of a fed batch, a rank reads only its own lanes.
 func moves(j *prepare.Job) bool {
-	return meanTokens(j) > 0 && j.Spec.Exact && j.Plan.LocalSteps() == 0
+	return meanTokens(j) > 0 && j.Spec.Exact && j.Plan.LocalSteps() == 0 && j.Spec.FeedSteps == 0
 }
 
 // spare reports whether the lanes of a job move, and a rank can take more without more memory.

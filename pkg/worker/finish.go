@@ -100,7 +100,7 @@ func (g *generation) agreedModel(ctx context.Context) (c *conclusion, model fini
 func (g *generation) saveModel(c *conclusion) (model finished, err error) {
 	defer g.reporter.work.allow(blobstore.ReadTime(3 * g.task.modelBytes))() // writing, hashing and comparing with the base show no progress
 	err = g.onModel(cmp.Or(c.HeldOut, &heldout.Result{}).Temperature, func() (err error) {
-		model, err = g.task.saveModel(g.replica.learner, c.HeldOut, g.replica.haltedAt())
+		model, err = g.task.saveModel(g.replica, c.HeldOut)
 		return err
 	})
 	return model, err

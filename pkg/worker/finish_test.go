@@ -32,7 +32,7 @@ func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
 				if !c.predicts {
 					job.jobEnd = nil
 				}
-				job.saveModel = func(learner, *heldout.Result, int) (finished, error) {
+				job.saveModel = func(*replica, *heldout.Result) (finished, error) {
 					return finished{"hash", func(context.Context) error { return c.store }}, c.save
 				}
 			})

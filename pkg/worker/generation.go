@@ -102,7 +102,7 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 // readAhead asks for the first shards of a new job, so that they arrive while the ranks connect and agree. The
 // transfers outlast stop.
 func (g *generation) readAhead(ctx context.Context) (stop func()) {
-	if g.task.begin == nil || g.assignment.Generation > 1 || g.assignment.Checkpoint != nil || len(g.members) == 1 {
+	if g.task.begin == nil || g.task.feed != nil || g.assignment.Generation > 1 || g.assignment.Checkpoint != nil || len(g.members) == 1 {
 		return func() {}
 	}
 	first, err := g.task.train(ctx, g.lanes(), position{})

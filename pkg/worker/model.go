@@ -10,13 +10,14 @@ import (
 )
 
 // modelSaver returns task.saveModel for a job.
-func (w *worker) modelSaver(a *pb.Assignment, j *prepare.Job) (func(learner, *heldout.Result, int) (finished, error), error) {
+func (w *worker) modelSaver(a *pb.Assignment, j *prepare.Job) (func(*replica, *heldout.Result) (finished, error), error) {
 	p, err := model.ProvenanceOf(j)
 	if err == nil { // an error must not wait for the end of the training
 		_, err = p.Metadata(j.Spec, j.Train.Manifest)
 	}
-	return func(l learner, learned *heldout.Result, haltedAt int) (finished, error) {
-		p.HeldOut, p.UnfinishedAt = learned, int64(haltedAt)
+	return func(r *replica, learned *heldout.Result) (finished, error) {
+		p.HeldOut, p.UnfinishedAt = learned, int64(r.haltedAt())
+		p.BatchesSHA256 = r.batches.All.String()
 		metadata, err := p.Metadata(j.Spec, j.Train.Manifest)
 		if err != nil {
 			return finished{}, err
@@ -26,7 +27,7 @@ func (w *worker) modelSaver(a *pb.Assignment, j *prepare.Job) (func(learner, *he
 			sources = weights.Sources(j.Spec, j.Root)
 			sources.InPlace = a.BaseInPlace
 		}
-		sum, store, err := w.disk.SaveModel(a.JobId, metadata, tensorsOf(l.ParamTensors()), sources)
+		sum, store, err := w.disk.SaveModel(a.JobId, metadata, tensorsOf(r.learner.ParamTensors()), sources)
 		return finished{sum, store}, err
 	}, err
 }

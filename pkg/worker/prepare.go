@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -79,7 +80,13 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
-	if data.train.feed(t, j); t.movable != nil && data.shards != nil {
+	if j.Spec.FeedSteps > 0 {
+		data.feed = w.disk.OpenFeed(a)
+		t.feed, t.meanTokens = &fedData{data.feed, j, &w.reporter.work}, meanTokens(j)
+	} else {
+		data.train.supply(t, j)
+	}
+	if t.movable != nil && data.shards != nil {
 		t.movable.tooLarge = shardBytes(j) > data.shards.Limit
 	}
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
@@ -155,7 +162,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 // change from epoch to epoch.
 func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	var records [2]int64
-	if len(j.Spec.Augment) == 0 && j.Refit == nil { // a refit numbers the records differently
+	if len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil { // a refit numbers the records differently
 		records[0] = j.Train.Manifest.Records
 	}
 	if s := cmp.Or(j.Validation, j.Test); s != nil {
@@ -168,6 +175,7 @@ func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 type splits struct {
 	train, test, validation, refit *split
 	shards                         *jobShards // nil if the job has none
+	feed                           *disk.Feed // nil unless the job is fed
 }
 
 // openData opens all data of a job, and returns the job as it reads them. Shards are fetched only when they are read.
@@ -241,14 +249,17 @@ func openSplits(j *prepare.Job, shards *jobShards, open func(*shard.Manifest) (*
 }
 
 func (s *splits) close() error {
+	if s.feed != nil {
+		s.feed.Close()
+	}
 	if s.shards != nil {
 		defer s.shards.Close()
 	}
 	return errors.Join(s.train.close(), s.test.close(), s.validation.close(), s.refit.close())
 }
 
-// feed makes the split the training data of a task.
-func (s *split) feed(t *task, j *prepare.Job) {
+// supply makes the split the training data of a task.
+func (s *split) supply(t *task, j *prepare.Job) {
 	t.train = func(ctx context.Context, lanes []int, from position) (batches, error) {
 		return s.set.Loader(ctx, s.Dealer, lanes, from.Epoch, from.Step, prefetch), nil
 	}

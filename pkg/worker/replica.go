@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -37,6 +38,8 @@ type replica struct {
 	stopped string // why the job stopped before its last epoch
 	// conclusion is that of the first training, once a refit has begun; otherwise nil.
 	conclusion *conclusion
+	// batches identifies the batches of a fed job before at.
+	batches batchfile.Chain
 }
 
 // legacySums is what the checkpoints of earlier releases have in place of the statistics of an
@@ -172,6 +175,7 @@ func (r *replica) start() {
 	r.learner.Init()
 	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: r.jobEdition()}, nil, nil, ""
 	r.initial, r.repeats, r.conclusion = nil, 0, nil
+	r.batches = batchfile.Chain{}
 }
 
 // startEvaluated records the evaluation of the initial state, which completes that state.
@@ -259,13 +263,14 @@ type record struct {
 	History []epochResult `json:"history"`
 	Stopped string        `json:"stopped,omitempty"`
 
-	Conclusion *conclusion `json:"conclusion,omitempty"`
+	Conclusion *conclusion     `json:"conclusion,omitempty"`
+	Batches    batchfile.Chain `json:"batches,omitzero"`
 }
 
 // describe returns the record of r as JSON. Equal replicas give equal text.
 func (r *replica) describe() (string, error) {
 	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Repeats: r.repeats, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped,
-		Conclusion: r.conclusion})
+		Conclusion: r.conclusion, Batches: r.batches})
 	if err != nil {
 		return "", fmt.Errorf("training state: %w", err)
 	}

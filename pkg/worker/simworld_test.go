@@ -334,7 +334,8 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 		},
 		localSteps: w.net.localSteps, evaluatesStart: w.net.continued, judgesStart: true,
 		replicas: func(l learner) replicas { return newToyReplicas(l.(*toy)) },
-		saveModel: func(l learner, _ *heldout.Result, _ int) (finished, error) {
+		saveModel: func(r *replica, _ *heldout.Result) (finished, error) {
+			l := r.learner
 			return finished{l.(*toy).weights(), func(context.Context) error { return w.point("store model") }}, w.point("save model")
 		},
 		close: func() error { return nil },

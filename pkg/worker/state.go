@@ -105,7 +105,7 @@ func (r *replica) restore(t *task, s *checkpoint.State) error {
 	}
 	r.held, r.at = true, position{Epoch: s.Cursor.Epoch, Step: s.Cursor.Step, Attempt: rec.Attempt, Edition: rec.Edition}
 	r.legacy, r.initial, r.history, r.stopped, r.repeats = rec.Sums, rec.Start, rec.History, rec.Stopped, rec.Repeats
-	r.conclusion = rec.Conclusion
+	r.conclusion, r.batches = rec.Conclusion, rec.Batches
 	return nil
 }
 

@@ -28,7 +28,17 @@ func (g *generation) trainPhase(ctx, softStop context.Context) error {
 		return err
 	}
 	defer s.close()
-	return g.advance(ctx, softStop, s.step)
+	if s.fed == nil {
+		return g.advance(ctx, softStop, s.step)
+	}
+
+	gate := &feedGate{generation: g, loader: s.fed}
+	return g.advance(ctx, softStop, func() error {
+		if err := gate.await(ctx, softStop); err != nil {
+			return err
+		}
+		return s.step()
+	})
 }
 
 // advance takes steps and ends epochs until the job is over, its refit is due, or softStop has ended.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -23,6 +24,7 @@ type stepper struct {
 	loop     *trainloop.Loop
 	rounds   bool              // the job has local steps
 	sources  []batches         // one for all lanes of this rank; in rounds one for each
+	fed      *fedLoader        // the only source of a fed job; otherwise nil
 	pipeline *overlap.Pipeline // nil on a worker that trains alone
 
 	// Of the current update:
@@ -44,7 +46,7 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	}
 	if err := s.open(); err != nil {
 		s.close()
-		return nil, local("training data: %w", err)
+		return nil, dataError(err)
 	}
 	g.replica.learner.WatchBackward(func(running bool) {
 		if running {
@@ -67,6 +69,11 @@ func (s *stepper) open() error {
 			s.sources = append(s.sources, source)
 		}
 		return err
+	}
+	if s.task.feed != nil {
+		loader, err := s.task.feed.open(s.ctx, s.lanes(), s.span().globalStep(s.replica.at))
+		s.fed = loader
+		return add(loader, err)
 	}
 	if !s.rounds {
 		return add(s.openTraining(s.ctx))
@@ -107,6 +114,9 @@ func (s *stepper) step() (err error) {
 	s.tuning.stepped(s.times, len(s.members), s.pipeline.Settled())
 	done := r.at
 	r.commit()
+	if s.fed != nil {
+		r.batches.Add(s.fed.digest)
+	}
 	r.repeats += outcome.LocalRepeats
 	for r.at.Step += steps - 1; done.Step < r.at.Step; done.Step++ {
 		if err := s.audit.committed(s.task.job, s.assignment.Generation, done); err != nil {
@@ -169,7 +179,7 @@ func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 	}
 	batch, err := source.Next(s.ctx)
 	if err != nil {
-		return nil, local("training data: %w", err)
+		return nil, dataError(err)
 	}
 	if batch.Epoch != at.Epoch || batch.Step != at.Step {
 		return nil, fmt.Errorf("the loader returned epoch %d step %d, want %s", batch.Epoch, batch.Step, at)
@@ -204,6 +214,8 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 func (s *stepper) neighbor(offset int) trainloop.Source {
 	read := func(lanes []int, step int) (batch *nn.Batch, err error) {
 		switch {
+		case s.fed != nil:
+			batch, err = s.fed.readLanes(s.ctx, lanes, s.span().globalStep(s.replica.at))
 		case !s.rounds:
 			batch, err = s.stepBatch(offset)
 		case s.ctx.Err() != nil:
@@ -212,9 +224,17 @@ func (s *stepper) neighbor(offset int) trainloop.Source {
 			batch, err = s.batchAt(lanes, s.ahead(step))
 		}
 		if err != nil {
-			return nil, local("training data: %w", err)
+			return nil, dataError(err)
 		}
 		return batch, nil
 	}
 	return trainloop.Source{Lanes: s.lanesAt(offset), Read: read}
+}
+
+// dataError blames this worker for an error of the training data, unless the client has sent a bad batch.
+func dataError(err error) error {
+	if errors.Is(err, batchfile.ErrUnfit) {
+		return err
+	}
+	return local("training data: %w", err)
 }

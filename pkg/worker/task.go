@@ -119,6 +119,8 @@ type task struct {
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.
 	batch func(lanes []int, at position) (*nn.Batch, error)
+	// feed replaces train and batch if the client sends the batches; otherwise it is nil.
+	feed *fedData
 	// movable is nil unless the lanes may move in every step.
 	movable *movable
 	// meanTokens is the mean length of a training record, or 0 if all records are the same work.
@@ -143,8 +145,8 @@ type task struct {
 	temperature func(heldout.Sum) (*heldout.Temperature, error)
 	// refit is nil unless the job ends with one.
 	refit *refitData
-	// saveModel returns the model with the result of the study, and keeps a copy on the disk. See replica.haltedAt.
-	saveModel func(l learner, learned *heldout.Result, haltedAt int) (finished, error)
+	// saveModel returns the model with the result of the study, and keeps a copy on the disk.
+	saveModel func(r *replica, learned *heldout.Result) (finished, error)
 	// close closes the data.
 	close func() error
 }

@@ -3,10 +3,12 @@ package resume
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"io"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -26,7 +28,8 @@ func (t *Training) WriteModel(w io.Writer, j *prepare.Job) (digest string, err e
 	if err != nil {
 		return "", err
 	}
-	if err := restore(trainer, t.Checkpoint()); err != nil {
+	batches, err := restore(trainer, t.Checkpoint())
+	if err != nil {
 		return "", fmt.Errorf("continue from %s: %w", t.Checkpoint(), err)
 	}
 	if j.Start != nil {
@@ -37,6 +40,7 @@ func (t *Training) WriteModel(w io.Writer, j *prepare.Job) (digest string, err e
 		return "", err
 	}
 	p.UnfinishedAt = max(t.Step(), 1)
+	p.BatchesSHA256 = batches
 	metadata, err := p.Metadata(j.Spec, j.Train.Manifest)
 	if err != nil {
 		return "", err
@@ -46,19 +50,27 @@ func (t *Training) WriteModel(w io.Writer, j *prepare.Job) (digest string, err e
 	return hex.EncodeToString(h.Sum(nil)), err
 }
 
-// restore reads a checkpoint into the memory of a trainer.
-func restore(trainer *nn.Trainer, path string) error {
+// restore reads a checkpoint into the memory of a trainer, and returns the digest of its batches if they were fed.
+func restore(trainer *nn.Trainer, path string) (batches string, err error) {
 	state, err := checkpoint.LoadWith(path, func(r io.Reader) (*checkpoint.State, error) {
 		return checkpoint.DecodeInto(r, func(*checkpoint.State) ([]checkpoint.Tensor, error) { return stored(trainer.RestoreBuffers()), nil })
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
+
+	var replica struct{ Batches batchfile.Chain }
+	if text := state.Meta["replica"]; text != "" {
+		if err := json.Unmarshal([]byte(text), &replica); err != nil {
+			return "", err
+		}
+	}
+
 	var tensors []nn.Tensor
 	for _, t := range state.Tensors {
 		tensors = append(tensors, nn.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, I32: t.I32})
 	}
-	return trainer.SetState(tensors)
+	return replica.Batches.All.String(), trainer.SetState(tensors)
 }
 
 func stored(views []nn.Tensor) (tensors []checkpoint.Tensor) {

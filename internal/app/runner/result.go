@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -33,6 +32,8 @@ type Result struct {
 	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
 	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
 	WeightsSHA256     string          `json:"weights_sha256"`
+	// BatchesSHA256 is as in model.Provenance.
+	BatchesSHA256 string `json:"batches_sha256,omitempty"`
 	// RefitSteps are those of Steps in which the model was trained anew on all records. All results are from before them.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
 	// HeldOut has the calibration, the threshold or the scores of the answers.
@@ -144,21 +145,3 @@ func lastEpoch(j *pb.Job) *pb.EpochResult {
 
 // RefitSteps returns the length of a job's refit once its epochs have ended; otherwise 0.
 func RefitSteps(j *pb.Job) int64 { return lastEpoch(j).GetRefitSteps() }
-
-// TotalSteps returns the number of steps of the job with its refit, or 0 if it is not known yet. It reads the
-// job file, which may limit the steps.
-func TotalSteps(r job.Reader, j *pb.Job) int64 {
-	if n := RefitSteps(j); n > 0 {
-		return lastEpoch(j).GetGlobalStep() + n
-	}
-	total := int64(j.GetEpochs()) * j.GetStepsPerEpoch()
-	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
-	if err != nil || j.GetStepsPerEpoch() == 0 {
-		return total // another version wrote the job file; the epochs give a good estimate
-	}
-	steps, _ := spec.Length(int(j.GetStepsPerEpoch()))
-	if spec.Data.Refit {
-		steps *= 2
-	}
-	return int64(steps)
-}

@@ -174,7 +174,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 		return err
 	}
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
-	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), runner.TotalSteps(reader, j)
+	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), (&runner.SpecCache{Reader: reader}).TotalSteps(j)
 	r.kept.Runs(string(j.GetSpecYaml())) // with its mark, which the digest in a checkpoint covers
 	if err := r.kept.Begin(); err != nil {
 		fmt.Fprintln(warn, "lockstep: warning:", err)

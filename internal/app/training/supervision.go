@@ -3,7 +3,6 @@ package training
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -20,29 +19,19 @@ type Supervisor struct {
 var errCallback = errors.New("the callback has failed")
 
 // beside supervises a job while await runs. A failure ends the context of await with the cause errCallback. s may be nil.
-func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.SubmitResponse, await func(context.Context) (*pb.Job, error)) (*pb.Job, error) {
+func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.SubmitResponse, await awaitFunc) (*pb.Job, error) {
 	if s == nil {
 		return await(ctx)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	id, failure := queued.GetJobId(), make(chan error, 1)
+
+	id := queued.GetJobId()
 	called := queued.GetAttached() // the earlier client may have seen the last epoch
-	go func() {
-		defer close(failure)
-		err := c.Supervise(ctx, id, s.File, func(ctx context.Context, e *pb.EpochResult) (bool, error) {
+	j, err := await.with(ctx, "the callback of job "+id, func(ctx context.Context) error {
+		return c.Supervise(ctx, id, s.File, func(ctx context.Context, e *pb.EpochResult) (bool, error) {
 			called = true
 			return s.Decide(ctx, e)
 		})
-		if ctx.Err() == nil {
-			failure <- err
-			cancel(errCallback)
-		}
-	}()
-	j, err := await(ctx)
-	cancel(nil)
-	if err := <-failure; err != nil {
-		return j, fmt.Errorf("the callback of job %s: %w", id, err)
-	}
+	})
 	if errors.Is(err, client.ErrUnreachable) && c.Attaches() {
 		return j, usererr.Hint(err, "once the cluster is back, the same call attaches to "+id+", with its callback")
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
@@ -52,6 +53,8 @@ type Training struct {
 	Supervisor *Supervisor
 	// OptimizerFile, unless it is empty, gets the optimizer's last state. With a Supervisor, its file has the state instead.
 	OptimizerFile string
+	// Feeder sends the batches of a job with the field feed; it may be nil for others.
+	Feeder *feed.Feeder
 
 	began time.Time
 }
@@ -135,6 +138,8 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		r.Baselines, err = baselines, runner.ClusterOutcome(j)
 		if t.Supervisor != nil && !t.Resume.Fresh && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
 			advice = "to continue it with its callback, repeat the call instead"
+		} else if spec.FeedSteps > 0 && !t.Resume.Fresh && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
+			advice = "to continue it with its loader, repeat the call instead"
 		}
 	default:
 		r.Baselines, err = baselines, runner.Outcome(j)
@@ -202,6 +207,7 @@ func (t *Training) record(name string) *runlog.Log {
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised = t.Supervisor != nil
 	request.WithOptimizer = t.OptimizerFile != ""
+	request.Feeds = t.Feeder != nil
 	answer, err := c.Queue(ctx, spec, request)
 	if err != nil {
 		return nil, err
@@ -215,7 +221,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	}
 	defer t.receiveOptimizer(ctx, c, id)()
 	k.Describe(ctx, c.Client, id)
-	j, err = t.Supervisor.beside(ctx, c, answer, func(ctx context.Context) (j *pb.Job, err error) {
+	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
 			return c.Await(ctx, id, t.Observe, k.Update)
 		}
@@ -225,6 +231,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		})
 		return j, err
 	})
+	j, err = t.Supervisor.beside(ctx, c, answer, await)
 	if err == nil && t.Ended != nil && ctx.Err() == nil {
 		t.Ended(ctx, c.Client, j)
 	}

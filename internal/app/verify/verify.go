@@ -52,6 +52,12 @@ func Read(path string) (*model.File, *model.Provenance, error) {
 
 // Run finds the data that p records and, if they are the same, trains the job of file again.
 func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Provenance) (*Verdict, error) {
+	if p.BatchesSHA256 != "" {
+		return nil, usererr.Usage(usererr.Hint(
+			fmt.Errorf("a loader fed this model's batches, and they were not kept: verifying it needs the script, with its data and its seed. The model has batches_sha256 %s and weights_sha256 %s", p.BatchesSHA256, file.SHA256),
+			"run the script again, and compare both: equal batches and settings give equal weights. A job of lockstep.torch.save keeps its batches, and needs no script"))
+	}
+
 	spec, err := provenance.Job(v.On.Reader, p, v.Sources)
 	if err != nil {
 		return nil, usererr.Usage(err)

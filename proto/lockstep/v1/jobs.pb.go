@@ -167,6 +167,8 @@ type SubmitRequest struct {
 	// If true, Supervision.Weights includes the optimizer's state. A job that is not supervised offers only that state,
 	// after its last epoch, and ends once the owner has decided or has not polled for 30 seconds.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
+	// The caller sends batches with the service Feed. A job with the field feed is refused otherwise.
+	Feeds         bool `protobuf:"varint,33,opt,name=feeds,proto3" json:"feeds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +283,13 @@ func (x *SubmitRequest) GetResumeCancelled() bool {
 func (x *SubmitRequest) GetWithOptimizer() bool {
 	if x != nil {
 		return x.WithOptimizer
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetFeeds() bool {
+	if x != nil {
+		return x.Feeds
 	}
 	return false
 }
@@ -1482,7 +1491,9 @@ type Job struct {
 	Archived bool `protobuf:"varint,36,opt,name=archived,proto3" json:"archived,omitempty"`
 	// Requests may have this in place of the id. They then fail with NOT_FOUND, and never reach another
 	// job, if the cluster has gone back to a state from before this one.
-	Reference     string `protobuf:"bytes,37,opt,name=reference,proto3" json:"reference,omitempty"`
+	Reference string `protobuf:"bytes,37,opt,name=reference,proto3" json:"reference,omitempty"`
+	// What slows a running job with the field feed, such as "waits 40% of the time for the loader".
+	FeedLimit     string `protobuf:"bytes,38,opt,name=feed_limit,json=feedLimit,proto3" json:"feed_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1772,6 +1783,13 @@ func (x *Job) GetArchived() bool {
 func (x *Job) GetReference() string {
 	if x != nil {
 		return x.Reference
+	}
+	return ""
+}
+
+func (x *Job) GetFeedLimit() string {
+	if x != nil {
+		return x.FeedLimit
 	}
 	return ""
 }
@@ -2111,7 +2129,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\x94\x04\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xaa\x04\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2128,7 +2146,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"attach_key\x18\x1f \x01(\tR\tattachKey\x12)\n" +
 	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12%\n" +
-	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x1a>\n" +
+	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12\x14\n" +
+	"\x05feeds\x18! \x01(\bR\x05feeds\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
@@ -2200,7 +2219,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xb1\v\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xd0\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -2246,7 +2265,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\bbaseline\x18\" \x03(\v2\x1e.lockstep.v1.Job.BaselineEntryR\bbaseline\x12\x16\n" +
 	"\x06labels\x18# \x03(\tR\x06labels\x12\x1a\n" +
 	"\barchived\x18$ \x01(\bR\barchived\x12\x1c\n" +
-	"\treference\x18% \x01(\tR\treference\x1a8\n" +
+	"\treference\x18% \x01(\tR\treference\x12\x1d\n" +
+	"\n" +
+	"feed_limit\x18& \x01(\tR\tfeedLimit\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -27,7 +27,10 @@ type PollEpochRequest struct {
 	// The number of epochs on which the caller has decided.
 	Decided int32 `protobuf:"varint,2,opt,name=decided,proto3" json:"decided,omitempty"`
 	// The job is to end after the last of them.
-	Stop          bool `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"`
+	Stop bool `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"`
+	// True while the caller decides on an epoch, false if it wants the next one. If it is not set, as by
+	// release 0.7, a caller that repeats its call at once wants the next one.
+	Busy          *bool `protobuf:"varint,4,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -79,6 +82,13 @@ func (x *PollEpochRequest) GetDecided() int32 {
 func (x *PollEpochRequest) GetStop() bool {
 	if x != nil {
 		return x.Stop
+	}
+	return false
+}
+
+func (x *PollEpochRequest) GetBusy() bool {
+	if x != nil && x.Busy != nil {
+		return *x.Busy
 	}
 	return false
 }
@@ -185,11 +195,13 @@ var File_lockstep_v1_supervision_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_supervision_proto_rawDesc = "" +
 	"\n" +
-	"\x1dlockstep/v1/supervision.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/peer.proto\x1a\x17lockstep/v1/types.proto\"W\n" +
+	"\x1dlockstep/v1/supervision.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/peer.proto\x1a\x17lockstep/v1/types.proto\"y\n" +
 	"\x10PollEpochRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\adecided\x18\x02 \x01(\x05R\adecided\x12\x12\n" +
-	"\x04stop\x18\x03 \x01(\bR\x04stop\"C\n" +
+	"\x04stop\x18\x03 \x01(\bR\x04stop\x12\x17\n" +
+	"\x04busy\x18\x04 \x01(\bH\x00R\x04busy\x88\x01\x01B\a\n" +
+	"\x05_busy\"C\n" +
 	"\x11PollEpochResponse\x12.\n" +
 	"\x05epoch\x18\x01 \x01(\v2\x18.lockstep.v1.EpochResultR\x05epoch\"B\n" +
 	"\x13EpochWeightsRequest\x12\x15\n" +
@@ -239,6 +251,7 @@ func file_lockstep_v1_supervision_proto_init() {
 	}
 	file_lockstep_v1_peer_proto_init()
 	file_lockstep_v1_types_proto_init()
+	file_lockstep_v1_supervision_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -32,7 +32,7 @@ const (
 type SupervisionClient interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
 	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
-	// otherwise at once. A job that waits may be suspended; a decision or a call repeated at once wakes it.
+	// otherwise at once. A job that waits may be suspended; a call that is not busy wakes it.
 	Poll(ctx context.Context, in *PollEpochRequest, opts ...grpc.CallOption) (*PollEpochResponse, error)
 	// Weights sends the trained parameters and the buffers after the epoch that waits, as safetensors.
 	// After ABORTED, poll again.
@@ -85,7 +85,7 @@ type Supervision_WeightsClient = grpc.ServerStreamingClient[StateChunk]
 type SupervisionServer interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
 	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
-	// otherwise at once. A job that waits may be suspended; a decision or a call repeated at once wakes it.
+	// otherwise at once. A job that waits may be suspended; a call that is not busy wakes it.
 	Poll(context.Context, *PollEpochRequest) (*PollEpochResponse, error)
 	// Weights sends the trained parameters and the buffers after the epoch that waits, as safetensors.
 	// After ABORTED, poll again.

@@ -12,7 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -87,7 +86,7 @@ func EpochLine(e *pb.EpochResult, epochs int32, width int) string {
 // status returns a line with the fraction of the steps that are done, loss, metrics, speed and
 // time left. On a terminal, whose width is not 0, a bar fills the rest of the line.
 func (p *progress) status(j *pb.Job, now time.Time, width int) string {
-	total, step, share := runner.TotalSteps(p.reader, j), p.position(j), 0.0
+	total, step, share := p.specs.TotalSteps(j), p.position(j), 0.0
 	epoch := cmp.Or(p.point.GetCursor(), j.GetCursor()).GetEpoch()
 	parts := weighing(2, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
 	if runner.RefitSteps(j) > 0 {
@@ -108,6 +107,9 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 		parts = append(parts, always(display.Throughput(rate)+" records/s")...)
 	}
 	parts = append(parts, p.timeLeft(j, now, total)...)
+	if limit := j.GetFeedLimit(); limit != "" {
+		parts = append(parts, weighing(2, limit)...)
+	}
 	if width == 0 || total == 0 {
 		return fit(width, parts)
 	}
@@ -122,7 +124,7 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 // timeLeft returns the estimate of the time until a job has done its total steps, if there is one yet.
 func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 	step, end, label := p.position(j), float64(total), "ETA "
-	if slow := float64(uncachedSteps(p.reader, j)); slow > 0 && step <= slow && slow < end { // the later steps cannot be told from these
+	if slow := float64(uncachedSteps(p.specs.Spec(j), j)); slow > 0 && step <= slow && slow < end { // the later steps cannot be told from these
 		end, label = slow, "epoch ETA "
 	}
 	done := step - p.first.step
@@ -168,7 +170,7 @@ func EpochsDone(j *pb.Job) string {
 	if !running(j) {
 		return text
 	}
-	if total := runner.TotalSteps(job.Reader{}, j); total > 0 {
+	if total := new(runner.SpecCache).TotalSteps(j); total > 0 {
 		text += " (" + display.Percent(min((float64(runner.FinishedSteps(j))+j.GetStepFraction())/float64(total), 1)) + ")"
 	}
 	return text
@@ -178,7 +180,7 @@ func EpochsDone(j *pb.Job) string {
 func ProgressText(j *pb.Job) string {
 	text := fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())
 	if n := runner.RefitSteps(j); n > 0 && j.GetCursor().GetEpoch() < j.GetEpochs() {
-		text = fmt.Sprintf("refit, step %d of %d", max(runner.FinishedSteps(j)-runner.TotalSteps(job.Reader{}, j)+n, 0), n)
+		text = fmt.Sprintf("refit, step %d of %d", max(runner.FinishedSteps(j)-new(runner.SpecCache).TotalSteps(j)+n, 0), n)
 	}
 	if running(j) && j.GetStepFraction() > 0 {
 		text += " and " + display.Percent(j.GetStepFraction()) + " of the next"

@@ -22,10 +22,10 @@ import (
 // redrawn. Otherwise, a plain line appears every few seconds. Epochs and changes of state or
 // members get lines that stay.
 type progress struct {
-	reader job.Reader
-	out    io.Writer
-	width  func() int // columns of the terminal; 0 if out is not a terminal
-	now    func() time.Time
+	specs runner.SpecCache
+	out   io.Writer
+	width func() int // columns of the terminal; 0 if out is not a terminal
+	now   func() time.Time
 
 	state      pb.JobState
 	generation uint64
@@ -49,7 +49,7 @@ type sample struct {
 
 // NewProgress returns a Progress that prints to out. Call Close after the last update.
 func NewProgress(r job.Reader, out io.Writer) *progress {
-	return &progress{reader: r, out: out, width: func() int { return display.TerminalWidth(out) }, now: time.Now}
+	return &progress{specs: runner.SpecCache{Reader: r}, out: out, width: func() int { return display.TerminalWidth(out) }, now: time.Now}
 }
 
 // Update prints what is new. j is the current job, points are the new ones.
@@ -135,7 +135,7 @@ func (p *progress) draw(j *pb.Job) {
 		return
 	}
 	p.drawn = now
-	step, slow := p.position(j), float64(uncachedSteps(p.reader, j))
+	step, slow := p.position(j), float64(uncachedSteps(p.specs.Spec(j), j))
 	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
 		p.first = sample{now, step}
 	}
@@ -171,9 +171,8 @@ func (p *progress) Close() {
 
 // uncachedSteps returns the number of steps in which a job fills its feature cache, or 0 if it has none.
 // They take many times as long as later ones.
-func uncachedSteps(r job.Reader, j *pb.Job) int64 {
-	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
-	if err != nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 || spec.Data.Refit ||
+func uncachedSteps(spec *job.Spec, j *pb.Job) int64 {
+	if spec == nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 || spec.Data.Refit ||
 		!slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Frozen }) {
 		return 0
 	}

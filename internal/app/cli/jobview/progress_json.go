@@ -26,6 +26,7 @@ type barState struct {
 func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
 	var point *pb.StepPoint
 	var printed time.Time
+	specs := runner.SpecCache{Reader: r}
 	return func(j *pb.Job, points []*pb.StepPoint) {
 		if n := len(points); n > 0 {
 			point = points[n-1]
@@ -34,7 +35,7 @@ func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
 			return
 		}
 		printed = time.Now()
-		s := barState{Steps: runner.TotalSteps(r, j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
+		s := barState{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
 		s.Step = max(float64(point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
 		switch {
 		case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED: // it may have stopped early
@@ -42,6 +43,9 @@ func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
 			s.Step = float64(s.Steps)
 		case running(j) && point != nil:
 			s.Doing = fmt.Sprintf("epoch %d/%d, loss %s", min(point.GetCursor().GetEpoch()+1, j.GetEpochs()), j.GetEpochs(), display.Number(point.GetLoss()))
+			if limit := j.GetFeedLimit(); limit != "" {
+				s.Doing += ", " + limit
+			}
 		}
 		_ = display.JSONLine(out, map[string]barState{"progress": s}) // if the reader is gone, standard input ends too
 	}

@@ -1,7 +1,6 @@
 package traincmd
 
 import (
-	"bufio"
 	"context"
 	"io"
 	"os/signal"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -25,6 +25,7 @@ import (
 // the job when standard input ends, as it does if the parent process dies.
 //
 // With epochFile they print {"epoch": …} after each epoch, and the job waits for the line "continue" or "stop".
+// For a job with the field feed they print {"feed": feed.Request}, and read batches as feed.Feeder.ReadFrames does.
 type attachment struct {
 	attached    bool
 	categorical []string
@@ -51,15 +52,18 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	signal.Ignore(syscall.SIGPIPE) // there is a checkpoint to save after the parent has died
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
+	t.Feeder = feed.New(func(r feed.Request) {
+		_ = display.JSONLine(cmd.OutOrStdout(), map[string]feed.Request{"feed": r}) // if the reader is gone, standard input ends too
+	}, cmd.ErrOrStderr())
 	lines := make(chan string, 1)
 	go func() { // a read cannot be interrupted, so this may end only with the process
 		defer cancel()
-		for in := bufio.NewScanner(cmd.InOrStdin()); in.Scan(); {
+		t.Feeder.ReadFrames(cmd.InOrStdin(), func(line string) {
 			select {
-			case lines <- in.Text():
+			case lines <- line:
 			default: // it answers nothing
 			}
-		}
+		})
 	}()
 	if t.parent.epochFile != "" {
 		t.Supervisor = &training.Supervisor{File: t.parent.epochFile, Decide: askParent(cmd.OutOrStdout(), lines)}

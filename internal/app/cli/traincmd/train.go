@@ -161,7 +161,9 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 		}
 		return err
 	}
-	if r.HeldOut = cmp.Or(scored, t.heldOut()); r.HeldOut != nil {
+	recorded := t.provenance()
+	r.BatchesSHA256 = recorded.BatchesSHA256
+	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
 	r.Series = t.measureSeries(ctx, spec, request.GetDataRoot())
@@ -205,23 +207,22 @@ func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root
 	return err
 }
 
-// heldOut returns what the trained model has learned from its held-out records, or nil.
-func (t *trainCommand) heldOut() *model.HeldOut {
+// provenance returns what the trained model records, without its long lists. It is zero if the file cannot be read.
+func (t *trainCommand) provenance() (p model.Provenance) {
 	f, err := os.Open(t.Out)
 	if err != nil { // it may be a pipe
-		return nil
+		return p
 	}
 	defer f.Close() // read only: nothing can be lost
-	var p model.Provenance
 	_, metadata, err := safetensors.ReadHead(f)
 	if err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil || p.HeldOut == nil {
-		return nil
+		return p
 	}
 	p.HeldOut.Series = nil // Result.Series has them
 	if scales := p.HeldOut.Anomalies; scales != nil {
 		scales.Sample = nil // thousands of numbers
 	}
-	return p.HeldOut
+	return p
 }
 
 // measureSeries measures the trained model of series on the test or else the validation records, if

@@ -221,7 +221,7 @@ func (o *outputs) collect() {
 		}
 	}
 	for l, files := range o.leases {
-		j, err := o.job(l.job)
+		j, err := o.job(strings.TrimPrefix(l.job, batchLease))
 		if time.Since(files.since) > leaseTime || err == nil && (refersTo(j, files.parts) || j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash) {
 			delete(o.leases, l)
 			continue

@@ -1,4 +1,4 @@
-// Package filestore owns the files that a coordinator stores: uploads, named datasets, shards, large job files, checkpoints and models.
+// Package filestore owns the files that a coordinator stores: uploads, named datasets, shards, fed batches, large job files, checkpoints and models.
 // It reserves room for them, commits, replicates, opens and collects them, and knows what a backup needs.
 //
 // # Invariants

@@ -7,6 +7,7 @@
 //	encode.go   checks the values of a record, and stores them
 //	records.go  a pass over the records of a split
 //	summary.go  the range and the mean of each array
+//	fed.go      records of the batches that a client feeds
 //	values.go   records that are Go values
 //
 // A pass holds one record and a read buffer per array, so files may exceed the memory. An array in Fortran order

@@ -179,17 +179,25 @@ func (a *archive) addSafetensors(f *datafile.File, r io.ReaderAt, size int64) er
 		return f.Unreadable(err)
 	}
 	for _, t := range entries {
-		x := &array{Header: tensorTypes[t.DType], name: t.Name, file: f, data: io.NewSectionReader(r, t.Offset, t.Size)}
-		for _, n := range t.Shape {
-			x.Shape = append(x.Shape, int64(n))
-		}
-		if a.arrays[t.Name] = x; x.Size == 0 {
-			x.err = fmt.Errorf("has the dtype %.40q, which is not supported; convert it to float32", t.DType)
-		} else {
-			x.err = x.measure(t.Size)
-		}
+		x := tensorArray(f, t)
+		x.data = io.NewSectionReader(r, t.Offset, t.Size)
+		a.arrays[t.Name] = x
 	}
 	return nil
+}
+
+// tensorArray describes a tensor, without its data.
+func tensorArray(f *datafile.File, t safetensors.Entry) *array {
+	x := &array{Header: tensorTypes[t.DType], name: t.Name, file: f}
+	for _, n := range t.Shape {
+		x.Shape = append(x.Shape, int64(n))
+	}
+	if x.Size == 0 {
+		x.err = fmt.Errorf("has the dtype %.40q, which is not supported; convert it to float32", t.DType)
+	} else {
+		x.err = x.measure(t.Size)
+	}
+	return x
 }
 
 // measure sets the number and the shape of the records, and compares them with the bytes of all elements.
@@ -199,7 +207,7 @@ func (x *array) measure(bytes int64) error {
 	}
 	x.records, x.count = x.Shape[0], 1
 	for _, n := range x.Shape[1:] {
-		if n == 0 || n > maxElements/int64(x.count) {
+		if n <= 0 || n > maxElements/int64(x.count) {
 			return fmt.Errorf("has the shape %s, but a record must have 1 to %d numbers; axis 0 must count the records", x.shapeText(), maxElements)
 		}
 		x.shape, x.count = append(x.shape, int(n)), x.count*int(n)

@@ -110,11 +110,7 @@ func (r *reader) read(record int64) ([]float64, error) {
 			slices.Reverse(element)
 		}
 	}
-	if r.isFloat() {
-		decodeFloats(r.values, r.raw, r.Kind, r.Size)
-	} else {
-		decodeIntegers(r.values, r.raw, r.Kind, r.Size)
-	}
+	r.decode(r.values, r.raw)
 	return r.values, nil
 }
 
@@ -137,6 +133,15 @@ func (r *reader) close() error {
 }
 
 func (x *array) isFloat() bool { return x.Kind == 'f' || x.Kind == bfloat }
+
+// decode converts little-endian elements.
+func (x *array) decode(dst []float64, raw []byte) {
+	if x.isFloat() {
+		decodeFloats(dst, raw, x.Kind, x.Size)
+	} else {
+		decodeIntegers(dst, raw, x.Kind, x.Size)
+	}
+}
 
 func decodeFloats(dst []float64, raw []byte, kind byte, size int) {
 	le := binary.LittleEndian

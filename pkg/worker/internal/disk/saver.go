@@ -109,6 +109,19 @@ func (s *Saver) Wait(ctx context.Context) error {
 	return nil
 }
 
+// Busy reports whether a checkpoint is being written.
+func (s *Saver) Busy() bool { return len(s.idle) == 0 }
+
+// Forget makes the next Start write its state even if that is on the disk. It does nothing during a write.
+func (s *Saver) Forget() {
+	select {
+	case <-s.idle:
+		s.at = nil
+		s.idle <- struct{}{}
+	default:
+	}
+}
+
 // Close waits for the current write. The saver cannot be used after it.
 func (s *Saver) Close() { <-s.idle }
 

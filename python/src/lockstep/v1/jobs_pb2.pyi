@@ -103,7 +103,7 @@ class GetResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ["archived", "baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "owner", "parameters", "priority", "reason", "records", "records_per_second", "reference", "repeated_steps", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
+    __slots__ = ["archived", "baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "feed_limit", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "owner", "parameters", "priority", "reason", "records", "records_per_second", "reference", "repeated_steps", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
     class BaselineEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -125,6 +125,7 @@ class Job(_message.Message):
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
     EPOCHS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    FEED_LIMIT_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -162,6 +163,7 @@ class Job(_message.Message):
     ended_at: _timestamp_pb2.Timestamp
     epochs: int
     error: str
+    feed_limit: str
     generation: int
     history: _containers.RepeatedCompositeFieldContainer[_types_pb2.EpochResult]
     id: str
@@ -192,7 +194,7 @@ class Job(_message.Message):
     weights_sha256: str
     workers_max: int
     workers_min: int
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ..., reference: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ..., reference: _Optional[str] = ..., feed_limit: _Optional[str] = ...) -> None: ...
 
 class ListRequest(_message.Message):
     __slots__ = ["after", "paged", "recent", "without_spec"]
@@ -277,7 +279,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attach_key", "data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "resume_cancelled", "supervised", "upload", "validate_only", "with_optimizer"]
+    __slots__ = ["attach_key", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "resume_cancelled", "supervised", "upload", "validate_only", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -287,6 +289,7 @@ class SubmitRequest(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTACH_KEY_FIELD_NUMBER: _ClassVar[int]
     DATA_ROOT_FIELD_NUMBER: _ClassVar[int]
+    FEEDS_FIELD_NUMBER: _ClassVar[int]
     FILE_DIGESTS_FIELD_NUMBER: _ClassVar[int]
     FILE_NAME_FIELD_NUMBER: _ClassVar[int]
     JOB_YAML_FIELD_NUMBER: _ClassVar[int]
@@ -299,6 +302,7 @@ class SubmitRequest(_message.Message):
     WITH_OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
     attach_key: str
     data_root: str
+    feeds: bool
     file_digests: _containers.ScalarMap[str, str]
     file_name: str
     job_yaml: bytes
@@ -309,7 +313,7 @@ class SubmitRequest(_message.Message):
     upload: _files_pb2.Upload
     validate_only: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "job_id", "notes", "reference"]

@@ -1,0 +1,41 @@
+package feed
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
+)
+
+// ReadFrames reads the output of a loader's process until it ends. A batch is the line "batch STEP BYTES", followed
+// by a safetensors file of that size. Other lines go to the function other.
+func (f *Feeder) ReadFrames(from io.Reader, other func(line string)) {
+	in := bufio.NewReader(from)
+	var file bytes.Buffer
+	for {
+		line, err := in.ReadString('\n')
+		if err != nil {
+			return
+		}
+		if !strings.HasPrefix(line, "batch ") {
+			other(strings.TrimSpace(line))
+			continue
+		}
+
+		var step, size int64
+		if _, err := fmt.Sscanf(line, "batch %d %d\n", &step, &size); err != nil || step < 0 || size < 0 || size > batchfile.MaxBytes {
+			f.Fail(fmt.Errorf("the line %.60q does not announce a batch of at most %d GiB", line, batchfile.MaxBytes>>30))
+			_, _ = io.Copy(io.Discard, in) // the loader must not block
+			return
+		}
+
+		file.Reset()
+		if _, err := io.CopyN(&file, in, size); err != nil {
+			return
+		}
+		f.Put(step, file.Bytes())
+	}
+}

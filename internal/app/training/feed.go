@@ -1,0 +1,52 @@
+package training
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// awaitFunc follows a job until it ends.
+type awaitFunc func(context.Context) (*pb.Job, error)
+
+// feeding returns await with the feeder beside it, if the job has one.
+func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awaitFunc) awaitFunc {
+	if spec.FeedSteps == 0 {
+		return await
+	}
+
+	return func(ctx context.Context) (*pb.Job, error) {
+		j, err := await.with(ctx, "the loader of job "+id, func(ctx context.Context) error { return t.Feeder.Run(ctx, c, id, spec) })
+		if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor == nil {
+			return j, usererr.Hint(err, "once the cluster is back, the same call attaches to "+id+", with its loader")
+		}
+		return j, err
+	}
+}
+
+// with runs a service of the client beside await. If that fails, the context of await ends with the cause errCallback.
+func (await awaitFunc) with(ctx context.Context, name string, serve func(context.Context) error) (*pb.Job, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	failure := make(chan error, 1)
+	go func() {
+		defer close(failure)
+		err := serve(ctx)
+		if ctx.Err() == nil {
+			failure <- err
+			cancel(errCallback)
+		}
+	}()
+
+	j, err := await(ctx)
+	cancel(nil)
+	if err := <-failure; err != nil {
+		return j, fmt.Errorf("%s: %w", name, err)
+	}
+	return j, err
+}

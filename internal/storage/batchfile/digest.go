@@ -1,0 +1,44 @@
+package batchfile
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+)
+
+// Digest is a SHA-256. The zero Digest means none.
+type Digest [sha256.Size]byte
+
+// String returns the digest in hex, or "" for none.
+func (d Digest) String() string {
+	if d == (Digest{}) {
+		return ""
+	}
+	return hex.EncodeToString(d[:])
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (d Digest) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, d[:]), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (d *Digest) UnmarshalText(text []byte) error {
+	if len(text) != hex.EncodedLen(len(d)) {
+		return fmt.Errorf("%.70q is not a SHA-256", text)
+	}
+	_, err := hex.Decode(d[:], text)
+	return err
+}
+
+// Chain is the hash chain of the batches that a job has trained on.
+type Chain struct {
+	All  Digest `json:"all"`  // SHA-256 of the previous All and Last
+	Last Digest `json:"last"` // of the last batch alone
+}
+
+// Add extends the chain by a batch.
+func (c *Chain) Add(batch Digest) {
+	var both [2 * sha256.Size]byte
+	copy(both[:], c.All[:])
+	copy(both[sha256.Size:], batch[:])
+	c.All, c.Last = sha256.Sum256(both[:]), batch
+}

@@ -1,0 +1,62 @@
+package client
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// batchChunk is the number of bytes in one message of a shard.
+const batchChunk = 256 << 10
+
+// PollFeed returns which batches a job with the field feed takes now. It waits a moment if there are none.
+func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedResponse, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
+		wanted, err = pb.NewFeedClient(conn).Poll(ctx, &pb.PollFeedRequest{JobId: c.known.of(id)})
+		return false, err
+	})
+	return wanted, err
+}
+
+// AppendFeed offers such a job the batches from a step on; only PollFeed tells whether it has taken them. It
+// is for use within this module.
+func (c *Client) AppendFeed(ctx context.Context, id string, first int64, batches []batchfile.Batch) error {
+	head := &pb.AppendBatchesRequest{JobId: c.known.of(id), FirstStep: first, Steps: int64(len(batches)), File: &pb.FilePart{}}
+	messages := []*pb.AppendBatchesRequest{head}
+	hash := sha256.New()
+	for _, b := range batches {
+		hash.Write(b)
+		head.File.Size += int64(len(b))
+		head.LastSha256 = b.Digest().String()
+		for chunk := range slices.Chunk(b, batchChunk) {
+			messages = append(messages, &pb.AppendBatchesRequest{Data: chunk})
+		}
+	}
+	head.File.Sha256 = hash.Sum(nil)
+
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+
+		stream, err := pb.NewFeedClient(conn).Append(ctx)
+		for i := 0; err == nil && i < len(messages); i++ {
+			err = stream.Send(messages[i])
+		}
+		if err == nil || errors.Is(err, io.EOF) { // CloseAndRecv has the coordinator's error
+			_, err = stream.CloseAndRecv()
+		}
+		if status.Code(err) == codes.Aborted {
+			return false, nil
+		}
+		return false, err
+	})
+}

@@ -1,0 +1,95 @@
+package coordinator
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+const (
+	// feedPeriod is the least time over which the waits of a fed job are summed.
+	feedPeriod = 5 * time.Second
+	// notableWait is the fraction of the time from which users are told of them.
+	notableWait = 0.2
+)
+
+// liveFeed is what only the leader knows about the generation of a fed job.
+type liveFeed struct {
+	step  *int64    // that the ring has asked for last; nil before
+	since time.Time // when the period began; zero before the first batch
+	spent feedTimes // since then
+	limit string    // of the last period
+}
+
+// feedTimes sums how long a ring has waited for each cause, and how long its client has uploaded.
+type feedTimes struct {
+	client, checkpoint, read time.Duration
+	uploading                time.Duration
+}
+
+// limit says what has slowed the job in a period, or returns "".
+func (t feedTimes) limit(period time.Duration) string {
+	longest := max(t.client, t.checkpoint, t.read)
+	fraction := min(longest.Seconds()/period.Seconds(), 1)
+
+	cause := "the loader"
+	switch {
+	case fraction < notableWait:
+		return ""
+	case longest == t.checkpoint:
+		cause = "a checkpoint to make room for batches"
+	case longest == t.read:
+		cause = "the link from the coordinator"
+	case t.uploading > period*3/4:
+		cause = "the loader's link or the coordinators' disks"
+	}
+	return fmt.Sprintf("waits %.0f%% of the time for %s", 100*fraction, cause)
+}
+
+// withLive calls f with the lock and the live part of j, unless a later generation has replaced that.
+func (l *leader) withLive(j *cluster.Job, f func(*live)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.live[j.ID]; p == nil || p.generation <= j.Generation {
+		f(l.liveLocked(j))
+	}
+}
+
+// ringStep returns the step that the ring of a fed job has asked for last, or -1.
+func (l *leader) ringStep(j *cluster.Job) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.live[j.ID]; p != nil && p.generation == j.Generation && p.feed.step != nil {
+		return *p.feed.step
+	}
+	return -1
+}
+
+// countFeedWait records that a ring has waited for a batch since began, and before that for some reads.
+func (l *leader) countFeedWait(j *cluster.Job, began time.Time, full bool, read time.Duration) {
+	now := time.Now()
+	waited := now.Sub(began)
+
+	l.withLive(j, func(p *live) {
+		p.waited += waited
+		p.dirty = p.dirty || p.waited >= maxUncommittedWait
+
+		f := &p.feed
+		f.spent.read += read
+		if full {
+			f.spent.checkpoint += waited
+		} else {
+			f.spent.client += waited
+		}
+
+		switch period := now.Sub(f.since); {
+		case f.since.IsZero() && len(j.Feed.Shards) == 0: // a loader may take long to start
+		case f.since.IsZero():
+			f.since, f.spent = now, feedTimes{}
+		case period >= feedPeriod:
+			f.limit = f.spent.limit(period)
+			f.since, f.spent = now, feedTimes{}
+		}
+	})
+}

@@ -1,0 +1,37 @@
+package job
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+func feedFields() []nn.Field {
+	return []nn.Field{{Name: "steps_per_epoch", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1e9), Summary: "the number of batches in an epoch"}}
+}
+
+// checkFeed reports the fields that need training records before the job starts.
+func (d *decoder) checkFeed(s *Spec) {
+	if s.FeedSteps == 0 {
+		return
+	}
+	if _, ok := s.Data.Options.(*dataset.Arrays); !ok && s.Data.Options != nil {
+		d.fail("feed", "needs data of the format arrays")
+	}
+
+	for _, f := range []struct {
+		path string
+		used bool
+	}{
+		{"draws", s.Draws > 1}, {"shuffle", s.ShuffleInLane}, {"drop_last", s.DropLast}, {"augment", len(s.Augment) > 0},
+		{"local_steps", s.Net.LocalSteps != nil}, {"scale", s.Scale != nil}, {"calibrate", s.Calibrate}, {"data.refit", s.Data.Refit},
+	} {
+		if f.used {
+			d.fail(f.path, "cannot be used with feed, where a loader makes the batches while the job trains; remove one of them")
+		}
+	}
+	for i, f := range []dataset.Files{s.Data.Validation, s.Data.Test} {
+		if !f.IsZero() && f.Path == "" {
+			d.fail([]string{"data.validation", "data.test"}[i], "needs a file of its own, because with feed data.train is only a sample")
+		}
+	}
+}
