@@ -164,3 +164,6 @@ short outliers-lora "$chats" 'model: {pretrained: wider-llama}' 'precision: mixe
 short outliers-full "$chats" 'model: {pretrained: wider-llama, mode: full}' 'precision: mixed'
 short start-optimizer "data: {$numbers, target: c1}" 'model: [{dense: {name: head}}]' 'loss: mse' 'optimizer: adam' \
 	'start: {weights: optimizer.safetensors, optimizer: true}'
+short unread-positions "data: {$idx}" 'loss: cross_entropy' 'optimizer: adam' 'precision: mixed' 'edition: 10' \
+	'model: [{conv2d: {filters: 128, kernel: 2, stride: 2}}, {reshape: [128, -1]}, transpose, {class_token: {name: x}}, {dense: {units: 128, name: q}},
+  {dense: {units: 128, from: x, name: k}}, {dot_product_attention: {heads: 2, from: [q, k, x]}}, {dense: 128}, gelu, {sequence_pool: first}, dense]'
