@@ -20,10 +20,10 @@ USAGE = 2  # the exit code of the program for bad input
 
 _FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
 _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
-_NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file)\b")
+_NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file|optimizer-file)\b")
 _NOTICE = re.compile(
     r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel|starting from the beginning"
-    r"|warning: the loader gives other batches)\b"
+    r"|warning: the loader gives other batches|.*precision.* makes the job)\b"
 )
 _PIPE_BYTES = 1 << 20  # Linux allows that many by default
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
@@ -77,7 +77,7 @@ def warnings_in(stderr: str) -> list[str]:
 def failure(code: int, message: str) -> Error:
     """Return the exception for an exit code."""
     if flag := _NEW_FLAG.search(message):
-        release = "0.7" if flag[1] == "epoch-file" else "0.5"
+        release = {"epoch-file": "0.7", "optimizer-file": "0.8"}.get(flag[1], "0.5")
         return Error(f"{find_program()} is older than this package, which needs lockstep {release} or newer; upgrade it")
     message = re.sub(r"(?<!`)--set [\w.]+=VALUE", r"`\g<0>`", message)  # as programs up to 0.7 write it
     if code != USAGE and "no coordinator answers: " in message:

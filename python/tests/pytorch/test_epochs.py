@@ -17,6 +17,7 @@ import lockstep.torch
 from lockstep.torch import _weights
 from lockstep.torch._epochs import Epoch, Epochs
 from lockstep.torch._recipe._schedule import Schedule
+from lockstep.torch._recipe._state import State
 
 
 class Script:
@@ -113,9 +114,11 @@ def test_interrupt_and_stop() -> None:
 def call(change: Callable[[Script], object], step: int = 3) -> None:
     script, file = Script(), Path("epoch.safetensors")
     tensors = {name: t for name, t in script.module.state_dict().items() if t.is_floating_point()}
+    tensors["optimizer.mean.4.bias"] = torch.zeros(1)
     _weights.write(file, {name: _weights.Part(_weights.Weight(name, t), t.shape) for name, t in tensors.items()})
     schedule = Schedule(script.optimizer, script.scheduler, steps=12, steps_per_epoch=3)
-    with Epochs(lambda _: change(script), script.module, None, schedule, lambda: script.x.sum().item(), script.data) as epochs:
+    state = State(script.optimizer, dict(script.module.named_parameters()), Path(), {})
+    with Epochs(lambda _: change(script), script.module, None, schedule, state, lambda: script.x.sum().item(), script.data) as epochs:
         assert epochs.supervisor
         epochs.supervisor(1, step, {}, file)
 
@@ -127,6 +130,7 @@ def call(change: Callable[[Script], object], step: int = 3) -> None:
         (lambda s: s.module[4].requires_grad_(False), "changed 4.weight"),
         (lambda s: s.module(s.x), r"module.eval\(\)"),
         (lambda s: s.optimizer.param_groups[1].update(lr=1), "changed the optimizer"),
+        (lambda s: s.optimizer.state.clear(), "changed the optimizer's state"),
     ],
 )
 def test_changes_are_errors(change: Callable[[Script], object], message: str) -> None:

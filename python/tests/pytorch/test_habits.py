@@ -111,8 +111,7 @@ def test_part_of_an_epoch_and_a_second_call() -> None:
     call["scheduler"] = lr.StepLR(call["optimizer"], 1)
     lockstep.torch.fit(**call, workers=1)
     assert call["scheduler"].last_epoch == 0
-    with pytest.warns(UserWarning, match="state from the last fit"):
-        lockstep.torch.save("job", **call)
+    assert '"optimizer": true' in lockstep.torch.save("job", **call).read_text()
 
 
 def test_settings_that_bypass_the_recipe() -> None:
@@ -136,7 +135,7 @@ def test_method_that_sets_the_rate_itself() -> None:
             return 0.5**step
 
     optimizer = torch.optim.SGD(nn.Linear(1, 1).parameters(), 1)
-    Schedule(optimizer, lr.LambdaLR(optimizer, Trainer().adjust), steps=3).finish(3)
+    Schedule(optimizer, lr.LambdaLR(optimizer, Trainer().adjust), steps=3).advance(3)
 
 
 def test_padding_of_validation_data() -> None:

@@ -96,7 +96,7 @@ class Counting(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         self.count += 1
-        return x
+        return x * (self.count < 1000)
 
 
 @pytest.mark.parametrize(

@@ -88,7 +88,7 @@ def test_a_function_that_reads_results() -> None:
     schedule = Schedule(scheduler.optimizer, scheduler, steps=3)
     factor[0] = 0.5
     with pytest.warns(Warning, match="other rates"):
-        schedule.finish(3)
+        schedule.advance(3)
 
 
 def test_wrappers() -> None:

@@ -1,4 +1,4 @@
-"""Calls the user's function after each epoch, with the weights of that epoch in the module."""
+"""Calls the user's function after each epoch, with the module, the optimizer and the scheduler as that epoch has left them."""
 
 import inspect
 import math
@@ -16,6 +16,7 @@ from lockstep.torch._capture._modes import in_modes, modes_of
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._recipe._schedule import Schedule, settings_of
+from lockstep.torch._recipe._state import State
 from lockstep.torch._weights import File, named_tensors
 
 _ROUNDING = 2e-6  # of a loss
@@ -45,26 +46,39 @@ Callback = Callable[[Epoch], object]
 
 class Epochs:
     """Lends the module to a callback, which may be None. After the with block, the module has its first weights again.
+    After an exception, the optimizer and the scheduler have their first states too.
 
     probe returns the loss of some fixed records, which the callback must not change. data are the user's training data.
     """
 
     def __init__(
-        self, callback: Callback | None, module: nn.Module, loss: object, schedule: Schedule, probe: Callable[[], float], data: object
+        self,
+        callback: Callback | None,
+        module: nn.Module,
+        loss: object,
+        schedule: Schedule,
+        state: State,
+        probe: Callable[[], float],
+        data: object,
     ) -> None:
+        self._state = state
         self._probe, self._data = probe, data
         self._callback, self._module, self._loss, self._schedule = callback, module, loss, schedule
         self._tensors = named_tensors(module, loss)
         self._first: dict[str, Tensor] = {}  # of the tensors that were overwritten
         self.supervisor: Supervisor | None = None
         if callback is not None:
-            _check(callback)
+            check_callback(callback)
             self.supervisor = self._call
 
     def __enter__(self) -> "Epochs":  # noqa: PYI034 - typing.Self needs Python 3.11
         return self
 
-    def __exit__(self, *exception: object) -> None:
+    def __exit__(self, exception: object, *_: object) -> None:
+        if exception:
+            self._schedule.rewind()
+            self._state.rewind()
+
         while self._first:
             name, value = self._first.popitem()
             if self._tensors[name].shape == value.shape:
@@ -72,7 +86,11 @@ class Epochs:
 
     def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path) -> bool:
         assert self._callback is not None
-        self._load(weights)
+        file = File(weights)
+        self._load(file, step)
+        self._state.load(file, step)
+        self._schedule.advance(step)
+
         epoch = Epoch(number, step, metrics, self._schedule.rates(step))
         loss, modes, recipe, attributes = self._probe(), modes_of(self._module), self._recipe(), self._attributes()
         with in_modes(modes):
@@ -101,16 +119,20 @@ class Epochs:
             warn("after on_epoch the loss fails or is NaN in PyTorch, so it cannot be checked for changes; the job keeps the first loss")
         return abs(after - before) > _ROUNDING * abs(before)
 
-    def _load(self, weights: Path) -> None:
+    def _load(self, file: File, step: int) -> None:
         if not self._first:
             self._first = {name: t.clone() for name, t in self._tensors.items() if name.endswith("num_batches_tracked")}
-        for name, value, _ in File(weights).joined(self._tensors):
+        for name, value, calls in file.joined(self._tensors):
             tensor = self._tensors[name].detach()
             if name not in self._first:
                 if isinstance(self._tensors[name], nn.Parameter) and tensor.equal(value):
                     continue  # a frozen model needs no copy
                 self._first[name] = tensor.clone()
             tensor.copy_(value)
+
+            counter = name.removesuffix("running_mean") + "num_batches_tracked"
+            if counter in self._first and not value.equal(self._first[name]):
+                self._tensors[counter].copy_(self._first[counter] + calls * step)
 
     def _recipe(self) -> dict[tuple[str, str], object]:
         """Return what a callback must not change, by its name and a remedy."""
@@ -120,6 +142,7 @@ class Epochs:
                 found[name, "change a copy, or call fit once for each stage"] = (tensor.requires_grad, checksum(tensor))
             elif name in self._first:
                 found[name, "call module.eval() before you evaluate"] = checksum(tensor)
+        found["the optimizer's state", "call fit once for each stage"] = sum(map(len, self._schedule.optimizer.state.values()))
         groups = [settings_of(group) for group in self._schedule.optimizer.param_groups]
         remedy = "pass an LRScheduler as scheduler=, such as a LambdaLR with your formula, and do not step it yourself"
         return found | {("the optimizer or its scheduler", remedy): (groups, getattr(self._schedule.scheduler, "last_epoch", None))}
@@ -148,7 +171,7 @@ class _Same:
         return isinstance(other, _Same) and self.value is other.value
 
 
-def _check(callback: Callback) -> None:
+def check_callback(callback: Callback) -> None:
     """Find a wrong signature before the first epoch is spent."""
     try:
         inspect.signature(callback).bind(None)

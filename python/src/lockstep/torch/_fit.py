@@ -16,20 +16,21 @@ from lockstep._scratch import scratch
 from lockstep._train import supervised
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
+from lockstep.torch._capture._wrappers import unwrapped
 from lockstep.torch._epochs import Callback, Epochs
 from lockstep.torch._feed._loader import Data
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._job import JOB_FILE, Job
-from lockstep.torch._recipe._optimizer import mark_used
-from lockstep.torch._training import SchedulerStep, StepFunction, Training
+from lockstep.torch._trainer import _loop
+from lockstep.torch._training import Precision, SchedulerStep, StepFunction, Training
 from lockstep.torch._weights import LOSS, File, named_tensors
 
 
 def fit(
-    module: nn.Module,
-    data: Data,
+    module: nn.Module | Any,
+    data: Data | None = None,
     *,
-    optimizer: optim.Optimizer,
+    optimizer: optim.Optimizer | None = None,
     loss: Loss | None = None,
     step: StepFunction | None = None,
     epochs: int | None = None,
@@ -42,6 +43,7 @@ def fit(
     clip_norm: float | None = None,
     test: Data | None = None,
     validation: Data | None = None,
+    precision: Precision | None = None,
     on_epoch: Callback | None = None,
     cluster: Client | str | None = None,
     overrides: Mapping[str, Any] | None = None,
@@ -56,8 +58,9 @@ def fit(
 
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
+            Or a Trainer of transformers or TRL, which brings data and recipe; fit then also takes resume_from_checkpoint.
         data: a DataLoader or another iterable of batches; or with batch_size, a Dataset.
-        optimizer: one of torch.optim. Only its settings are read.
+        optimizer: one of torch.optim. The job continues from its state, and leaves its own there.
         loss: a function of the module's output and the target, which is the last tensor of a batch.
         step: in place of loss, a function from a batch to its loss.
         epochs: passes over the data.
@@ -72,23 +75,33 @@ def fit(
         clip_norm: as max_norm of clip_grad_norm_.
         test: records on which the metrics are measured.
         validation: records that are evaluated after each epoch, for early stopping.
-        on_epoch: is called with an Epoch after each one, while the module has its weights.
+        precision: "mixed" computes wide layers in int8; by default if the step uses autocast, and otherwise "float32".
+        on_epoch: is called with an Epoch after each one, while module, optimizer and scheduler are as it has left them.
         cluster, overrides, out, progress, flags: as in lockstep.train, such as machines=8 or workers=2.
     """
     splits = {"train": data, "validation": validation, "test": test}
     recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size, draws
-    training, restore = Training(module, splits, *recipe, overrides or {}, flags, progress), snapshot(*splits.values())
+    if _loop.is_trainer(module):
+        if any(x is not None for x in (*splits.values(), *recipe)):
+            raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
+        options = {"precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
+        return _loop.train(module, fit, on_epoch, options | flags)
+    if data is None or optimizer is None:
+        raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
+
+    training, restore = Training(module, splits, *recipe, overrides or {}, flags, progress, precision), snapshot(*splits.values())
     try:
         with scratch() as folder:
             (job := Job(Path(folder), training)).write(local=cluster is None)
-            with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.sample_loss, data) as lent:
+            flags = flags | job.state.flags()
+            with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, data) as lent:
                 model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags, temporary=True)
+                job.state.finish(model._steps)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise
     _load(training.module, job.step.loss, model)
-    job.schedule.finish(model._steps)
-    mark_used(job.schedule.optimizer)
+    job.schedule.advance(model._steps)
     return model
 
 
@@ -110,6 +123,7 @@ def save(
     clip_norm: float | None = None,
     test: Data | None = None,
     validation: Data | None = None,
+    precision: Precision | None = None,
 ) -> Path:
     """Write the job that fit would train into a new folder, and return its job file for `lockstep train` or `lockstep submit`."""
     folder, splits = Path(folder), {"train": data, "validation": validation, "test": test}
@@ -118,7 +132,7 @@ def save(
     folder.mkdir(parents=True, exist_ok=True)
     try:
         recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size, draws
-        Job(folder, Training(module, splits, *recipe)).write()
+        Job(folder, Training(module, splits, *recipe, precision=precision)).write()
     except BaseException:
         shutil.rmtree(folder)
         raise
@@ -131,7 +145,7 @@ def load(module: nn.Module, model: Model | StrPath, *, loss: Loss | None = None)
     After step, loss is an nn.ParameterList of the optimizer's parameters that the module lacks.
     A tensor that does not fit the module raises an error before anything is changed.
     """
-    if missing := _load(module, loss, model):
+    if missing := _load(unwrapped(module), loss, model):
         warn(
             f"{len(missing)} parameters are not in the model and keep their values, such as {missing[0]}; the loss did not depend on them"
         )

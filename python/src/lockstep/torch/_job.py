@@ -33,6 +33,7 @@ from lockstep.torch._lower._network import Network
 from lockstep.torch._lower._operators import name_of
 from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
+from lockstep.torch._recipe._state import State
 from lockstep.torch._training import Training
 from lockstep.torch._upgrade import continues_old_job
 from lockstep.torch._weights import Weight
@@ -69,11 +70,12 @@ class Job:
         )
         scheduled = any(key.partition(".")[0] == "schedule" for key in training.changed())
         self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm)
+        self.state = State(optimizer, self._tensors, folder, training.changed())
 
     def write(self, *, local: bool = False) -> None:
         """local means that the job may continue a checkpoint on this machine."""
         training, data = self._training, self._data
-        with in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
+        with self.step.plainly(), in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             program = self._capture()
             seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
             self._fused = not (local and continues_old_job(self._name(), seed["seed"], training))
@@ -82,7 +84,8 @@ class Job:
             if network.mixes_records:
                 data.permute()
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
-            self._write(self._folder, data.arrays, network, seed | length | _batch(data.batch_size) | data.order, random=True)
+            precision = training.choose_precision(self.step.autocasts)
+            self._write(self._folder, data.arrays, network, seed | length | precision | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:
                     _overrides.compare(job, settings, self.step, self._sample, self._tensors, self._trained)
@@ -94,7 +97,7 @@ class Job:
     def sample_loss(self) -> float:
         """Return what the user's code now gives for the sample, after write; NaN if it fails, as on another device."""
         buffers = {name: x for name, x in self._tensors.items() if not isinstance(x, nn.Parameter)}
-        with suppress(Exception), in_modes(self._modes), restored(buffers):
+        with suppress(Exception), self.step.plainly(), in_modes(self._modes), restored(buffers):
             return seeded_loss(self.step, self._sample)
         return math.nan
 
@@ -224,7 +227,10 @@ class Job:
         fields = network.fields(random=random)
         data = {"format": "arrays"} | {split: split for split in splits} | fields.pop("data")
         job = {"name": self._name()} | job | {"data": data, "start": {"weights": "start.safetensors"}}
-        _weights.write(folder / job["start"]["weights"], network.parts)
+        state = self.state.parts(network.parameters) if folder == self._folder and self._fused else {}  # 0.7 began without it
+        if state:
+            job["start"]["optimizer"] = True
+        _weights.write(folder / job["start"]["weights"], network.parts | state)
         with (folder / JOB_FILE).open("w", encoding="utf-8") as file:
             for key, value in (job | self._optimizer.fields(network.parameters) | fields).items():
                 lines = [f"\n  - {json.dumps(x)}" for x in value] if key in ("model", "groups") else [f" {json.dumps(value)}"]

@@ -11,6 +11,7 @@ from torch._C import _disabled_torch_function_impl as disabled_torch_function
 from torch._C import _set_grad_enabled as set_grad_enabled
 from torch._decomp import decomposition_table
 from torch._ops import HigherOrderOperator, OpOverload
+from torch._subclasses import FakeTensor
 from torch.fx.experimental.symbolic_shapes import GuardOnDataDependentSymNode, free_unbacked_symbols
 from torch.nn.modules import transformer
 from torch.nn.modules.batchnorm import _BatchNorm as BatchNorm
@@ -21,6 +22,7 @@ from torch.utils._pytree import tree_flatten, tree_leaves, tree_map, tree_map_on
 __all__ = [  # the names that are only passed on
     "BatchNorm",
     "DisableTorchFunction",
+    "FakeTensor",
     "GuardOnDataDependentSymNode",
     "HigherOrderOperator",
     "InstanceNorm",
@@ -83,9 +85,19 @@ def has_hooks(x: Tensor | nn.Module | torch.optim.Optimizer) -> bool:
     return bool(x._optimizer_step_pre_hooks or x._optimizer_step_post_hooks)
 
 
-def is_compiled(module: nn.Module) -> bool:
-    """Report whether a module is the wrapper that torch.compile returns."""
-    return hasattr(module, "_orig_mod")
+def compiled_module(module: nn.Module) -> nn.Module | None:
+    """Return the module inside the wrapper that torch.compile returns, or None for any other."""
+    return vars(module).get("_modules", {}).get("_orig_mod")
+
+
+def is_enabled(context: torch.autocast) -> bool:
+    """Report whether a context would lower the precision."""
+    return bool(context._enabled)
+
+
+def is_traced(value: Any) -> bool:
+    """Report whether a value has a meaning only within a capture."""
+    return isinstance(value, FakeTensor | Symbolic)
 
 
 @contextmanager

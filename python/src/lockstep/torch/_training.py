@@ -5,16 +5,19 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from numbers import Integral
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
-from torch import nn, optim
+from torch import distributed, nn, optim
 
 from lockstep._errors import InvalidJob
 from lockstep._program import as_flags
+from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
+from lockstep.torch._capture._wrappers import unwrapped
 
 StepFunction = Callable[[Any], Any]
 SchedulerStep = Literal["batch", "epoch"]
+Precision = Literal["float32", "mixed", "int8"]
 
 
 @dataclass
@@ -37,6 +40,7 @@ class Training:
     overrides: Mapping[str, Any] = field(default_factory=dict)
     flags: Mapping[str, Any] = field(default_factory=dict)
     progress: bool | None = None
+    precision: Precision | None = None
 
     def __post_init__(self) -> None:
         self.splits = {name: data for name, data in self.splits.items() if data is not None or name == "train"}
@@ -56,7 +60,21 @@ class Training:
             raise TypeError("give epochs or steps, the length of the training")
         for name in ("epochs", "steps", "steps_per_epoch", "batch_size", "draws"):
             setattr(self, name, _count(name, getattr(self, name)))
+        if self.precision not in (None, *get_args(Precision)):
+            raise InvalidJob(f'precision: expected "float32", "mixed" or "int8", got {self.precision!r}')
         self._check_recipe()
+
+        self.module = unwrapped(self.module)
+        if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
+            warn("each process that calls fit trains a whole job of its own; start one process, and add cluster= for more machines")
+
+    def choose_precision(self, autocasts: bool) -> dict[str, Any]:
+        """Return the job's field precision, if it needs one. From now on it counts as an override, unless there is one."""
+        precision = self.precision or ("mixed" if autocasts else None)
+        if precision is None or "precision" in self.changed():
+            return {}
+        self.overrides = {"precision": precision, **self.overrides}
+        return {"precision": precision}
 
     def _check_recipe(self) -> None:
         """Refuse arguments with which a part of the recipe would get lost."""

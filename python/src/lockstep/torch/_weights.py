@@ -7,6 +7,7 @@ A tensor has its name in the state_dict. Where a layer needs it in another form,
     bn.running_mean*0.25     a term of a weighted sum, from one of several calls of a batch norm
 """
 
+import copy
 import hashlib
 import json
 import re
@@ -23,6 +24,7 @@ from lockstep._errors import Error
 CONSTANT = "constant:"  # begins the names of masks, index tables and other tensors that are not in the state_dict
 LOSS = "loss:"  # begins the names of the parameters of a loss
 
+_OPTIMIZER = "optimizer."  # begins the names of its state
 _SUFFIX = re.compile(r"(?P<name>.*?)(?:(?P<transposed>\.T)|\[(?P<start>\d+):(?P<end>\d+)\]|\*(?P<factor>[\d.e-]+))?")
 
 
@@ -119,11 +121,17 @@ class File:
             file.seek(self._start + start)
             return torch.frombuffer(bytearray(file.read(end - start)), dtype=torch.float32).view(self.entries[name]["shape"])
 
+    def below(self, prefix: str) -> "File":
+        """Return a view of the tensors whose names begin with a prefix, by the rest of their names."""
+        view = copy.copy(self)
+        view.entries = {name.removeprefix(prefix): entry for name, entry in self.entries.items() if name.startswith(prefix)}
+        return view
+
     def parts(self, tensors: Mapping[str, Tensor]) -> dict[str, list[str]]:
         """Return the names of the file by the tensor of which they are parts. All must fit."""
         found: dict[str, list[str]] = {}
         for name, entry in self.entries.items():
-            if name.startswith(CONSTANT) or (name.startswith(LOSS) and _parse(name)["name"] not in tensors):
+            if name.startswith(CONSTANT) or (name.startswith((LOSS, _OPTIMIZER)) and _parse(name)["name"] not in tensors):
                 continue
             owner = name if name in tensors else _parse(name)["name"]
             if owner not in tensors:

@@ -8,7 +8,7 @@ import os
 import traceback
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
+from functools import cached_property, partial
 from io import StringIO
 from itertools import islice, takewhile
 from pathlib import Path
@@ -26,10 +26,15 @@ from torch.overrides import TorchFunctionMode
 from lockstep._errors import InvalidJob
 from lockstep.torch._capture._calls import exportable, on_cpu
 from lockstep.torch._capture._fixed import Remedies, Repeat
+from lockstep.torch._capture._flow import Call, Source
+from lockstep.torch._capture._metrics import Metrics, accumulates, readable, reads_elements
+from lockstep.torch._capture._variables import reachable, without_traces
+from lockstep.torch._capture._wrappers import bypassed
 from lockstep.torch._private import (
     DisableTorchFunction,
     GuardOnDataDependentSymNode,
     in_custom_function,
+    is_traced,
     is_variable,
     set_grad_enabled,
     tree_leaves,
@@ -66,12 +71,32 @@ class Step(nn.Module):
         self.module, self.loss = module, loss
         self.remedies: Remedies | None = None  # during a capture
         self._names = {id(parameter): name for name, parameter in self.named_parameters()}
+        self.autocasts = False  # some call has asked for less precision
+
+    def roots(self) -> list[Any]:
+        """Return the objects of the user that a call starts from."""
+        return [getattr(self, "function", None) or self.loss, *list(self.modules())[1:]]
+
+    @cached_property
+    def metrics(self) -> Metrics:
+        function, *modules = self.roots()
+        helpers = [x for _, x in reachable(function) if inspect.isfunction(x)]
+        methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]
+        codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *methods) if hasattr(x, "__code__")]
+        files = [code.co_filename for code in codes if not code.co_filename.startswith((*_LIBRARIES, "<frozen"))]
+        return Metrics(Source(files, getattr(getattr(function, "func", function), "__code__", None)))
+
+    def plainly(self) -> contextlib.AbstractContextManager[None]:
+        """Return a context that switches off the script's wrappers."""
+        return bypassed(partial(setattr, self, "autocasts", True))
 
     def forward(self, *batch: Tensor) -> Tensor:
         # A capture replaces the parameters in their modules, but a function may hold the originals.
         present = dict(self.named_parameters(remove_duplicate=False))
-        mode = _Annotating(batch, self.remedies, {key: present[name] for key, name in self._names.items()})
+        mode = _Annotating(batch, self.remedies, self.metrics, {key: present[name] for key, name in self._names.items()})
         mode.buffers = {id(buffer) for buffer in self.buffers()}
+        mode.counters = {id(x) for name, x in self.named_buffers() if not x.dim() and not name.endswith("num_batches_tracked")}
+        self.metrics.begin(capturing=self.remedies is not None)
         with mode:
             loss = self._compute(batch, mode)
         mode.check_size()
@@ -132,20 +157,29 @@ def _loss_in(result: Any) -> Tensor:
 class _Annotating(TorchFunctionMode):
     """Attaches their Origin to the nodes of a graph that is being captured. torch.export itself keeps only lines of forward methods."""
 
-    def __init__(self, batch: Sequence[Tensor], remedies: Remedies | None, parameters: Mapping[int, Tensor]) -> None:
+    def __init__(self, batch: Sequence[Tensor], remedies: Remedies | None, metrics: Metrics, parameters: Mapping[int, Tensor]) -> None:
         super().__init__()
+        self._metrics = metrics
         self._sizes, self._remedies, self._parameters = [x.shape[0] for x in batch], remedies, parameters
         self.in_module, self._line, self._calls, self._pinning = False, "", 0, False
         self.buffers: set[int] = set()  # the ids of those of the step
+        self.counters: set[int] = set()  # of those that a metric may add to
 
     def __torch_function__(
         self, function: Callable[..., Any], _: object, args: tuple[Any, ...] = (), options: dict[str, Any] | None = None
     ) -> Any:
         function, args, options = on_cpu(function, args, options or {})
+        if accumulates(function) and self._outlasts(args[0]) and self._metrics.drops(_stack()):
+            return args[0]
         if self._remedies is None:
             if function is functional.batch_norm and options["training"] and args[1] is not None and id(args[1]) not in self.buffers:
                 raise InvalidJob("a batch norm outside the module updates its statistics; call eval() on a teacher, or add it to the module")
-            return function(*args, **options)
+            result = function(*args, **options)
+            if reads_elements(function):
+                self._metrics.record(_stack(), result)
+            return result
+        if reads_elements(function) and self._metrics.can_replay(_stack()):
+            return self._metrics.replay(_stack())
         if function is set_grad_enabled:  # unrecorded, because the nodes of such a block would lose their annotations
             with DisableTorchFunction():
                 return function(*args)
@@ -163,6 +197,10 @@ class _Annotating(TorchFunctionMode):
         if any(id(x) in self._parameters for x in tree_leaves((args, options))):
             args, options = tree_map_only(Tensor, lambda x: self._parameters.get(id(x), x), (args, options))
         return self._record(self._remedies, function, args, options)
+
+    def _outlasts(self, x: Tensor) -> bool:
+        """Report whether a tensor exists beyond the step, and is not the counter of a batch norm."""
+        return id(x) in self.counters or (self._remedies is not None and not is_traced(x))
 
     def _record(self, remedies: Remedies, function: Callable[..., Any], args: tuple[Any, ...], options: dict[str, Any]) -> Any:
         custom, pinned = in_custom_function(), self._pinning or self._calls in remedies.pins
@@ -210,9 +248,10 @@ def capture(step: Step, like: Sequence[Tensor], records: int, fixed: bool = Fals
         step.remedies = remedies
         remedies.callback(setattr, step, "remedies", None)
         while True:
-            with contextlib.suppress(Repeat):
+            with contextlib.suppress(Repeat), without_traces(*step.roots()), readable():
                 program = _export(step, [torch.empty(records, *x.shape[1:], dtype=x.dtype) for x in like])
                 program.graph_module.meta["one_size"] = remedies.replaces
+                step.metrics.report()
                 return program
 
 
@@ -231,16 +270,18 @@ def _export(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
     except GuardOnDataDependentSymNode as error:
         raise InvalidJob(f"the conversion of a tensor to bool or int (aten.item) {DEPENDS_ON_DATA}{_line_of(error)}") from None
     except Exception as error:
+        if step.metrics.stop_skewing():
+            raise Repeat from error
         raise InvalidJob(f"torch.export cannot capture the module: {_described(error)}") from error
 
 
 @contextlib.contextmanager
 def _quiet() -> Iterator[None]:
-    """Hide what torch.export prints about its internals."""
+    """Hide what torch.export prints about its internals, and the step about tensors without elements."""
     level = logging.root.manager.disable
     logging.disable(logging.ERROR)
     try:
-        with warnings.catch_warnings(), contextlib.redirect_stderr(StringIO()):
+        with warnings.catch_warnings(), contextlib.redirect_stderr(StringIO()), contextlib.redirect_stdout(StringIO()):
             warnings.simplefilter("ignore")
             yield
     finally:
@@ -278,6 +319,10 @@ def _users_frames(frames: Iterable[tuple[FrameType, int]]) -> Iterator[tuple[Fra
     for frame, number in takewhile(lambda entry: entry[0].f_code is not Step.forward.__code__, frames):
         if not frame.f_code.co_filename.startswith(_LIBRARIES):
             yield frame, number
+
+
+def _stack() -> tuple[Call, ...]:
+    return tuple((frame.f_code, number) for frame, number in _users_frames(traceback.walk_stack(inspect.currentframe())))
 
 
 def _line(frames: Iterable[tuple[FrameType, int]]) -> str:

@@ -4,10 +4,7 @@ import inspect
 import math
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
-from functools import partial
-from itertools import islice, pairwise
-from typing import Any
+from itertools import pairwise
 
 import torch
 from torch import Tensor, nn
@@ -15,11 +12,10 @@ from torch import Tensor, nn
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import HOOK, Step
+from lockstep.torch._capture._variables import reachable, references
 from lockstep.torch._compare._reference import forward, restored
 from lockstep.torch._feed._seeds import random_state
-from lockstep.torch._private import BatchNorm, InstanceNorm, has_hooks, is_compiled
-
-_DEPTH, _WIDTH = 4, 256  # bound the search for counters: references that it follows in a row, and from one object
+from lockstep.torch._private import BatchNorm, InstanceNorm, has_hooks
 
 
 def check_tensors(tensors: Mapping[str, Tensor]) -> None:
@@ -44,8 +40,6 @@ def check_tensors(tensors: Mapping[str, Tensor]) -> None:
 
 def check_modules(step: Step) -> None:
     for path, m in step.named_modules():
-        if isinstance(m, nn.parallel.DistributedDataParallel | nn.DataParallel) or is_compiled(m):
-            raise InvalidJob(f"{path} is a {type(m).__name__}; give the module that it wraps")
         if has_hooks(m):
             raise InvalidJob(f"{path} has {HOOK}")
         if isinstance(m, InstanceNorm) and m.track_running_stats:
@@ -67,31 +61,18 @@ def check_order(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tenso
         )
 
 
-def _references(x: Any, name: str) -> dict[str, Any]:
-    """Return the variables of a function, the items of a container or the attributes of an object, by their names."""
-    if inspect.isfunction(x):
-        with suppress(ValueError):  # a variable has no value yet
-            outer = inspect.getclosurevars(x)
-            return {**outer.nonlocals, **outer.globals, **vars(x)}
-    if isinstance(x, partial):
-        return {name: x.func, "args": x.args, **x.keywords}
-    if inspect.ismethod(x):
-        return {name: x.__func__, "self": x.__self__}
-    if isinstance(x, dict | list | tuple):
-        return {f"{name}[{key!r}]": item for key, item in islice(x.items() if isinstance(x, dict) else enumerate(x), _WIDTH)}
-    opaque = inspect.ismodule(x) or inspect.isclass(x)
-    return {} if opaque else {f"{name}.{key}": item for key, item in getattr(x, "__dict__", {}).items()}
-
-
 def _reachable_numbers(function: object) -> Iterator[tuple[str, str]]:
     """Yield the names and the values of the Python numbers that a function may read, and the lengths of its containers."""
-    level, seen = [("step", function)], set[int]()
-    for _ in range(_DEPTH):
-        new = {id(x): (name, x) for name, x in level if id(x) not in seen}
-        seen |= new.keys()
-        level = [entry for name, x in new.values() for entry in _references(x, name).items()]
-        yield from ((name, repr(x)) for name, x in level if isinstance(x, int | float))
-        yield from ((name, repr(len(x))) for name, x in level if isinstance(x, list | dict | set | deque))
+    for name, x in reachable(function):
+        if isinstance(x, int | float):
+            yield name, repr(x)
+        elif isinstance(x, list | dict | set | deque):
+            yield name, repr(len(x))
+
+
+def _identifier(path: str) -> str:
+    """Return a variable, or the last attribute of a path with its dot."""
+    return "".join(path.rpartition(".")[1:])
 
 
 def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
@@ -102,7 +83,7 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
         owners = [*step.named_modules(), ("loss" if function is step.loss else "step", getattr(function, "__self__", function))]
         found = [(f"{path}.{name}", x) for path, owner in owners for name, x in getattr(owner, "__dict__", {}).items()]
         if inspect.isfunction(function) and function is not step.loss:
-            found += _references(function, "step").items()
+            found += references(function, "step").items()
         return {name: repr(x) for name, x in found if isinstance(x, int | float)}
 
     def loss() -> str:
@@ -110,8 +91,9 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
             return repr(forward(step, batch).item())
 
     first, before, further, state, second = loss(), numbers(), set(_reachable_numbers(function)), random_state(), loss()
-    if changed := [name for name, value in numbers().items() if before.get(name) != value]:
-        raise InvalidJob(f"each call changes {changed[0]}, but workers run no Python, so it would keep one value; remove that")
+    changed = [name for name, value in numbers().items() if before.get(name) != value]
+    if read := [name for name in changed if step.metrics.source.names_reach_loss({_identifier(name)})]:
+        raise InvalidJob(f"each call changes {read[0]}, but workers run no Python, so it would keep one value; remove that")
     if state != random_state():
         raise InvalidJob("the module or the loss draws from random or numpy.random, which workers cannot do; use torch.rand")
     if first != second:
@@ -120,5 +102,6 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
             "keeps state, or draws other random numbers than those of torch.rand, randn, randint and bernoulli; "
             "workers can do neither"
         )
-    if moved := further.symmetric_difference(_reachable_numbers(function)):  # these may serve only for logging
-        warn(f"each call changes {min(moved)[0]}, but workers run no Python, so only the trial calls of fit do; in the job it keeps one value")
+    changed += [name for name, _ in further.symmetric_difference(_reachable_numbers(function))]
+    if changed:  # these may serve only for logging
+        warn(f"each call changes {min(changed)}, but workers run no Python, so only the trial calls of fit do; in the job it keeps one value")

@@ -33,7 +33,6 @@ _PER_GROUP = {"beta1", "beta2", "rho", "momentum", "epsilon"}  # by their names 
 _READ_ELSEWHERE = {"params", "lr", "initial_lr", "weight_decay"}
 _WITHOUT_EFFECT = {"foreach", "fused", "capturable", "differentiable", "param_names", "name"}
 _MUST_BE_OFF = {"amsgrad", "maximize", "dampening"}
-_USED = "_lockstep_used"  # an attribute of an optimizer
 _PLAIN = {"lr_factor": 1.0, "decay_factor": 1.0}
 
 
@@ -95,11 +94,6 @@ class Optimizer:
         return fields | self._schedules.get(None, {}) | ({"groups": groups} if groups else {})
 
 
-def mark_used(optimizer: optim.Optimizer) -> None:
-    """Remember that the optimizer would now have state, had PyTorch trained."""
-    setattr(optimizer, _USED, type(optimizer) is not optim.SGD or any(group["momentum"] for group in optimizer.param_groups))
-
-
 def check_optimizer(optimizer: optim.Optimizer, tensors: Mapping[str, Tensor]) -> None:
     if type(optimizer) not in _OPTIMIZERS:
         raise InvalidJob(
@@ -113,10 +107,6 @@ def check_optimizer(optimizer: optim.Optimizer, tensors: Mapping[str, Tensor]) -
         raise InvalidJob(
             "optimizer: it has a tensor that is not a parameter of the module or of the loss; create it from module.parameters()"
         )
-    if any(state.get("step", 1) for state in optimizer.state.values()):  # Adagrad has state before its first step
-        warn("the optimizer has state from earlier steps, such as momentum, but the job starts without it")
-    elif getattr(optimizer, _USED, False):
-        warn("the job starts without the optimizer's state from the last fit, such as momentum; one fit with on_epoch keeps it")
 
 
 def _clipping(norm: object) -> dict[str, float]:

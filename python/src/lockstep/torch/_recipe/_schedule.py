@@ -20,7 +20,7 @@ _PLATEAU = 'remove it, pass validation=, and add overrides={"schedule": {"platea
 
 
 class Schedule:
-    """The learning rate and the momentum of every parameter group in every step. Only finish changes the user's objects.
+    """The learning rate and the momentum of every parameter group in every step. Only advance changes the user's objects.
 
     Args:
         scheduler: may be None.
@@ -41,6 +41,8 @@ class Schedule:
     ) -> None:
         self.optimizer, self.scheduler = plain_optimizer(optimizer), _unwrapped(scheduler, "scheduler")
         self.steps, self._every = steps, 1
+        self._calls = 0  # of the user's scheduler
+        self._first: list[tuple[dict[str, Any], dict[str, Any]]] = []  # what those change, each with a copy
         if scheduler is None:
             if interval is not None:
                 raise TypeError("scheduler_step: there is no scheduler; pass it as scheduler=")
@@ -49,6 +51,7 @@ class Schedule:
         if _interval(self.scheduler, interval, steps, steps_per_epoch) == "epoch":
             self._every = steps_per_epoch
         self._values = _record(self.scheduler, self.optimizer, -(-steps // self._every))  # (calls, groups, 2)
+        self._first = [(x, _copied(x)) for x in (*self.optimizer.param_groups, *_attributes(self.scheduler))]
         if lengths := _lengths(self.scheduler) - {None, len(self._values)}:
             warn(
                 f"scheduler: it is made for {lengths.pop()} steps, but the job steps it {len(self._values)} times; "
@@ -66,22 +69,47 @@ class Schedule:
             return [float(group["lr"]) for group in self.optimizer.param_groups]
         return [float(rate) for rate in self._values[(min(step, self.steps) - 1) // self._every, :, 0]]
 
-    def finish(self, steps: int) -> None:
-        """Advance the user's scheduler as a loop of that many steps would have."""
+    def advance(self, steps: int) -> None:
+        """Bring the user's scheduler to where a loop would have it after that many steps of the job."""
         if self.scheduler is None:
             return
-        calls, groups = min(steps, self.steps) // self._every, self.optimizer.param_groups
-        rates = np.empty((calls, len(groups)))
+
+        first, last = self._calls, min(steps, self.steps) // self._every
+        groups = self.optimizer.param_groups
+        rates = np.empty((max(last - first, 0), len(groups)))
         try:
             with _without_optimizer_steps():
-                for call in range(calls):
-                    rates[call] = [float(group["lr"]) for group in groups]
+                for row in rates:
+                    row[:] = [float(group["lr"]) for group in groups]
                     self.scheduler.step()
+                    self._calls += 1
         except Exception as error:  # noqa: BLE001 - the trained model must not be lost
             warn(f"scheduler: the model is trained, but the scheduler could not be advanced: {error!r}")
             return
-        if not np.allclose(rates, self._values[:calls, :, 0], rtol=1e-6, atol=0):
+
+        if not np.allclose(rates, self._values[first:last, :, 0], rtol=1e-6, atol=0):
             warn("scheduler: it now gives other rates than the job has used, which were recorded before training; let it depend only on the step")
+
+    def rewind(self) -> None:
+        """Undo advance."""
+        self._calls = 0
+        for attributes, first in self._first:
+            attributes.clear()
+            attributes.update(_copied(first))
+
+
+def _attributes(scheduler: Any) -> Iterator[dict[str, Any]]:
+    """Yield the attributes of a scheduler, and of the schedulers that it is made of."""
+    yield vars(scheduler)
+    for value in vars(scheduler).values():
+        for part in value if isinstance(value, list | tuple) else [value]:
+            if isinstance(part, lr_scheduler.LRScheduler):
+                yield from _attributes(part)
+
+
+def _copied(attributes: Mapping[str, Any]) -> dict[str, Any]:
+    """Copy what a step may change in place."""
+    return {key: x.clone() if isinstance(x, Tensor) else x.copy() if isinstance(x, list) else x for key, x in attributes.items()}
 
 
 def plain_optimizer(optimizer: Any) -> optim.Optimizer:
@@ -122,10 +150,11 @@ def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, A
 
 
 def _lengths(scheduler: Any) -> set[int | None]:
-    """Return the numbers of steps for which a scheduler was made, as far as it says."""
+    """Return the numbers of steps that a scheduler has left, as far as it says."""
     if isinstance(scheduler, lr_scheduler.OneCycleLR):
-        return {scheduler.total_steps}
-    return {getattr(f, "keywords", {}).get("num_training_steps") for f in getattr(scheduler, "lr_lambdas", ())}  # of transformers
+        return {scheduler.total_steps - scheduler.last_epoch}
+    totals = {getattr(f, "keywords", {}).get("num_training_steps") for f in getattr(scheduler, "lr_lambdas", ())}  # of transformers
+    return {total and total - scheduler.last_epoch for total in totals}
 
 
 def _interval(scheduler: Any, interval: str | None, steps: int, steps_per_epoch: int) -> str:

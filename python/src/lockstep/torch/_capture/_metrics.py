@@ -1,0 +1,105 @@
+"""Lets a capture pass the metrics and assertions of a step.
+
+They read tensors into Python, but the tensors of a capture have no elements. So each ordinary call of the step records what it
+reads, and the capture gets those values again wherever the source shows that they cannot reach the loss. Floats are
+skewed, so that one which gets there unseen, through another name of an object, fails the comparison with PyTorch.
+"""
+
+import linecache
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.overrides import handle_torch_function, has_torch_function
+
+from lockstep._warnings import warn
+from lockstep.torch._capture._flow import Call, Source
+from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._private import FakeTensor
+
+_READS = {"item", "tolist", "numpy", "__array__", "__bool__", "__int__", "__float__", "__format__", "equal", "allclose", "_assert"}
+_SKEW = 0.875
+_MAX_LISTED = 5  # lines in the warning
+
+
+def reads_elements(function: Callable[..., Any]) -> bool:
+    return getattr(function, "__name__", "") in _READS
+
+
+def accumulates(function: Callable[..., Any]) -> bool:
+    return function in (Tensor.add_, Tensor.__iadd__)
+
+
+@contextmanager
+def readable() -> Iterator[None]:
+    """Let a capture format numbers that depend on the size of the batch, and see tolist, which bypasses a TorchFunctionMode."""
+    plain = FakeTensor.tolist
+
+    def tolist(x: Tensor) -> Any:
+        return handle_torch_function(plain, (x,), x) if has_torch_function((x,)) else plain(x)
+
+    with ExitStack() as stack:
+        stack.enter_context(replaced(FakeTensor, "tolist", tolist))
+        for kind in (torch.SymInt, torch.SymFloat):
+            stack.enter_context(replaced(kind, "__format__", lambda x, _: str(x)))
+        yield
+
+
+class Metrics:
+    """The calls of a step that do not affect its loss. Each is known by the stack of the user's functions."""
+
+    def __init__(self, source: Source) -> None:
+        self.source = source
+        self._values: dict[Sequence[Call], list[Any]] = defaultdict(list)
+        self._replayed: dict[Sequence[Call], int] = defaultdict(int)
+        self._harmless: dict[Sequence[Call], bool] = {}
+        self._dropped: dict[Call, None] = {}  # an ordered set
+        self._skews, self._has_skewed = True, False
+
+    def begin(self, capturing: bool) -> None:
+        """Prepare for a call of the step."""
+        self._replayed.clear()
+        if not capturing:
+            self._values.clear()
+
+    def record(self, stack: Sequence[Call], value: Any) -> None:
+        self._values[stack].append(value)
+
+    def drops(self, stack: Sequence[Call]) -> bool:
+        """Report whether the job can do without a call, and if so, remember it for the warning."""
+        if stack not in self._harmless:
+            self._harmless[stack] = not self.source.value_reaches_loss(stack)
+        if self._harmless[stack]:
+            self._dropped[stack[0]] = None
+        return self._harmless[stack]
+
+    def can_replay(self, stack: Sequence[Call]) -> bool:
+        return stack in self._values and self.drops(stack)
+
+    def replay(self, stack: Sequence[Call]) -> Any:
+        values = self._values[stack]
+        value = values[self._replayed[stack] % len(values)]  # a loop over the records is now longer
+        self._replayed[stack] += 1
+        if self._skews and isinstance(value, float):
+            self._has_skewed = True
+            return value * _SKEW
+        return value
+
+    def stop_skewing(self) -> bool:
+        """Report whether a capture may have failed for a skewed value, as in an assertion. The next gets the true ones."""
+        skewed = self._has_skewed
+        self._skews = self._has_skewed = False
+        return skewed
+
+    def report(self) -> None:
+        """Name the lines that the job leaves out."""
+        places = dict.fromkeys((code.co_filename, line) for code, line in self._dropped)
+        lines = [f"at {file}:{line}: {linecache.getline(file, line).strip()}" for file, line in places]
+        if len(lines) > _MAX_LISTED:
+            lines[_MAX_LISTED:] = [f"and {len(lines) - _MAX_LISTED} more"]
+        if lines:
+            message = "workers run no Python, so these metrics and assertions run only in the trial calls of fit; use on_epoch or validation="
+            warn("\n  ".join([message, *lines]))

@@ -1,0 +1,116 @@
+"""Runs Trainer.train, in which one job takes the place of all epochs.
+
+So the Trainer itself creates its loader, optimizer and scheduler, resumes, evaluates, saves, and loads the best model.
+"""
+
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from typing import Any
+
+from lockstep._errors import InvalidJob
+from lockstep._model import Model
+from lockstep._warnings import warn
+from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._epochs import Callback, Epoch, check_callback
+from lockstep.torch._trainer import _review
+from lockstep.torch._trainer._loss import Loss
+
+
+def is_trainer(value: object) -> bool:
+    return _review.ancestor(value, "transformers", "Trainer") is not None
+
+
+def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, options: Mapping[str, Any]) -> Model:
+    """Do what trainer.train does. options are for fit, except resume_from_checkpoint."""
+    _review.check(trainer)
+    if on_epoch is not None:
+        check_callback(on_epoch)
+
+    options = dict(options)
+    checkpoint = options.pop("resume_from_checkpoint", None)
+    if trainer.args.bf16 or trainer.args.fp16:
+        options["precision"] = options.get("precision") or "mixed"
+
+    loop = _Loop(trainer, fit, on_epoch, options)
+    with ExitStack() as stack:
+        for name in loop.switched_off:
+            stack.enter_context(replaced(trainer.args, name, False))
+        stack.enter_context(replaced(trainer, "_run_epoch", loop.run))
+        trainer.train(resume_from_checkpoint=checkpoint)
+
+    if loop.model is None:
+        raise InvalidJob(f"the checkpoint has all {trainer.state.max_steps} steps; raise num_train_epochs or max_steps to train further")
+    return loop.model
+
+
+class _Loop:
+    def __init__(self, trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, options: Mapping[str, Any]) -> None:
+        self._trainer, self._fit = trainer, fit
+        self._on_epoch, self._options = on_epoch, options
+        self.switched_off = [name for name in _review.SWITCHED_OFF if getattr(trainer.args, name, None)]
+        self.model: Model | None = None
+
+    def run(self, *, epoch: int, train_dataloader: Any, num_update_steps_per_epoch: int, start_time: float, **_: Any) -> None:
+        """Replace Trainer._run_epoch: train to the end."""
+        trainer = self._trainer
+        self._per_epoch, self._start_time = num_update_steps_per_epoch, start_time
+        self._first_step = trainer.state.global_step
+        steps = trainer.state.max_steps - self._first_step
+
+        if lines := list(_review.unhonored(trainer, self._per_epoch, self.switched_off)):
+            warn("\n  ".join(["the job differs from the Trainer's own loop:", *lines]))
+        if hasattr(train_dataloader, "set_epoch"):
+            train_dataloader.set_epoch(epoch)
+        if steps > 0:
+            self._train(train_dataloader, steps)
+        trainer.control.should_training_stop = True
+
+    def _train(self, loader: Any, steps: int) -> None:
+        trainer, args = self._trainer, self._trainer.args
+        waits = self._on_epoch is not None or steps > self._per_epoch  # a single epoch needs no client
+        self.model = self._fit(
+            trainer.model.train(),
+            loader,
+            step=Loss(trainer),
+            optimizer=trainer.optimizer,
+            scheduler=trainer.lr_scheduler,
+            scheduler_step="batch",
+            steps=steps,
+            batch_size=args.train_batch_size * args.gradient_accumulation_steps if args.gradient_accumulation_steps > 1 else None,
+            clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
+            on_epoch=self._after_epoch if waits else None,
+            **self._options,
+        )
+        if trainer.state.global_step < self._first_step + self.model._steps:
+            self._report(self.model._steps, self.model.metrics, None)
+
+    def _after_epoch(self, epoch: Epoch) -> object:
+        trainer = self._trainer
+        self._report(epoch.step, epoch.metrics, epoch.lr[0])
+        result = self._on_epoch(epoch) if self._on_epoch else None
+
+        if trainer.control.should_training_stop:
+            epoch.stop()
+        elif not epoch._stopped:
+            trainer.control = trainer.callback_handler.on_epoch_begin(trainer.args, trainer.state, trainer.control)
+        return result
+
+    def _report(self, steps: int, metrics: Mapping[str, float], rate: float | None) -> None:
+        """Tell the Trainer that an epoch has ended after some steps of the job, and let it do all that has become due."""
+        trainer, state = self._trainer, self._trainer.state
+        before, state.global_step = state.global_step, self._first_step + steps
+        state.epoch = state.global_step // self._per_epoch + state.global_step % self._per_epoch / self._per_epoch
+        trainer._tr_loss += metrics.get("train_loss", float("nan")) * (state.global_step - before)
+
+        def due(kind: str) -> bool:
+            every = _review.interval(trainer, kind)
+            return every > 0 and state.global_step // every > before // every
+
+        trainer.control.should_log = due("logging")
+        trainer.control.should_evaluate = due("eval") and state.global_step >= trainer.args.eval_delay
+        trainer.control.should_save = due("save")
+        for event in (trainer.callback_handler.on_step_end, trainer.callback_handler.on_epoch_end):
+            trainer.control = event(trainer.args, state, trainer.control)
+            trainer._maybe_log_save_evaluate(
+                trainer._tr_loss, None, trainer.model, None, state.epoch, None, self._start_time, learning_rate=rate
+            )

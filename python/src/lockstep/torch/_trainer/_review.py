@@ -1,0 +1,93 @@
+"""Names what a job does not honor of a Trainer. Whatever would change the model is refused."""
+
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+from lockstep._errors import InvalidJob
+
+# Arguments for the speed or the memory of PyTorch's own loop. They are off while fit runs.
+SWITCHED_OFF = ("activation_checkpointing", "gradient_checkpointing", "use_liger_kernel", "auto_find_batch_size")
+
+_WITHOUT_EFFECT = (
+    *SWITCHED_OFF,
+    *("torch_compile", "tf32", "torch_empty_cache_steps", "activation_offloading"),
+    *("logging_first_step", "include_num_input_tokens_seen", "enable_jit_checkpoint"),
+)
+_REFUSED = ("deepspeed", "fsdp", "parallelism_config", "debug")
+_LOOP_METHODS = ("training_step", "get_batch_samples", "_clip_grad_norm", "_run_epoch", "_inner_training_loop")
+_STEP_EVENTS = ("on_step_begin", "on_substep_end", "on_pre_optimizer_step", "on_optimizer_step")
+_OWN_CALLBACKS = ("transformers.trainer_callback", "transformers.utils.notebook")  # modules
+
+
+def ancestor(trainer: object, package: str, name: str) -> Any:
+    """Return the class of a package that an object derives from, or None. It imports nothing."""
+    return next((kind for kind in type(trainer).__mro__ if (_package(kind), kind.__name__) == (package, name)), None)
+
+
+def _package(x: Any) -> str:
+    return x.__module__.partition(".")[0]
+
+
+def check(trainer: Any) -> None:
+    """Refuse a trainer whose steps a job cannot make."""
+    args, name = trainer.args, type(trainer).__name__
+    if not hasattr(trainer, "_run_epoch"):
+        version = sys.modules["transformers"].__version__
+        raise InvalidJob(f"fit does not know the Trainer of transformers {version}; run pip install 'transformers>=5.20,<6'")
+
+    if any(_package(kind) == "trl" for kind in type(trainer).__mro__):
+        _check_trl(trainer)
+    for method in _LOOP_METHODS:
+        if hasattr(trainer, method) and _package(getattr(trainer, method)) not in ("transformers", "trl"):
+            raise InvalidJob(f"{name} overrides {method}, which workers cannot run; put the loss into compute_loss, and the rest into a callback")
+    for argument in _REFUSED:
+        if getattr(args, argument, None):
+            raise InvalidJob(f"the Trainer's argument {argument} is not supported; remove it")
+
+    if args.world_size > 1:
+        raise InvalidJob(f"the Trainer runs in {args.world_size} processes; start one, and add cluster= for more machines")
+    if args.device.type != "cpu":
+        raise InvalidJob(f"the Trainer has its model on {args.device}; add use_cpu=True to its arguments")
+
+
+def _check_trl(trainer: Any) -> None:
+    args = trainer.args
+    if not ancestor(trainer, "trl", "SFTTrainer"):
+        raise InvalidJob(
+            f"of TRL's trainers, fit takes SFTTrainer; {type(trainer).__name__} generates text or pairs the rows of a batch. "
+            "For a loss on pairs, put both texts into one record, and call fit with the model and step="
+        )
+    if args.loss_type not in ("nll", "chunked_nll"):
+        raise InvalidJob(f'the Trainer\'s loss_type="{args.loss_type}" is not supported; use "nll"')
+    if args.padding_free or (args.packing and args.packing_strategy != "wrapped"):
+        raise InvalidJob("the Trainer's packing and padding_free join several texts in a row; remove them, since workers skip the padding")
+
+
+def unhonored(trainer: Any, per_epoch: int, switched_off: list[str]) -> Iterator[str]:
+    """Yield a line for each argument and callback that has no effect, or another one. The trainer has begun to train."""
+    args, state = trainer.args, trainer.state
+    for name in _WITHOUT_EFFECT:
+        if name in switched_off or getattr(args, name, None) not in (None, False, "no"):
+            yield f"{name} has no effect on the job"
+
+    for kind in ("logging", "eval", "save"):
+        every = interval(trainer, kind)
+        if every and every % per_epoch and every < state.max_steps:
+            yield f"{kind}_steps={every} waits for the end of the epoch, which has {per_epoch} steps"
+    if state.global_step % per_epoch:
+        yield "resume_from_checkpoint does not skip the batches that its epoch has had, and later epochs end at other steps"
+
+    for callback in trainer.callback_handler.callbacks:
+        for event in (*_STEP_EVENTS, "on_step_end"):
+            if getattr(callback, event).__module__ not in _OWN_CALLBACKS:
+                outcome = "is not called" if event in _STEP_EVENTS else "is called only for the last step of each epoch"
+                yield f"{type(callback).__name__}.{event} {outcome}"
+
+    if ancestor(trainer, "trl", "SFTTrainer"):
+        yield "entropy, mean_token_accuracy and num_tokens are not measured in training"
+
+
+def interval(trainer: Any, kind: str) -> int:
+    """Return the steps between two events of the kind logging, eval or save; 0 if they do not go by steps."""
+    return int(getattr(trainer.state, f"{kind}_steps")) if getattr(trainer.args, f"{kind}_strategy") == "steps" else 0

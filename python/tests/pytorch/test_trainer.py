@@ -1,0 +1,172 @@
+"""fit(trainer) does what trainer.train does."""
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+from torch.nn import functional as F
+
+import lockstep.torch
+
+transformers, tokenizers = pytest.importorskip("transformers"), pytest.importorskip("tokenizers")
+
+TEXTS = [" ".join(f"w{(i * j + i) % 13}" for j in range(3 + i % 5)) for i in range(24)]
+ARGUMENTS = {
+    "per_device_train_batch_size": 4,
+    "gradient_accumulation_steps": 2,  # an epoch has three steps
+    "num_train_epochs": 3,
+    "train_sampling_strategy": "sequential",
+    "learning_rate": 0.003,
+    "adam_epsilon": 1e-4,  # Adam would follow the rounding errors of gradients that are 0
+    "warmup_steps": 2,
+    "weight_decay": 0.1,
+    "max_grad_norm": 0.05,
+    "eval_strategy": "epoch",
+    "save_strategy": "epoch",
+    "logging_strategy": "epoch",
+    "use_cpu": True,
+    "bf16": False,
+    "disable_tqdm": True,
+    "report_to": "none",
+}
+
+
+@pytest.fixture(autouse=True)
+def without_telemetry(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_DISABLE_TELEMETRY", True)
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+
+
+def tokenizer() -> Any:
+    words = ["<pad>", "<end>", *(f"w{i}" for i in range(13))]
+    plain = tokenizers.Tokenizer(tokenizers.models.WordLevel({word: i for i, word in enumerate(words)}, "<pad>"))
+    plain.pre_tokenizer = tokenizers.pre_tokenizers.Whitespace()
+    return transformers.PreTrainedTokenizerFast(tokenizer_object=plain, pad_token="<pad>", eos_token="<end>")
+
+
+def classifier(folder: str = "ours", kind: Any = transformers.Trainer, **more: Any) -> Any:
+    torch.manual_seed(0)
+    sizes = {"vocab_size": 15, "dim": 8, "hidden_dim": 16, "n_layers": 1, "n_heads": 2, "max_position_embeddings": 16}
+    config = transformers.DistilBertConfig(**sizes, dropout=0.0, attention_dropout=0.0, seq_classif_dropout=0.0, initializer_range=0.3)
+    model, encode = transformers.DistilBertForSequenceClassification(config), tokenizer()
+    records = [{**encode(text), "label": i % 2} for i, text in enumerate(TEXTS)]
+    args = transformers.TrainingArguments(folder, **ARGUMENTS | more)
+    return kind(model, args, train_dataset=records, eval_dataset=records[:8], processing_class=encode)
+
+
+def language_model(folder: str = "ours", **more: Any) -> Any:
+    trl, peft, datasets = map(pytest.importorskip, ("trl", "peft", "datasets"))
+    torch.manual_seed(0)
+    sizes = {"vocab_size": 15, "hidden_size": 8, "intermediate_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    model = transformers.LlamaForCausalLM(transformers.LlamaConfig(**sizes, initializer_range=0.3))
+    texts = datasets.Dataset.from_dict({"text": TEXTS})
+    args, lora = trl.SFTConfig(folder, **ARGUMENTS | more), peft.LoraConfig(r=2, task_type="CAUSAL_LM")
+    return trl.SFTTrainer(model, args, train_dataset=texts, eval_dataset=texts, processing_class=tokenizer(), peft_config=lora)
+
+
+def logged(trainer: Any, name: str) -> dict[int, float]:
+    return {entry["step"]: entry[name] for entry in trainer.state.log_history if name in entry}
+
+
+def assert_same(ours: Any, theirs: Any) -> None:
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+    assert (ours.state.global_step, ours.state.epoch) == (theirs.state.global_step, theirs.state.epoch)
+    assert logged(ours, "eval_loss") == pytest.approx(logged(theirs, "eval_loss"), rel=1e-4)
+    assert logged(ours, "loss") == pytest.approx(logged(theirs, "loss"), rel=0.01)  # a job weights its steps by their labels
+
+
+@pytest.mark.parametrize("create", [classifier, language_model])
+def test_each_continues_the_checkpoints_of_the_other(create: Callable[..., Any]) -> None:
+    theirs = create("theirs")
+    theirs.train()
+
+    ours = create()
+    lockstep.torch.fit(ours, workers=1)
+    assert_same(ours, theirs)
+    assert logged(ours, "learning_rate") == logged(theirs, "learning_rate")
+    assert sorted(os.listdir("ours")) == sorted(os.listdir("theirs"))
+
+    resumed = create("back")
+    resumed.train("ours/checkpoint-3")
+    assert_same(resumed, theirs)
+
+    resumed = create("forth")
+    lockstep.torch.fit(resumed, resume_from_checkpoint="theirs/checkpoint-6", workers=1)
+    assert_same(resumed, theirs)
+
+
+class Weighted(transformers.Trainer):
+    def compute_loss(self, model: Any, inputs: Any, return_outputs: bool = False, **_: Any) -> Any:
+        labels = inputs.pop("labels")
+        outputs = model(**inputs)
+        loss = F.cross_entropy(outputs.logits, labels, torch.tensor([1.0, 3.0]))
+        assert loss.isfinite()
+        return (loss, outputs) if return_outputs else loss
+
+
+def test_own_loss_and_early_stopping() -> None:
+    def create(folder: str) -> Any:
+        trainer = classifier(folder, Weighted, load_best_model_at_end=True, greater_is_better=True, gradient_accumulation_steps=1)
+        trainer.add_callback(transformers.EarlyStoppingCallback())
+        return trainer
+
+    theirs = create("theirs")
+    theirs.train()
+    ours = create("ours")
+    lockstep.torch.fit(ours, workers=1)
+    assert_same(ours, theirs)
+    assert ours.state.epoch == 2 and Path(ours.state.best_model_checkpoint).name == "checkpoint-6"
+
+
+@pytest.mark.parametrize("more", [{"label_smoothing_factor": 0.1}, {"num_train_epochs": 1.5, "optim": "sgd", "max_grad_norm": 0}], ids=str)
+def test_arguments(more: dict[str, Any]) -> None:
+    theirs = classifier("theirs", **more)
+    theirs.train()
+    ours = classifier(**more)
+    lockstep.torch.fit(ours, workers=1)
+    assert_same(ours, theirs)
+
+
+class Watcher(transformers.TrainerCallback):
+    def on_pre_optimizer_step(self, *_: Any, **__: Any) -> None:
+        pytest.fail("called")
+
+
+def test_names_what_it_does_not_honor() -> None:
+    trainer = language_model(eval_strategy="steps", eval_steps=4, bf16=True, train_sampling_strategy="random")
+    trainer.add_callback(Watcher())
+    with pytest.warns(UserWarning) as caught:
+        lockstep.torch.fit(trainer, workers=1)
+
+    said = "\n".join(str(warning.message) for warning in caught)
+    for part in ("checkpointing has no effect", "eval_steps=4 waits", "Watcher.on_pre_optimizer_step", "entropy", "mixed has no effect"):
+        assert part in said
+    assert list(logged(trainer, "eval_loss")) == [6, 9]
+
+
+class Adversarial(transformers.Trainer):
+    def training_step(self, *args: Any) -> Any:
+        return super().training_step(*args) + super().training_step(*args)
+
+
+@pytest.mark.parametrize(
+    ("create", "message"),
+    [
+        (lambda: classifier(kind=Adversarial), "overrides training_step"),
+        (lambda: classifier(optim="adafactor"), "Adafactor is not supported"),
+        (lambda: classifier(lr_scheduler_type="reduce_lr_on_plateau"), "reads metrics"),
+        (lambda: language_model(loss_type="dft"), "loss_type"),
+        (lambda: language_model(packing=True), "packing"),
+    ],
+)
+def test_refusals(create: Callable[[], Any], message: str) -> None:
+    with pytest.raises(lockstep.InvalidJob, match=message):
+        lockstep.torch.fit(create())
+
+
+def test_a_trainer_has_its_own_recipe() -> None:
+    with pytest.raises(TypeError, match="set them in the Trainer"):
+        lockstep.torch.fit(classifier(), epochs=2)
