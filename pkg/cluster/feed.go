@@ -96,9 +96,11 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 	if step < 0 {
 		step = j.globalStep(j.Reached)
 	}
-	if !f.Reaches(step) {
-		step = f.Next
+	first := f.Next
+	if len(f.Shards) > 0 {
+		first = f.Shards[0].First
 	}
+	step = min(max(step, first), f.Next) // a checkpoint may be newer than the step that is known
 
 	window := minFeedWindow
 	if k := j.stored(); k != nil {

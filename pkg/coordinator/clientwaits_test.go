@@ -60,3 +60,36 @@ func TestAttachingIsAdvisedOnlyIfItWorks(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyClientMayPollAtAnyRate(t *testing.T) {
+	j := &cluster.Job{Supervised: true, Phase: cluster.Waiting, Cursor: cluster.Cursor{Epoch: 1}, Reason: cluster.ClientWait{Epoch: 1}.Reason()}
+	for _, pause := range []time.Duration{time.Millisecond, 10 * time.Second, time.Hour} {
+		for _, busy := range []bool{false, true} {
+			var w clientWaits
+			now := time.Unix(1, 0)
+			w.polledInVain(j, now)
+
+			w.polled(j, 1, &busy, now.Add(pause))
+			if _, waits := w.of(j, now.Add(pause)); waits != busy {
+				t.Errorf("busy %t after %s: the job waits: %t", busy, pause, waits)
+			}
+		}
+	}
+}
+
+func TestWaitsForBatchAndCallbackAreSeparate(t *testing.T) {
+	var w clientWaits
+	j, now := &cluster.Job{Supervised: true, Fed: true, Phase: cluster.Running}, time.Unix(1, 0)
+	w.starved(j, now)
+	w.notOffered(j, now)
+	w.polled(j, 1, new(false), now)
+	if wait, waits := w.of(j, now.Add(quickCallback)); !waits || wait.Step != 1 {
+		t.Errorf("a poll for an epoch has ended the wait for a batch: %+v", wait)
+	}
+
+	w.offered(j, 0, now)
+	w.supplied(j, now)
+	if wait, waits := w.of(j, now.Add(quickCallback)); !waits || wait.Step != 0 {
+		t.Errorf("a batch has ended the wait for the callback: %+v", wait)
+	}
+}

@@ -108,7 +108,7 @@ func statedEdition(spec *job.Spec) job.Setting {
 	if spec.Edition == edition.First {
 		return job.Setting{Path: "edition"}
 	}
-	return spec.Copy("edition")
+	return job.Setting{Path: "edition", Value: spec.Edition} // also if a field that the file omits implies it
 }
 
 // laneStatistics restores workers.records if it decides that a batch_norm is over each lane. Its value does not matter.

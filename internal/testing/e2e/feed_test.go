@@ -204,8 +204,11 @@ func TestFedBatchesTrainLikeStoredOnes(t *testing.T) {
 
 		file, err := os.ReadFile(s.model)
 		noError(t, err)
-		tensors, _, err := safetensors.Read(bytes.NewReader(file))
+		tensors, metadata, err := safetensors.Read(bytes.NewReader(file))
 		noError(t, err)
+		if stated := strings.Count(fmt.Sprint(metadata), "edition: 10"); settings == nil && stated != 2 {
+			t.Errorf("%d of the model's two jobs state the edition that feed implies", stated)
+		}
 		return tensors, s.model
 	}
 

@@ -1,0 +1,22 @@
+package job
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
+)
+
+func TestFeedExcludesFields(t *testing.T) {
+	for setting, want := range map[string]string{
+		"edition=9":                       "feed needs edition 10",
+		"draws=2":                         "cannot be used with feed",
+		"data.validation={fraction: 0.1}": "needs a file of its own",
+		"feed={}":                         "steps_per_epoch",
+	} {
+		_, err := Reader{}.Decode("job.yaml", []byte(fedjob.Text), []string{setting})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", setting, err, want)
+		}
+	}
+}
