@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/numerics/randominput"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -75,12 +76,21 @@ func (m *Model) sampleRecord() (*nn.Batch, int, error) {
 		return nil, 0, err
 	}
 	if p == nil {
-		return m.parts.Plan.RandomRecord(-1), 0, nil // not one of those that chose the outlier channels
+		return randomRecord(m.parts.Plan), 0, nil
 	}
 
 	text := p.Text(sampleText)
 	text = text[:min(len(text), m.contextLength())]
 	return &nn.Batch{Inputs: []nn.Column{{I32: text, Offsets: []int{0, len(text)}}}}, len(text), nil
+}
+
+// randomRecord returns a record that is not one of those that chose the outlier channels.
+func randomRecord(plan *nn.Plan) *nn.Batch {
+	b := new(nn.Batch)
+	for i, f := range plan.Input().AllFeatures() {
+		b.Inputs = append(b.Inputs, nn.Column(randominput.Draw(-1, i, f.Shape, f.Tokens, f.Variable)))
+	}
+	return b
 }
 
 // outputOf applies some weights to the result of sampleRecord.
