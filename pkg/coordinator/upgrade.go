@@ -12,6 +12,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -98,7 +100,8 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 		return nil
 	}
 	if err := c.upgrade(ctx); err != nil { // a new cluster may not have got to it yet
-		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w", cluster.ErrLogVersion, buildinfo.Number, err)
+		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w; if it has its edition only for mixed or int8 precision, use %s",
+			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}
 	return nil
 }
