@@ -32,6 +32,7 @@ func publishedJobs() []publishedJob {
 	return []publishedJob{
 		{"openai-community/gpt2", "lora", publishedTokens},
 		{"openai-community/gpt2", "full", publishedTokens},
+		{"sentence-transformers/all-MiniLM-L6-v2", "full", publishedTexts},
 		{"distilbert/distilbert-base-uncased", "full", publishedTexts},
 		{"google-bert/bert-base-uncased", "full", publishedTexts},
 		{"FacebookAI/roberta-base", "full", publishedTexts},

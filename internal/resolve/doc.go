@@ -18,5 +18,5 @@
 // # Cost
 //
 // Complete reads the training data once, and Job reads all data once more. A plan fits some dozens of variants of
-// the network, without their weights.
+// the network, without their weights. The default precision runs each pretrained model once: see package mixedprobe.
 package resolve

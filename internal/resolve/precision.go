@@ -2,25 +2,23 @@ package resolve
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// The default precision depends on the job alone, so it is mixed only where that gains on CPUs without int8
+// The default precision does not depend on the machine, so it is mixed only where that gains on CPUs without int8
 // instructions too. bench/results/mixed.md has the measurements.
 const (
 	minMixedWidth = 384 // of attention
-	// Every worker quantizes all trained weights in each step. One of mixedWorkers needs enough tokens to repay that.
-	mixedWorkers = 8
-	// A step must gain minMixedGain where int8 products are only leastSpeedup times as fast.
-	leastSpeedup, minMixedGain = 1.5, 1.1
+	// maxGradientError lies between the results of the probe for ModernBERT and for all other measured models.
+	maxGradientError = 0.3
 )
 
 // leavesPrecisionOpen reports whether resolving chooses the precision of a pinned job.
@@ -34,81 +32,69 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	return !defaults.Of(spec).Resolved
 }
 
-// precision chooses mixed precision where that is faster and keeps the quality.
-func (r *resolver) precision(context.Context) (*job.Spec, error) {
+// precision chooses mixed precision for a wide transformer, unless that distorts the gradient of its pretrained weights.
+func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
 		return r.spec, nil
 	}
-	j, err := r.withoutLimits()
+	j, err := r.fitted()
 	if err != nil {
 		return nil, err
 	}
-	mixed := j.inMixedPrecision()
-	if mixed == nil || !mixed.repaysQuantizing() {
+	if !j.suitsMixed() {
 		return r.spec, nil
 	}
 
-	d := r.draft()
-	d.Set("precision", "mixed")
+	d, precision := r.draft(), "mixed"
+	if len(d.Pretrained) > 0 && !limitsMixed(r.spec) {
+		measured, err := r.gradientError(ctx, j)
+		if err != nil {
+			return nil, err
+		}
+		if measured > maxGradientError {
+			precision = "float32"
+		}
+		d.Because("precision", "int8 products change a test gradient of the pretrained model by %s; the limit for mixed is %s",
+			percentOff(measured), percentOff(maxGradientError))
+	}
+	d.Set("precision", precision)
 	return d.Apply()
 }
 
-// withoutLimits returns the job with the batch and the lanes that it would have without its limits for workers.
-func (r *resolver) withoutLimits() (*Fitted, error) {
-	d := r.draft()
-	if size := r.batch.Unlimited; size != nil && r.defaults().PrecisionIgnoresWorkers {
-		d.Replace("workers", nil)
-		d.Replace("global_batch", size.Batch)
-		d.Replace("lanes", size.Lanes)
+// percentOff formats a result of the probe, which ends at 1.
+func percentOff(fraction float64) string {
+	if fraction >= 1 {
+		return "100 % or more"
 	}
-	spec, err := d.Apply()
-	if err != nil {
-		return nil, err
-	}
-	return r.fit(spec, r.data)
+	return fmt.Sprintf("%.1f %%", 100*fraction)
 }
 
-// inMixedPrecision returns the job in mixed precision, or nil if its quality is unmeasured or one worker would gain too little.
-func (j *Fitted) inMixedPrecision() *Fitted {
-	if width, _ := j.attention(); width < minMixedWidth || !keepsQualityInMixed(j.Spec) {
-		return nil
+// suitsMixed reports whether the job trains the dense layers of a wide transformer, or adapters for them.
+func (j *Fitted) suitsMixed() bool {
+	if width, _ := j.attention(); width < minMixedWidth || hasMode(j.Spec, pretrained.Frozen) {
+		return false
 	}
+
 	d := &draft.Draft{Spec: j.Spec}
 	d.Set("precision", "mixed")
 	mixed, err := j.variant(d)
-	if err != nil || j.slowestStep() < minMixedGain*mixed.slowestStep() { // another setting may rule it out
-		return nil
+	switch {
+	case err != nil: // another setting rules it out
+		return false
+	case limitsMixed(j.Spec):
+		return j.withinLimitsOf07(mixed)
 	}
-	if lora := len(d.Pretrained) > 0 && d.Pretrained[0].Mode == pretrained.LoRA; !lora && mixed.Plan.Int8Weights() > 0 {
-		return nil // the job itself freezes layers
-	}
-	return mixed
+	return !j.convolutional() && (mixed.Plan.MixedWeights() > 0 || hasMode(j.Spec, pretrained.LoRA))
 }
 
-// keepsQualityInMixed reports whether such jobs were measured to learn as well as in float32. That depends on the
-// outlier features of a family's published weights.
-func keepsQualityInMixed(spec *job.Spec) bool {
-	families := defaults.Of(spec).Version.Table().MixedFamilies
-	return !spec.Contrastive() && len(spec.Pretrained) <= 1 && !slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool {
-		return p.Mode == pretrained.Frozen || !slices.Contains(families, p.Network.Family)
-	})
+func hasMode(spec *job.Spec, mode pretrained.Mode) bool {
+	return slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == mode })
 }
 
-// repaysQuantizing reports whether each of the job's workers has enough tokens in a step.
-func (j *Fitted) repaysQuantizing() bool {
-	if j.Plan.MixedWeights() == 0 {
-		return true
-	}
-	workers := mixedWorkers
-	if s := j.Spec.Scale; j.Spec.NeedsPlan() { // the plan decides the batch
-		c := newPlanner(j, *s).best()
-		j, workers = c.job, max(workers, c.machines)
-	} else if s != nil {
-		workers = max(workers, s.Planned)
-	}
-	_, tokens := j.attention()
-	records := float64(j.Sampler.EpochRecords()) / float64(j.StepsPerEpoch()*min(workers, j.Spec.Lanes))
-	return records*tokens >= defaults.Of(j.Spec).Version.Table().MixedTokens
+// convolutional reports whether the network has more convolutions than the one that cuts an image into patches.
+// Mixed precision would apply to them too, and is less accurate there.
+func (j *Fitted) convolutional() bool {
+	return len(slices.DeleteFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind != "conv2d" })) > 1
 }
 
 // attention returns the width of the narrowest attention layer, or 0, and the mean number of tokens in a record.
@@ -124,13 +110,17 @@ func (j *Fitted) attention() (width int, tokens float64) {
 	return width, tokens
 }
 
-// slowestStep returns the time of a step on a CPU that gains least from int8.
-func (j *Fitted) slowestStep() float64 {
-	return j.Cost().Step([]cost.Worker{{Int8MixedSpeedup: leastSpeedup, MixedSpeedup: leastSpeedup}}, cost.Link{}).Seconds()
+// RefusedMixed reports whether resolving has kept float32, because int8 products distort the job's gradient.
+func RefusedMixed(spec *job.Spec) bool {
+	chosen := defaults.Of(spec).Chosen["precision"]
+	return chosen.Origin == defaults.Default && chosen.Value == "float32"
 }
 
-// PrecisionNote says that resolving has chosen mixed precision; "" if it has not.
+// PrecisionNote says that resolving has chosen mixed precision, or has refused it; otherwise it is "".
 func PrecisionNote(spec *job.Spec, plan *nn.Plan) string {
+	if RefusedMixed(spec) {
+		return "precision: float32, because " + defaults.Of(spec).Chosen["precision"].Reason
+	}
 	if defaults.Of(spec).Chosen["precision"].Origin != defaults.Default || !spec.Net.Mixed {
 		return ""
 	}

@@ -35,7 +35,10 @@ func llamaRoot(t *testing.T, width int, qwen2 bool) string {
 }
 
 func TestDefaultPrecision(t *testing.T) {
+	const of07 = "# lockstep: defaults 2\n"
+	const convolutions = "{reshape: [256, 16, 24]}, {conv2d: {filters: 256, kernel: 1}}, {conv2d: {filters: 256, kernel: 1}}, {reshape: [256, 384]}"
 	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 192, false)
+	qwen := llamaRoot(t, 384, true)
 	for _, c := range []struct {
 		name, root, text, sets string
 		chosen                 bool
@@ -43,19 +46,28 @@ func TestDefaultPrecision(t *testing.T) {
 		{"LoRA", wide, tunedLlama, "", true},
 		{"LoRA on few tokens", wide, tunedLlama, "data.length=32", true},
 		{"full", wide, tunedLlama, "model.mode=full", true},
-		{"partly frozen", wide, tunedLlama + "groups: [{match: '.*mlp.*', lr_factor: 0}]\n", "model.mode=full", false},
-		{"full on few tokens", wide, tunedLlama, "model.mode=full data.length=32", false},
+		{"partly frozen", wide, tunedLlama + "groups: [{match: '.*mlp.*', lr_factor: 0}]\n", "model.mode=full", true},
+		{"full on few tokens", wide, tunedLlama, "model.mode=full data.length=32", true},
+		{"a lane for each record", wide, classifier, "model.mode=full global_batch=32 lanes=32", true},
+		{"too few rows for any layer", wide, tunedLlama, "model.mode=full data.length=8 global_batch=8", false},
 		{"classifier", wide, classifier, "", true},
 		{"frozen, as published models are", wide, classifier, "model.mode=frozen", false},
 		{"narrow", narrow, tunedLlama, "", false},
-		{"unmeasured family", llamaRoot(t, 384, true), tunedLlama, "", false},
+		{"another family", qwen, tunedLlama, "", true},
 		{"named", wide, tunedLlama, "precision=float32", false},
 		{"named int8", wide, tunedLlama, "precision=int8", false},
 		{"own layers", wide, ownGPT, "", false},
 		{"planned", wide, ownGPT, "scale.machines=2", true},
 		{"planned before", wide, ownGPT, "scale.machines=2 scale.planned=2", false},
 		{"planned without attention", wide, ownGPT, "scale.machines=2 model[1]=relu", false},
-		{"mostly attention", wide, ownGPT, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", false},
+		{"mostly attention", wide, ownGPT, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", true},
+		{"convolutions", wide, strings.Replace(ownGPT, "{dense: 1536}", convolutions, 1), "scale.machines=2", false},
+		{"another family in edition 9", qwen, tunedLlama, "edition=9", false},
+		{"0.7: full", wide, tunedLlama + of07, "model.mode=full", true},
+		{"0.7: partly frozen", wide, tunedLlama + "groups: [{match: '.*mlp.*', lr_factor: 0}]\n" + of07, "model.mode=full", false},
+		{"0.7: few tokens", wide, tunedLlama + of07, "model.mode=full data.length=32", false},
+		{"0.7: another family", qwen, tunedLlama + of07, "", false},
+		{"0.7: mostly attention", wide, ownGPT + of07, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", false},
 	} {
 		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
 		said := slices.ContainsFunc(j.Notes(), func(note string) bool { return strings.Contains(note, "--set precision=float32") })

@@ -97,7 +97,7 @@ func (j *Job) fitted() *resolve.Fitted {
 	}
 }
 
-// PrecisionNote says that resolving has chosen mixed precision; "" if it has not.
+// PrecisionNote says that resolving has chosen mixed precision, or has refused it; otherwise it is "".
 func (j *Job) PrecisionNote() string { return resolve.PrecisionNote(j.Spec, j.Plan) }
 
 // ScaleNote says what the field scale has chosen; "" if the job has none, or was planned before.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -46,7 +47,7 @@ func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, ad
 	case !m.holds(now):
 		return name, fmt.Sprintf("%s makes the job fit this machine: it then needs about %.1f GB instead of %.1f GB",
 			remedy.Set("precision", name), then.Memory.Need(then.Lanes, m.Threads)/1e9, now.Memory.Need(now.Lanes, m.Threads)/1e9)
-	case speedup(then) >= minSpeedup && seconds >= minSeconds:
+	case speedup(then) >= minSpeedup && seconds >= minSeconds && !resolve.RefusedMixed(j.Spec):
 		return name, fmt.Sprintf("%s makes the job about %.1f times as fast on this CPU, with slightly different results",
 			remedy.Set("precision", name), speedup(then))
 	}

@@ -40,18 +40,14 @@ type Table struct {
 
 	// Mixed allows mixed precision as a default.
 	Mixed bool
-	// MixedFamilies are the pretrained models that were measured to learn as well in it.
-	MixedFamilies []string
-	// MixedTokens is the number of tokens in a worker's step that repay quantizing the trained weights.
-	MixedTokens float64
+	// LimitsMixed keeps it to six families of models and to steps of many tokens, instead of probing the weights.
+	LimitsMixed bool
 	// OutlierChannels gives edition 10 to the jobs whose quantized products it makes more accurate.
 	OutlierChannels bool
 
 	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
 	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
 	SizesAsIfUnnamed bool
-	// PrecisionIgnoresWorkers chooses the precision for the batch and the lanes that the job has without its limits for workers.
-	PrecisionIgnoresWorkers bool
 	// InheritsMetrics gives the metrics of the start model also to a job that restates its loss.
 	InheritsMetrics bool
 	// GroupsEndDefaults takes any job that names groups, optimizer, global_batch and lanes for a resolved one.
@@ -67,13 +63,12 @@ func (v Version) Table() Table {
 		t.TunesMuon = true
 		t.CalibratesClasses = true
 		t.Mixed = true
-		t.MixedFamilies = []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}
-		t.MixedTokens = 200
+		t.LimitsMixed = true
 	}
 
 	if v.since(Release08) {
 		t.SizesAsIfUnnamed = true
-		t.PrecisionIgnoresWorkers = true
+		t.LimitsMixed = false
 		t.InheritsMetrics = true
 		t.OutlierChannels = true
 		t.GroupsEndDefaults = false

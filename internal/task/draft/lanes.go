@@ -39,8 +39,6 @@ type Size struct {
 	Usual int
 	// RateFactor multiplies the default learning rates.
 	RateFactor float64
-	// Unlimited is the size without workers.min and workers.records; nil if they change nothing.
-	Unlimited *Size
 }
 
 // Rate returns a default learning rate for the batch.

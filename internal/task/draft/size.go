@@ -54,31 +54,28 @@ func (d *Draft) setSize(s sizer) Size {
 		d.Because("global_batch", "%d, widened for the %d lanes", size.Usual, size.Lanes)
 	}
 	d.Because("lanes", "the batch in parts of %d, for at most as many workers", (size.Batch+size.Lanes-1)/size.Lanes)
-	if size.Batch != unlimited.Batch || size.Lanes != unlimited.Lanes {
-		size.Unlimited = &unlimited
-	}
 	if size.Lanes != unlimited.Lanes {
-		d.noteLimits(size)
+		d.noteLimits(size, unlimited)
 	}
 	return size
 }
 
 // noteLimits says what the job's limits for workers have changed.
-func (d *Draft) noteLimits(s Size) {
+func (d *Draft) noteLimits(s, unlimited Size) {
 	cause := "workers.records"
 	if s.Lanes == d.Workers.Min {
 		cause = "workers.min"
 	}
 	d.Because("lanes", "%s needs them", cause)
 
-	note := fmt.Sprintf("%s raises lanes from %d to %d", cause, s.Unlimited.Lanes, s.Lanes)
-	if s.Batch == s.Unlimited.Batch {
+	note := fmt.Sprintf("%s raises lanes from %d to %d", cause, unlimited.Lanes, s.Lanes)
+	if s.Batch == unlimited.Batch {
 		d.Note(note + ", which changes the model's hash")
 		return
 	}
-	note += fmt.Sprintf(", and global_batch from %d to %d, which the defaults of lr and epochs follow", s.Unlimited.Batch, s.Batch)
-	if s.Lanes <= s.Unlimited.Batch {
-		note += "; " + remedy.Set("global_batch", s.Unlimited.Batch) + " keeps those"
+	note += fmt.Sprintf(", and global_batch from %d to %d, which the defaults of lr and epochs follow", unlimited.Batch, s.Batch)
+	if s.Lanes <= unlimited.Batch {
+		note += "; " + remedy.Set("global_batch", unlimited.Batch) + " keeps those"
 	}
 	d.Note(note)
 }

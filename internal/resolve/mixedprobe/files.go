@@ -1,0 +1,76 @@
+package mixedprobe
+
+import (
+	"context"
+	"io/fs"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// watchedFiles is a folder whose reads report progress, and end with the context.
+type watchedFiles struct {
+	ctx    context.Context
+	folder fs.FS
+	opened []fs.File
+}
+
+// streams implements [pretrained.Folder.Streams]. They are valid until close.
+func (w *watchedFiles) streams(n *pretrained.Network, want []nn.Tensor) ([]nn.Tensor, string, error) {
+	folder, err := pretrained.Open(w)
+	if err != nil {
+		return nil, "", err
+	}
+	return folder.Streams(n, want)
+}
+
+// Open implements fs.FS.
+func (w *watchedFiles) Open(name string) (fs.File, error) {
+	file, err := w.folder.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	w.opened = append(w.opened, file)
+
+	if file, ok := file.(randomAccess); ok {
+		return watchedFile{file, w.ctx}, nil
+	}
+	return file, nil
+}
+
+func (w *watchedFiles) close() {
+	for _, file := range w.opened {
+		_ = file.Close() // read only, and perhaps closed before
+	}
+}
+
+type randomAccess interface {
+	fs.File
+	safetensors.File
+}
+
+type watchedFile struct {
+	randomAccess
+	ctx context.Context
+}
+
+func (f watchedFile) Read(p []byte) (int, error) {
+	if err := f.advance(); err != nil {
+		return 0, err
+	}
+	return f.randomAccess.Read(p)
+}
+
+func (f watchedFile) ReadAt(p []byte, at int64) (int, error) {
+	if err := f.advance(); err != nil {
+		return 0, err
+	}
+	return f.randomAccess.ReadAt(p, at)
+}
+
+func (f watchedFile) advance() error {
+	progress.Advance(f.ctx)
+	return context.Cause(f.ctx)
+}

@@ -1,0 +1,164 @@
+package mixedprobe
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+const (
+	// As in nn.Spec.OutlierChannels.
+	outlierChannels, minOutlierInputs = 16, 256
+	// Weight gradients are compared in this many random directions, as an adapter of LoRA sees them.
+	directions = 8
+)
+
+// dense is a dense layer that compares its weight gradient between the phases:
+//
+//	x  (rows, in)      weight  (out, in)      y, dy  (rows, out)
+type dense struct {
+	net     *network
+	fields  nn.Args
+	weight  *nn.Tensor
+	in, out int
+
+	channels []int     // from the phase choosing
+	gradient []float32 // (out, directions), from the phase exact
+}
+
+func (d *dense) fit(s *nn.Site) nn.Fitted {
+	shape := s.In[0].Shape
+	d.in, d.out = shape[len(shape)-1], d.fields.Int("units")
+	d.weight.Shape = []int{d.out, d.in}
+	d.net.rows = shape[0]
+	d.net.activations += shape[0] * (d.in + d.out)
+
+	f := nn.Fitted{Layer: d, Out: withLastAxis(shape, d.out), Sequence: nn.PerPosition}
+	if d.fields.Bool("bias") {
+		f.Params = []nn.Param{{Name: "bias", Shape: []int{d.out}, Init: nn.Init{Kind: "zeros"}}}
+	}
+	return f
+}
+
+// Forward implements nn.Layer.
+func (d *dense) Forward(p *nn.Pass) {
+	x := p.X(0)
+	if d.net.phase == choosing && d.in >= minOutlierInputs {
+		d.channels = largestChannels(x, d.in)
+	}
+
+	d.net.read(d.weight, func(w []float32, first, units int) {
+		g := tensor.Gemm{M: len(x) / d.in, N: units, K: d.in, TransB: true, Ldc: d.out}
+		if d.fields.Bool("bias") {
+			g.Bias = p.Param(0)[first:][:units]
+		}
+		d.multiply(p.Engine(), p.Y()[first:], x, w, g)
+	})
+}
+
+// Backward implements nn.Layer.
+func (d *dense) Backward(p *nn.Pass) {
+	eng, rows := p.Engine(), len(p.DY())/d.out
+	projected, gradient := make([]float32, rows*directions), make([]float32, d.out*directions)
+	eng.Gemm(projected, p.X(0), noise(d.in*directions), tensor.Gemm{M: rows, N: directions, K: d.in})
+	eng.Gemm(gradient, p.DY(), projected, tensor.Gemm{M: d.out, N: directions, K: rows, TransA: true})
+	if d.net.phase == exact {
+		d.gradient = gradient
+	} else {
+		d.net.errors = append(d.net.errors, relativeError(gradient, d.gradient))
+	}
+
+	dx := p.DX(0)
+	if dx == nil {
+		return
+	}
+	clear(dx)
+	product := resize(&d.net.product, len(dx))
+	d.net.read(d.weight, func(w []float32, first, units int) {
+		d.multiply(eng, product, p.DY()[first:], w, tensor.Gemm{M: rows, N: d.in, K: units, Lda: d.out})
+		eng.Add(dx, dx, product)
+	})
+}
+
+// multiply is Engine.Gemm with some rows of the weight, in the precision of the phase.
+func (d *dense) multiply(eng *tensor.Engine, c, a, w []float32, g tensor.Gemm) {
+	if d.net.phase != quantized || min(d.in, d.out) < tensor.Int8Block {
+		eng.Gemm(c, a, w, g)
+		return
+	}
+
+	units := len(w) / d.in
+	matrix := tensor.NewInt8Matrix(units, d.in)
+	eng.QuantizeInt8(matrix, w, 0, units)
+
+	g.Outliers = &tensor.Outliers{Channels: d.channels}
+	for _, channel := range d.channels {
+		for unit := range units {
+			g.Outliers.Weights = append(g.Outliers.Weights, w[unit*d.in+channel])
+		}
+	}
+	eng.GemmInt8Mixed(c, a, matrix, g)
+}
+
+// largestChannels returns the columns of x with the greatest norms, in ascending order.
+func largestChannels(x []float32, columns int) []int {
+	squares := make([]float64, columns)
+	for i, v := range x {
+		squares[i%columns] += float64(float64(v) * float64(v))
+	}
+
+	order := make([]int, columns)
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(squares[b], squares[a]) })
+	return slices.Sorted(slices.Values(order[:outlierChannels]))
+}
+
+// embedding looks up the tokens of a text.
+type embedding struct {
+	net    *network
+	fields nn.Args
+	table  *nn.Tensor
+}
+
+func (e *embedding) fit(s *nn.Site) nn.Fitted {
+	dim := e.fields.Int("dim")
+	e.table.Shape = []int{e.fields.Int("tokens"), dim}
+	return nn.Fitted{Layer: e, Out: []int{s.In[0].Shape[0], dim}, Sequence: nn.PerPosition}
+}
+
+// Forward implements nn.Layer.
+func (e *embedding) Forward(p *nn.Pass) {
+	dim := e.table.Shape[1]
+	clear(p.Y())
+	e.net.read(e.table, func(vectors []float32, first, rows int) {
+		for i, token := range p.Tokens() {
+			if row := int(token) - first; row >= 0 && row < rows {
+				copy(p.Y()[i*dim:], vectors[row*dim:][:dim])
+			}
+		}
+	})
+}
+
+// Backward implements nn.Layer.
+func (*embedding) Backward(*nn.Pass) {}
+
+// randomGradient stands in for a head and its loss.
+type randomGradient struct{}
+
+func (r randomGradient) fit(s *nn.Site) nn.Fitted {
+	return nn.Fitted{Layer: r, Out: withLastAxis(s.In[0].Shape, 1), Sequence: nn.PerPosition}
+}
+
+// Forward implements nn.Layer.
+func (randomGradient) Forward(p *nn.Pass) { clear(p.Y()) }
+
+// Backward implements nn.Layer.
+func (randomGradient) Backward(p *nn.Pass) { copy(p.DX(0), noise(len(p.DX(0)))) }
+
+func withLastAxis(shape []int, size int) []int {
+	return slices.Concat(shape[:len(shape)-1], []int{size})
+}

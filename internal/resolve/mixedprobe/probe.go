@@ -1,0 +1,147 @@
+// Package mixedprobe measures how far int8 products move the gradient of a pretrained model.
+//
+// # Method
+//
+// One random batch chooses the outlier channels. A batch of fixed texts passes through the backbone, and a random gradient
+// passes back: once in float32, and once with the products of LoRA in mixed precision. The result is the median, over the
+// dense layers, of the relative error of the weight gradient. It depends only on the model, and is bit-identical
+// on all machines. It decides a default, so a change of the method needs a new version of the defaults.
+//
+// # Cost
+//
+// A coordinator may have less memory than the model has weights. So the dense layers and embeddings are replaced by
+// layers that read their matrices from the files, piece by piece. Memory holds the activations of one batch, and the
+// files are read six times.
+package mixedprobe
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/numerics/randominput"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Model is a pretrained transformer.
+type Model struct {
+	Files  fs.FS
+	Config pretrained.Config
+	// Tokenizer is nil for images, which are random.
+	Tokenizer *tokenizer.Tokenizer
+}
+
+// Result is a measurement.
+type Result struct {
+	// Error is a fraction of the gradient's norm, at most 1.
+	Error float64
+	// SHA256 is the hex digest of the weights that were read.
+	SHA256 string
+}
+
+// Measure probes a model. threads is 0 for all cores.
+func Measure(ctx context.Context, m Model, threads int) (Result, error) {
+	backbone, err := pretrained.Build(m.Config, pretrained.Options{Output: pretrained.Hidden, Mode: pretrained.Full})
+	if err != nil {
+		return Result{}, err
+	}
+	n := &network{input: inputOf(backbone, m.Config)}
+	plan, err := n.plan(backbone.Layers)
+	if err != nil {
+		return Result{}, err
+	}
+
+	if n.rows == 0 {
+		return Result{}, errors.New("the model has no dense layer")
+	}
+
+	files := &watchedFiles{ctx: ctx, folder: m.Files}
+	defer files.close()
+	tensors, digest, err := files.streams(backbone, append(plan.Tensors(), n.tensors()...))
+	if err != nil {
+		return Result{}, err
+	}
+	if plan, err = plan.StartFrom(n.takeMatrices(tensors)); err != nil {
+		return Result{}, err
+	}
+
+	if err := n.run(plan, m.Tokenizer, threads); err != nil {
+		return Result{}, err
+	}
+	return Result{n.medianError(), digest}, nil
+}
+
+// A phase is one pass of a batch through the network.
+type phase int
+
+const (
+	choosing phase = iota // forward only, for the outlier channels
+	exact
+	quantized
+)
+
+// run computes all phases.
+func (n *network) run(plan *nn.Plan, tokens *tokenizer.Tokenizer, threads int) error {
+	eng, err := tensor.New(tensor.Config{Threads: threads})
+	if err != nil {
+		return err
+	}
+	defer eng.Close()
+
+	t, err := nn.NewTrainer(eng, plan, n.records(), 1)
+	if err != nil {
+		return err
+	}
+	t.Init()
+	t.WatchProgress(func(float64) error { return n.err })
+
+	if err := t.Evaluate(n.batch(0, nil)); err != nil {
+		return err
+	}
+	for _, n.phase = range []phase{exact, quantized} {
+		if err := t.Gradient(n.batch(1, tokens), nil); err != nil {
+			return err
+		}
+	}
+	return n.err
+}
+
+func (n *network) medianError() float64 {
+	if len(n.errors) == 0 {
+		return 0
+	}
+	slices.Sort(n.errors)
+	return n.errors[len(n.errors)/2]
+}
+
+// relativeError returns |got - want| / |want|, or 1 if that is greater or not a number.
+func relativeError(got, want []float32) float64 {
+	var difference, norm float64
+	for i, x := range want {
+		apart := float64(got[i]) - float64(x)
+		difference += float64(apart * apart)
+		norm += float64(float64(x) * float64(x))
+	}
+
+	switch {
+	case difference == 0:
+		return 0
+	case difference < norm:
+		return math.Sqrt(difference / norm)
+	}
+	return 1
+}
+
+// noise returns fixed numbers with a mean of 0.
+func noise(size int) []float32 {
+	numbers := randominput.Draw(0, 1, []int{size}, 0, false).F32
+	for i := range numbers {
+		numbers[i] -= 0.5
+	}
+	return numbers
+}
