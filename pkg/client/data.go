@@ -52,7 +52,7 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 // MaySubmit returns an error if the cluster would refuse a job of this user, whatever its data are:
 // because of their role or their limits. Ask before you send much. It needs the job file of r.
 func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
-	unsent := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: blobstore.Unsent, AttachKey: r.AttachKey}
+	unsent := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: blobstore.Unsent, AttachKey: r.AttachKey, Feeds: r.Feeds || r.ValidateOnly}
 	_, err := c.Submit(ctx, unsent)
 	var refusal *Error
 	if errors.As(err, &refusal) && refusal.Code == codes.InvalidArgument { // Submit says more about mistakes

@@ -301,6 +301,7 @@ func (a *agent) release() {
 	j.stop()
 	a.job = nil
 	j.abandon()
+	a.supervision.forget()
 	a.reporter.forget()
 	a.reporter.attend("", 0)
 	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)

@@ -60,6 +60,13 @@ func (s *supervision) change(do func()) {
 	s.changed = make(chan struct{})
 }
 
+// forget drops the last decision, because the job may return at an earlier epoch, with another client. s may be nil.
+func (s *supervision) forget() {
+	if s != nil {
+		s.change(func() { s.last = nil })
+	}
+}
+
 // await calls done with the lock after each change, until it returns true or pollInterval has passed.
 func (s *supervision) await(ctx context.Context, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, pollInterval)

@@ -171,7 +171,7 @@ func TestFedJobHasOneHash(t *testing.T) {
 
 	t.Run("faults", func(t *testing.T) {
 		c := newCluster(t, 3, 3)
-		submit := []string{"submit", "--set=workers.min=3", "--coordinators", strings.Join(c.addresses, ",")}
+		submit := []string{"submit", "--upload=always", "--set=workers.min=3", "--coordinators", strings.Join(c.addresses, ",")}
 		s := startLoader(t, job, submit...)
 		s.trainTo(15)
 		s.exchange(30) // these batches are on their way during the fault
