@@ -13,6 +13,9 @@ from test_loaders import follows_the_loop
 from torch import Tensor
 from torch.nn import functional as F
 
+import lockstep.torch
+from lockstep.torch import _job
+
 ATTENTION = "dot_product_attention"
 
 
@@ -29,6 +32,11 @@ def interleaved(x: Tensor) -> Tensor:
     a, b = x.unflatten(-1, [-1, 2]).unbind(-1)
     cos, sin = angles(x).cos(), angles(x).sin()
     return torch.stack([a * cos - b * sin, a * sin + b * cos], -1).flatten(-2)
+
+
+def written_out(q: Tensor, k: Tensor, v: Tensor, visible: Tensor) -> Tensor:
+    scores = (q @ k.transpose(-2, -1) / 4).masked_fill(visible == 0, -torch.inf)
+    return F.dropout(scores.softmax(-1), 0.25) @ v
 
 
 # The parts of a Decoder, and the fields that its attention must get.
@@ -51,6 +59,7 @@ SPELLINGS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
         },
         {},
     ),
+    "written out": ({"attend": written_out}, {"scale": 0.25, "dropout": 0.25}),
     "partial": (
         {"rotate": lambda x: torch.cat([halves(x[..., :4]), x[..., 4:]], -1), "visible": lambda ones: ones.tril().triu(-2)},
         {"rope_width": 4, "window": 3},
@@ -58,6 +67,7 @@ SPELLINGS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:in eval mode")
 @pytest.mark.parametrize("name", SPELLINGS)
 def test_spellings(name: str) -> None:
     parts, fields = SPELLINGS[name]
@@ -86,6 +96,39 @@ def test_lookalikes_stay_composed() -> None:
 def test_alternating_heads_are_not_groups() -> None:
     job = saved(Decoder(repeat=lambda x: x.repeat(1, 2, 1, 1)))
     assert layers(job, ATTENTION)[0]["kv_heads"] == 4
+
+
+@pytest.mark.filterwarnings("ignore:in eval mode")
+def test_attention_weights_with_two_readers_are_drawn_once() -> None:
+    def attend(q: Tensor, k: Tensor, v: Tensor, visible: Tensor) -> Tensor:
+        weights = F.dropout((q @ k.mT).masked_fill(~visible, -torch.inf).softmax(-1))
+        return weights @ v + weights @ k
+
+    assert not layers(saved(Decoder(attend=attend)), ATTENTION)
+
+
+def test_call_of_release_07_continues_with_its_layers(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fit(**options: Any) -> lockstep.Model:
+        module = Decoder()
+        return lockstep.torch.fit(module, texts(), optimizer=torch.optim.Adam(module.parameters()), epochs=4, workers=1, **options)
+
+    def interrupt(epoch: lockstep.torch.Epoch) -> None:
+        if epoch.number == 2:
+            raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(_job, "continues_old_job", lambda *_: True)
+        fit(on_epoch=interrupt)
+
+    (file,) = Path().rglob("training.json")
+    record = json.loads(file.read_text())
+    assert "rms_norm" not in record["job"]["spec"]
+    del record["begun_by"], record["job"]["command"]
+    file.write_text(json.dumps(record))
+
+    assert_fused(saved(Decoder()))
+    with pytest.warns(UserWarning, match="earlier release left a checkpoint"):
+        assert "continuing the interrupted" in fit().notes
 
 
 YARN = {"rope_type": "yarn", "rope_theta": 100.0, "factor": 4.0, "original_max_position_embeddings": 512}

@@ -55,7 +55,7 @@ def lower(
     lowered = _traced(program, step, weights, data, sizes, fused)
     loss = lowered.loss
     if fused:
-        loss.output = fuse(ordered([loss.output]))
+        loss.output = fuse(loss.output)
     if lengths:
         ignores = isinstance(loss, BuiltIn) and "ignore" in loss.data
         loss.output = pack(ordered([loss.output]), lengths, ignores=ignores, embeddings=fused)
