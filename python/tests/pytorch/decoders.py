@@ -31,7 +31,7 @@ def texts(lengths: tuple[int, ...] = (LONGEST, 12, 9, 17, 8, 11, 5, 10)) -> Data
 def angles(x: Tensor) -> Tensor:
     """x is (records, heads, positions, width)."""
     steps, width = x.shape[-2:]
-    return torch.outer(torch.arange(steps), 500 ** (-torch.arange(0, width, 2) / width))
+    return torch.outer(torch.arange(steps), 1 / 500 ** (torch.arange(0, width, 2) / width))
 
 
 def halves(x: Tensor, change: Callable[[Tensor], Tensor] = lambda angle: angle) -> Tensor:

@@ -15,6 +15,7 @@ from torch.nn import functional as F
 
 import lockstep.torch
 from lockstep.torch import _job
+from lockstep.torch._compare import _sample
 
 ATTENTION = "dot_product_attention"
 
@@ -156,6 +157,16 @@ def test_published_families_with_lora(family: str) -> None:
     job = saved(peft.get_peft_model(base, peft.LoraConfig(r=4, lora_dropout=0.1)))
     assert_fused(job, **fields)
     assert json.loads(run("validate", "--json", "--gradients=mixed.safetensors", "--set=precision=mixed", job))["int8"] >= frozen
+
+
+def test_one_long_text_leaves_the_others_short(monkeypatch: pytest.MonkeyPatch) -> None:
+    transformers = pytest.importorskip("transformers")
+    monkeypatch.setattr(_sample, "_MAX_WORK", 1)
+    sizes = {"vocab_size": 4096, "hidden_size": 64, "intermediate_size": 8, "num_hidden_layers": 1, "num_attention_heads": 1}
+    module = transformers.LlamaForCausalLM(transformers.LlamaConfig(**sizes, rope_theta=1e5))
+    job = saved(module, texts((2048, 12, 9, 17, 8, 11, 5, 10)))
+    assert_fused(job, rope_theta=1e5)
+    assert job.with_name("start.safetensors").stat().st_size < 2048**2  # no mask for all pairs of positions
 
 
 def test_classifier_pools_its_first_position() -> None:

@@ -74,7 +74,7 @@ def restored(tensors: Mapping[str, Tensor]) -> Iterator[None]:
             yield
     finally:
         for name, tensor in tensors.items():
-            if tensor.is_sparse or not tensor.equal(saved[name]):  # writing would copy the pages of a mapped file
+            if tensor.layout != torch.strided or not tensor.equal(saved[name]):  # writing would copy the pages of a mapped file
                 tensor.detach().copy_(saved[name])
 
 

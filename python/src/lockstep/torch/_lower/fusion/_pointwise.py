@@ -68,7 +68,7 @@ def norm_weight(layer: Layer) -> Layer | None:
         norm = x.unshaped
         width = norm.shape[-1]
         by_column = norm.size == layer.size and factor.size == factor.shape[-1] == width
-        if norm.kind != "rms_norm" or norm.tensors or not by_column:
+        if norm.kind != "rms_norm" or norm.tensors or not by_column or source_of(factor) is None:
             continue
 
         centered = _operand(factor, "add", value=1)
