@@ -240,6 +240,25 @@ def test_a_value_that_reaches_the_loss_is_refused(change: Callable[[Tensor], Ten
         job(module, lambda batch: change(F.cross_entropy(module(batch[0]), batch[1])))
 
 
+def test_changes_that_only_pytorch_reads_are_refused() -> None:
+    def annealed(batch: Batch) -> Tensor:
+        dropout.p += 0.001
+        return module(batch[0]).mean()
+
+    def restarted(batch: Batch) -> Tensor:
+        loss = module(batch[0]).mean()
+        if loss > 100:
+            for parameter in module.parameters():
+                parameter.data.zero_()
+        return loss
+
+    module = network().append(dropout := nn.Dropout())
+    with pytest.raises(lockstep.InvalidJob, match="each call changes module.3.p"):
+        job(module, annealed)
+    with pytest.raises(lockstep.InvalidJob, match="depend on the data"):
+        job(module, restarted)
+
+
 @pytest.mark.parametrize("first", [0, torch.zeros(())])
 def test_a_counter_that_the_loss_reads_is_refused(first: Any) -> None:
     def step(batch: Batch) -> Tensor:

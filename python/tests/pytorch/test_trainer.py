@@ -1,6 +1,7 @@
 """fit(trainer) does what trainer.train does."""
 
 import os
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -103,7 +104,7 @@ class Weighted(transformers.Trainer):
         labels = inputs.pop("labels")
         outputs = model(**inputs)
         loss = F.cross_entropy(outputs.logits, labels, torch.tensor([1.0, 3.0]))
-        assert loss.isfinite()
+        assert loss.isfinite(), self.state.global_step
         return (loss, outputs) if return_outputs else loss
 
 
@@ -116,7 +117,8 @@ def test_own_loss_and_early_stopping() -> None:
     theirs = create("theirs")
     theirs.train()
     ours = create("ours")
-    lockstep.torch.fit(ours, workers=1)
+    with pytest.warns(UserWarning, match="compute_loss reads the step"):
+        lockstep.torch.fit(ours, workers=1)
     assert_same(ours, theirs)
     assert ours.state.epoch == 2 and Path(ours.state.best_model_checkpoint).name == "checkpoint-6"
 
@@ -130,6 +132,34 @@ def test_arguments(more: dict[str, Any]) -> None:
     assert_same(ours, theirs)
 
 
+class Stream(torch.utils.data.IterableDataset):
+    def __init__(self, records: list[Any]) -> None:
+        self.records = records
+
+    def __iter__(self) -> Any:
+        return iter(self.records)
+
+
+def test_stream() -> None:
+    def create(folder: str) -> Any:
+        trainer = classifier(folder, max_steps=5)
+        trainer.train_dataset = Stream(trainer.train_dataset)
+        return trainer
+
+    theirs = create("theirs")
+    theirs.train()
+    ours = create("ours")
+    lockstep.torch.fit(ours, workers=1)
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+
+
+def test_random_sampler_and_a_short_update() -> None:
+    trainer = classifier(train_sampling_strategy="group_by_length", per_device_train_batch_size=5)
+    lockstep.torch.fit(trainer, workers=1)
+    assert list(logged(trainer, "eval_loss")) == [3, 6, 9]
+    assert {state["step"].item() for state in trainer.optimizer.state.values()} == {9}
+
+
 class Watcher(transformers.TrainerCallback):
     def on_pre_optimizer_step(self, *_: Any, **__: Any) -> None:
         pytest.fail("called")
@@ -139,7 +169,8 @@ def test_names_what_it_does_not_honor() -> None:
     trainer = language_model(eval_strategy="steps", eval_steps=4, bf16=True, train_sampling_strategy="random")
     trainer.add_callback(Watcher())
     with pytest.warns(UserWarning) as caught:
-        lockstep.torch.fit(trainer, workers=1)
+        lockstep.torch.fit(trainer, workers=1, runs="runs")
+    assert re.search("^loss: .?cross_entropy", next(Path("runs").glob("*/job.yaml")).read_text(), re.MULTILINE)  # the fused one
 
     said = "\n".join(str(warning.message) for warning in caught)
     for part in ("checkpointing has no effect", "eval_steps=4 waits", "Watcher.on_pre_optimizer_step", "entropy", "mixed has no effect"):

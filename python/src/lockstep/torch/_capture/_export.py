@@ -79,12 +79,7 @@ class Step(nn.Module):
 
     @cached_property
     def metrics(self) -> Metrics:
-        function, *modules = self.roots()
-        helpers = [x for _, x in reachable(function) if inspect.isfunction(x)]
-        methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]
-        codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *methods) if hasattr(x, "__code__")]
-        files = [code.co_filename for code in codes if not code.co_filename.startswith((*_LIBRARIES, "<frozen"))]
-        return Metrics(Source(files, getattr(getattr(function, "func", function), "__code__", None)))
+        return Metrics(_source(*self.roots()))
 
     def plainly(self) -> contextlib.AbstractContextManager[None]:
         """Return a context that switches off the script's wrappers."""
@@ -107,6 +102,19 @@ class Step(nn.Module):
         output = self.module(*batch[:-1])
         mode.in_module = False
         return self.loss(output, batch[-1])
+
+
+def _source(function: Any, *modules: nn.Module) -> Source:
+    """Return the user's code behind a step or a loss, and behind some modules."""
+    helpers = [x for _, x in reachable(function) if inspect.isfunction(x)]
+    methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]
+    codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *methods) if hasattr(x, "__code__")]
+    files = [code.co_filename for code in codes if not code.co_filename.startswith((*_LIBRARIES, "<frozen"))]
+
+    attributes = {"training", "requires_grad", "param_groups", "running_mean", "running_var", "weight", "pos_weight"}
+    for m in modules:
+        attributes.update(getattr(m, "__constants__", ()), dict(m.named_children()), dict(m.named_parameters(recurse=False)))
+    return Source(files, getattr(getattr(function, "func", function), "__code__", None), attributes)
 
 
 class FunctionStep(Step):

@@ -16,13 +16,18 @@ Call = tuple[CodeType, int]  # a running function, and its line
 _Function = ast.FunctionDef | ast.Lambda
 
 _LOGGING = re.compile(r"p?print|log|log_dict|log_metrics?|debug|info|warn|warning|error|add_scalars?|set_postfix|set_description")
+_REPORTING = re.compile(rf"{_LOGGING.pattern}|append|extend|write|save|exit|breakpoint|set_trace")
 _COMPREHENSIONS = {"<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>"}  # they belong to the statement of their caller
 
 
 class Source:
-    """The functions that a step may call: entry, unless that is None, and those of some files."""
+    """The functions that a step may call: entry, unless that is None, and those of some files.
 
-    def __init__(self, files: Iterable[str], entry: CodeType | None) -> None:
+    attributes are those that PyTorch's own code reads, which is not searched.
+    """
+
+    def __init__(self, files: Iterable[str], entry: CodeType | None, attributes: Iterable[str]) -> None:
+        self._attributes = {f".{name}" for name in attributes}
         self._files, self._entry = set(files), entry
         self._running = {"forward", "__call__"}  # the names of functions that are known to run
         self._parsed: dict[str, list[_Function]] = {}
@@ -46,7 +51,7 @@ class Source:
         """Follow attributes and outer variables through all functions that the step may call."""
         if not names:
             return False
-        if not all(map(self._functions, self._files)):
+        if names & self._attributes or not all(map(self._functions, self._files)):
             return True
 
         entry = self._definition(self._entry) if self._entry else None
@@ -133,6 +138,7 @@ class _Flow:
                 self.returned |= conditional or self._reads(_loss_of(value) if self._is_entry else value)
             case _ if conditional or self._reads(node):
                 self._write(node)
+                self.returned |= conditional and not _only_reports(node)
 
     def _decides(self, condition: ast.expr) -> bool:
         tainted = self._reads(condition)
@@ -190,6 +196,14 @@ def _changed_by(call: ast.expr) -> list[str]:
     if isinstance(call.func, ast.Attribute):
         return [_name(call.func.value)]
     return [_name(call.func), *filter(None, map(_name, call.args))]
+
+
+def _only_reports(node: ast.stmt) -> bool:
+    """Tell the statements whose whole effect is known. No comparison checks a branch that the sample does not take."""
+    if isinstance(node, ast.Expr):
+        return isinstance(node.value, ast.Call) and bool(_REPORTING.fullmatch(_name(node.value.func).lstrip(".")))
+    stored = [part for part in ast.walk(node) if isinstance(getattr(part, "ctx", None), ast.Store)]
+    return not any(isinstance(part, ast.Subscript) or getattr(part, "attr", "") == "data" for part in stored)
 
 
 def _loss_of(result: ast.expr) -> ast.expr:

@@ -7,7 +7,7 @@ import torch
 from torch import Tensor
 
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._trainer._review import ancestor
+from lockstep.torch._trainer._review import ancestor, overrides
 
 
 class Loss:
@@ -30,6 +30,9 @@ class Loss:
     def _compute(self, batch: Any, count: Tensor | None) -> Tensor:
         """Call compute_loss, without the kernel by which SFTTrainer replaces the model's own loss."""
         trainer = self._trainer
+        if overrides(trainer, "_prepare_inputs"):
+            batch = trainer._prepare_inputs(dict(batch))
+
         plain, sft = ancestor(trainer, "transformers", "Trainer"), ancestor(trainer, "trl", "SFTTrainer")
         with replaced(sft, "compute_loss", plain.compute_loss) if sft else nullcontext():
             return trainer.compute_loss(trainer.model, dict(batch), num_items_in_batch=count)

@@ -25,8 +25,13 @@ def ancestor(trainer: object, package: str, name: str) -> Any:
     return next((kind for kind in type(trainer).__mro__ if (_package(kind), kind.__name__) == (package, name)), None)
 
 
+def overrides(trainer: Any, method: str) -> bool:
+    """Report whether a method is the user's own."""
+    return hasattr(trainer, method) and _package(getattr(trainer, method)) not in ("transformers", "trl")
+
+
 def _package(x: Any) -> str:
-    return x.__module__.partition(".")[0]
+    return getattr(x, "__module__", "").partition(".")[0]
 
 
 def check(trainer: Any) -> None:
@@ -39,7 +44,7 @@ def check(trainer: Any) -> None:
     if any(_package(kind) == "trl" for kind in type(trainer).__mro__):
         _check_trl(trainer)
     for method in _LOOP_METHODS:
-        if hasattr(trainer, method) and _package(getattr(trainer, method)) not in ("transformers", "trl"):
+        if overrides(trainer, method):
             raise InvalidJob(f"{name} overrides {method}, which workers cannot run; put the loss into compute_loss, and the rest into a callback")
     for argument in _REFUSED:
         if getattr(args, argument, None):
@@ -77,6 +82,10 @@ def unhonored(trainer: Any, per_epoch: int, switched_off: list[str]) -> Iterator
             yield f"{kind}_steps={every} waits for the end of the epoch, which has {per_epoch} steps"
     if state.global_step % per_epoch:
         yield "resume_from_checkpoint does not skip the batches that its epoch has had, and later epochs end at other steps"
+
+    for loss in (trainer.compute_loss, trainer.compute_loss_func):
+        if hasattr(loss, "__code__") and {"global_step", "epoch"}.intersection(loss.__code__.co_names):
+            yield f"{loss.__name__} reads the step or the epoch, which keep their first values in the job"
 
     for callback in trainer.callback_handler.callbacks:
         for event in (*_STEP_EVENTS, "on_step_end"):
