@@ -33,6 +33,7 @@ type size struct {
 	// slowLatency is the one-way delay of slow links.
 	slowLatency time.Duration
 	workers     []int // on which the plan is timed, in this order
+	edition     int   // of the recorded trainings; 0 stands for that of a new job
 	tasks       []task
 }
 
@@ -41,7 +42,7 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 
 func sizes() []size {
 	return []size{
-		{"small", 2, 0, time.Millisecond, nil, []task{
+		{"small", 2, 0, time.Millisecond, nil, 9, []task{
 			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
 			{"tagging", "BERT-Tiny, F1 of entities", "wnut17", "examples/entities/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", true},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
@@ -52,14 +53,14 @@ func sizes() []size {
 			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
 				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
 		}},
-		{"full", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16, 4, 2}, []task{
+		{"full", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16, 4, 2}, 9, []task{
 			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
 				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam, false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
 			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},
 		}},
-		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, []task{
+		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, 9, []task{
 			{"gpt", "long GPT", "gcide", "bench/quality/long-gpt.yaml", "", true},
 			{"lora", "long LoRA", "gcide", "bench/quality/long-lora.yaml", "", true},
 		}},
@@ -95,6 +96,9 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	float32Only := s.name != "long"
 	if float32Only {
 		set = append(set, "precision=float32")
+	}
+	if s.edition > 0 {
+		set = append(set, fmt.Sprint("edition=", s.edition))
 	}
 	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
 	if err != nil {

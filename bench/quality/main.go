@@ -3,9 +3,10 @@
 // Command quality measures how much sooner a cluster reaches the quality of the one-machine job, for jobs with
 // the field scale. README.md has the method. Run it in the root of the repository:
 //
-//	quality train   trains the plans whose quality is not known yet
-//	quality time    times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
-//	quality report  writes the tables from those results
+//	quality train       trains the plans whose quality is not known yet
+//	quality time        times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
+//	quality report      writes the tables from those results
+//	quality throughput  times only the steps, on one machine and on eight; needs root
 package main
 
 import (
@@ -35,6 +36,7 @@ type options struct {
 	seconds  float64
 	timeout  time.Duration
 	again    bool
+	pairs    int
 }
 
 func (o *options) addFlags() {
@@ -51,6 +53,7 @@ func (o *options) addFlags() {
 	flag.Float64Var(&o.seconds, "seconds", 50, "time: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "time: a cell fails after this long")
 	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing; the runs of one commit give medians")
+	flag.IntVar(&o.pairs, "pairs", 3, "throughput: the runs on one machine and on eight, which take turns")
 	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
 	flag.StringVar(&o.workers, "workers", "", "time: only these numbers of workers, such as 1,8")
 }
@@ -59,9 +62,10 @@ func main() {
 	var o options
 	o.addFlags()
 	flag.Parse()
-	command, ok := map[string]func(context.Context) error{"train": o.train, "time": o.time, "report": o.report}[flag.Arg(0)]
+	commands := map[string]func(context.Context) error{"train": o.train, "time": o.time, "report": o.report, "throughput": o.throughput}
+	command, ok := commands[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | time | report")
+		log.Fatal("usage: quality [flags] train | time | report | throughput")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)
