@@ -51,12 +51,14 @@ func writeChart() error {
 	return os.WriteFile(chartFile, chart(all), 0o644)
 }
 
-// readBars reads the results of all CPUs in a repository.
+// readBars reads the results of all CPUs in a repository, and keeps the build that was measured last.
 func readBars(repository fs.FS) (all []cpuBars, err error) {
 	names, err := fs.Glob(repository, resultsDir+"/*.json")
 	if err != nil {
 		return nil, err
 	}
+
+	var files []results
 	for _, name := range names {
 		var recorded results
 		text, err := fs.ReadFile(repository, name)
@@ -66,7 +68,12 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		if c := recorded.bars(); len(c.bars) > 0 {
+		files = append(files, recorded)
+	}
+
+	commit := lastCommit(files)
+	for _, recorded := range files {
+		if c := recorded.bars(commit); len(c.bars) > 0 {
 			all = append(all, c)
 		}
 	}
@@ -76,10 +83,23 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 	return all, nil
 }
 
-// bars selects the jobs that were long enough for a step ratio.
-func (all results) bars() (c cpuBars) {
+// lastCommit returns the commit of the latest measurement. Within a day, the first row of the tables decides.
+func lastCommit(files []results) string {
+	var last conditions
+	for _, recorded := range files {
+		for _, n := range networks() {
+			if c := recorded[n.name].Conditions; c.Date > last.Date {
+				last = c
+			}
+		}
+	}
+	return last.Commit
+}
+
+// bars selects the jobs of a commit that were long enough for a step ratio.
+func (all results) bars(commit string) (c cpuBars) {
 	for _, n := range networks() {
-		if r, ok := all[n.name]; ok && !r.Work.short() {
+		if r, ok := all[n.name]; ok && r.Conditions.Commit == commit && !r.Work.short() {
 			c.cpu, c.bars = r.Conditions.CPU, append(c.bars, bar{n.title, r.precision(), r.ratios(r.byDefault(), theirs, stepRate)})
 		}
 	}

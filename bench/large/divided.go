@@ -34,7 +34,7 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 		if *editions {
 			ratio, sets = "edition 10 over 9", [2]string{"edition=9", "edition=10"}
 		}
-		fmt.Fprintf(w, "\n| network | batch | workers | speed of a worker's step, %s |\n| --- | ---: | ---: | ---: |\n", ratio)
+		fmt.Fprintf(w, "\n| network | batch | workers | speed of a worker's step, %s | share of the whole step |\n| --- | ---: | ---: | ---: | ---: |\n", ratio)
 		for _, n := range chosen {
 			t, err := newTask(ctx, n.withBatch(*batch), n.withBatch(*batch).plan(shortJob))
 			if err == nil {
@@ -64,30 +64,48 @@ func (t task) writeDivided(ctx context.Context, w io.Writer, sets [2]string, wor
 		if err != nil || n < 1 || n > len(lanes) {
 			return fmt.Errorf("-workers has %q; expected a number from 1 to the %d lanes of %s", text, len(lanes), t.name)
 		}
-		ratios, err := stepRatios(both, lanes[:len(lanes)/n], pairs)
+		part := lanes[:len(lanes)/n]
+		gains, err := stepRatios([2]turn{{both[0], part}, {both[1], part}}, pairs)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "| %s | %d | %d | %.2f (%.2f to %.2f) |\n", t.title, t.batch, n, ratios[pairs/2], ratios[0], ratios[pairs-1])
+
+		share := ""
+		if n > 1 {
+			if share, err = stepRatios([2]turn{{both[1], part}, {both[1], lanes}}, pairs); err != nil {
+				return err
+			}
+		}
+		fmt.Fprintf(w, "| %s | %d | %d | %s | %s |\n", t.title, t.batch, n, gains, share)
 	}
 	return nil
 }
 
-// stepRatios lets two trainers take turns on some lanes, and returns the CPU times of the first over those of the second, sorted.
-func stepRatios(both [2]*trainer, lanes []int, pairs int) (ratios []float64, err error) {
+// turn is a step of a trainer on some lanes.
+type turn struct {
+	*trainer
+	lanes []int
+}
+
+// stepRatios alternates two turns, and describes the CPU times of the first over those of the second: their median and range.
+func stepRatios(both [2]turn, pairs int) (string, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
+	var ratios []float64
 	for range 1 + pairs { // the first maps memory
 		var seconds [2]float64
 		for i, t := range both {
-			t.loop.Lanes = lanes
+			t.loop.Lanes = t.lanes
 			start := cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
 			if err := t.train(1, call); err != nil {
-				return nil, err
+				return "", err
 			}
 			seconds[i] = (cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - start).Seconds()
 		}
 		ratios = append(ratios, seconds[0]/seconds[1])
 	}
-	return slices.Sorted(slices.Values(ratios[1:])), nil
+
+	ratios = slices.Sorted(slices.Values(ratios[1:]))
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", ratios[pairs/2], ratios[0], ratios[pairs-1]), nil
 }

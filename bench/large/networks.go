@@ -53,6 +53,8 @@ func networks() []network {
 		{name: "resnext50", title: "ResNeXt-50", group: similarGroup, data: photos, batch: 16, step: 4000 * ms},
 		{name: "vit", title: "ViT-B/16, full", group: similarGroup, data: photos, batch: 8, step: 8500 * ms},
 		{name: "distilbert", title: "DistilBERT, full, 64 tokens", group: similarGroup, data: intentSource("distilbert/distilbert-base-uncased", 64), batch: 16, step: 2800 * ms, dropout: true},
+		{name: "distilbert-short", title: "DistilBERT, full, 16 tokens", group: similarGroup, data: intentSource("distilbert/distilbert-base-uncased", 16), batch: 32, step: 1500 * ms, dropout: true,
+			file: "distilbert", sets: []string{"global_batch=32"}},
 		{name: "distilgpt2", title: "distilgpt2, full", group: similarGroup, data: tokenSource("distilbert/distilgpt2"), batch: 8, step: 6200 * ms, dropout: true},
 
 		{name: "recommender", title: "recommender, AdamW", group: tablesGroup, data: ratings, batch: 1024, step: 20 * ms},

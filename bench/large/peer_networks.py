@@ -182,6 +182,7 @@ TASKS: dict[str, Callable[[Path], Task]] = {
     "vit": vit,
     "minilm": minilm,
     "distilbert": distilbert,
+    "distilbert-short": distilbert,
     "smollm2": smollm2,
     "distilgpt2": distilgpt2,
     "recommender": partial(recommender, False),
