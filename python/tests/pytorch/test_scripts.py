@@ -70,7 +70,7 @@ def test_autocast(device: str) -> None:
 
     module, enabled = network(), True
     mixed = job(module, precision="mixed")
-    assert 'precision: "mixed"' in mixed
+    assert 'precision: "mixed"\nedition: 10' in mixed
     assert job(module, step) == mixed
     assert "mixed" not in job(module, step, precision="float32")
 
@@ -92,6 +92,7 @@ def test_precision_equals_the_override() -> None:
     mixed = weight(precision="mixed")
     assert mixed.equal(weight(overrides={"precision": "mixed"}))
     assert not mixed.equal(weight())
+    assert not mixed.equal(weight(precision="mixed", overrides={"edition": None}))  # without outlier channels
     with pytest.raises(lockstep.InvalidJob, match="precision: expected"):
         weight(precision="bf16")
 

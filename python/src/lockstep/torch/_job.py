@@ -84,7 +84,7 @@ class Job:
             if network.mixes_records:
                 data.permute()
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
-            precision = training.choose_precision(self.step.autocasts)
+            precision = training.choose_precision(self.step.autocasts, is_new=self._fused)
             self._write(self._folder, data.arrays, network, seed | length | precision | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:

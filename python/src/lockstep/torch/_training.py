@@ -19,6 +19,8 @@ StepFunction = Callable[[Any], Any]
 SchedulerStep = Literal["batch", "epoch"]
 Precision = Literal["float32", "mixed", "int8"]
 
+_OUTLIER_CHANNELS = 10  # the edition that keeps them in float32
+
 
 @dataclass
 class Training:
@@ -68,13 +70,18 @@ class Training:
         if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
             warn("each process that calls fit trains a whole job of its own; start one process, and add cluster= for more machines")
 
-    def choose_precision(self, autocasts: bool) -> dict[str, Any]:
-        """Return the job's field precision, if it needs one. From now on it counts as an override, unless there is one."""
-        precision = self.precision or ("mixed" if autocasts else None)
-        if precision is None or "precision" in self.changed():
-            return {}
-        self.overrides = {"precision": precision, **self.overrides}
-        return {"precision": precision}
+    def choose_precision(self, autocasts: bool, is_new: bool) -> dict[str, Any]:
+        """Return the fields precision and edition, where the job needs them. From now on they count as overrides.
+
+        The program takes a complete job for a resolved one, and chooses no edition. is_new is false if release 0.7 began the job.
+        """
+        changed = self.changed()
+        precision = changed.get("precision") or self.precision or ("mixed" if autocasts else None)
+        edition = _OUTLIER_CHANNELS if is_new and precision in ("mixed", "int8") else None
+
+        fields = {name: x for name, x in {"precision": precision, "edition": edition}.items() if x and name not in changed}
+        self.overrides = {**fields, **self.overrides}
+        return fields
 
     def _check_recipe(self) -> None:
         """Refuse arguments with which a part of the recipe would get lost."""

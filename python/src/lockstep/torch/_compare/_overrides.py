@@ -29,9 +29,9 @@ def numerical(job: Path, training: Training) -> list[str]:
     planning = list(as_flags({name: training.flags.get(name) for name in _PLANNING}))
     if planning or any(setting.startswith("scale") for setting in settings):  # the plan may choose mixed precision
         resolved = validate(job, "--resolved", *as_flags({"set": settings}), *planning)
-        settings += map("=".join, re.findall(r"^(precision|global_batch|lanes): (\w+)$", resolved, re.MULTILINE))
+        settings += map("=".join, re.findall(r"^(precision|edition|global_batch|lanes): (\w+)$", resolved, re.MULTILINE))
     found = [setting for setting in settings if _NUMERICAL.match(setting)]
-    return found and found + [setting for setting in settings if setting.startswith(("global_batch=", "lanes="))]
+    return found and found + [setting for setting in settings if setting.startswith(("edition=", "global_batch=", "lanes="))]
 
 
 def compare(
