@@ -173,6 +173,6 @@ def test_steps_per_epoch() -> None:
     assert np.array_equal(np.load("job/train/x.npy"), torch.cat([X, X + 1, X + 2, X]))
     call |= {"data": iter(X.clone, None), "epochs": None, "steps": 5}
     with pytest.raises(lockstep.InvalidJob, match="needs 10 records"):
-        lockstep.torch.fit(**call, batch_size=5)
+        lockstep.torch.fit(**call, batch_size=5, draws=3)
     lockstep.torch.fit(**call, batch_size=8, on_epoch=lambda epoch: seen.append(epoch.step), workers=1)
     assert seen == [2, 4, 5]

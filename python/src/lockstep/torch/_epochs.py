@@ -109,7 +109,7 @@ class Epochs:
                 raise Error(message)
             warn(message)  # the training is complete
         if name := next((name for name, value in present.items() if attributes.get(name, value) != value), None):
-            warn(f"on_epoch has changed the attribute {name}, but the job goes on with its first value")
+            warn(f"on_epoch has changed the attribute {name}, but the job and the batches that were read ahead keep its first value")
         if isinstance(result, bool) and not epoch._stopped:
             warn("on_epoch has returned True or False, which has no effect; epoch.stop() ends the job")
         return epoch._stopped

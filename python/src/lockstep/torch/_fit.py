@@ -1,8 +1,9 @@
 """The functions of the package."""
 
+import copy
 import shutil
-from collections.abc import Mapping
-from contextlib import nullcontext
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +11,7 @@ from torch import nn, optim
 
 from lockstep._client import Client
 from lockstep._connection import StrPath
-from lockstep._errors import Error
+from lockstep._errors import Error, InvalidJob
 from lockstep._model import Model
 from lockstep._scratch import scratch
 from lockstep._train import supervised
@@ -18,8 +19,11 @@ from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
 from lockstep.torch._epochs import Callback, Epochs
+from lockstep.torch._feed._feeding import Feeding
+from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._loader import Data
 from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._interruption import explained
 from lockstep.torch._job import JOB_FILE, Job
 from lockstep.torch._trainer import _loop
 from lockstep.torch._training import Precision, SchedulerStep, StepFunction, Training
@@ -59,7 +63,8 @@ def fit(
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
             Or a Trainer of transformers or TRL, which brings data and recipe; fit then also takes resume_from_checkpoint.
-        data: a DataLoader or another iterable of batches; or with batch_size, a Dataset.
+        data: a DataLoader or another iterable of batches; or with batch_size, a Dataset. A random or endless loader
+            runs beside the training.
         optimizer: one of torch.optim. The job continues from its state, and leaves its own there.
         loss: a function of the module's output and the target, which is the last tensor of a batch.
         step: in place of loss, a function from a batch to its loss.
@@ -68,8 +73,7 @@ def fit(
         steps_per_epoch: ends each epoch after this many updates, as for endless data. The next goes on with the next batch.
             epochs and scheduler_step then count these epochs, not passes.
         batch_size: records per step, summed over all workers; by default those of a batch of data.
-        draws: if data are random, the number of epochs that are read ahead and then repeated; by default all,
-            up to 8 GiB unless steps_per_epoch is given.
+        draws: if data are random, write this many epochs ahead and repeat them, so that the job does not need this process.
         scheduler: an LRScheduler that reads no metrics.
         scheduler_step: whether the loop stepped it after each "batch" or "epoch".
         clip_norm: as max_norm of clip_grad_norm_.
@@ -89,14 +93,32 @@ def fit(
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
-    training, restore = Training(module, splits, *recipe, overrides or {}, flags, progress, precision), snapshot(*splits.values())
+    training = Training(module, splits, *recipe, overrides or {}, flags, progress, precision)
     try:
-        with scratch() as folder:
-            (job := Job(Path(folder), training)).write(local=cluster is None)
-            flags = flags | job.state.flags()
-            with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, data) as lent:
-                model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags, temporary=True)
+        return _train(copy.copy(training), on_epoch, cluster, out, feed=True)  # the job adds its precision
+    except Misfit as misfit:
+        remedy = f"draws={epochs or steps} reads all batches before the first step"
+        if any(isinstance(getattr(split, "iterable", split), Iterator) for split in splits.values()):  # also within tqdm
+            raise InvalidJob(f"{misfit}; {remedy}") from None
+        warn(f"{misfit}, so the training starts again, with epochs that are written ahead; {remedy}")
+    return _train(training, on_epoch, cluster, out, feed=False)
+
+
+def _train(training: Training, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None, *, feed: bool) -> Model:
+    restore, overrides = snapshot(*training.splits.values()), training.overrides
+    try:
+        with scratch() as folder, ExitStack() as exits:
+            job = Job(Path(folder), training, Feeding(cluster, exits) if feed else None)
+            job.write(local=cluster is None)
+            feeder = job.feeder(supervised=on_epoch is not None)
+
+            file, flags = Path(folder, JOB_FILE), {**training.flags, **job.state.flags()}
+            lent = Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, training.splits["train"])
+            with explained(job.name(), cluster, flags), lent:
+                model = supervised(lent.supervisor, file, None, cluster, overrides, out, training.progress, flags, temporary=True, feeder=feeder)
                 job.state.finish(model._steps)
+            if feeder:
+                feeder.finish(model._steps)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise

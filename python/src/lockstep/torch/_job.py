@@ -25,6 +25,9 @@ from lockstep.torch._compare import _heap, _overrides, _step
 from lockstep.torch._compare._reference import reference, restored, seeded_loss
 from lockstep.torch._compare._sample import Sampler
 from lockstep.torch._feed._arrays import Arrays
+from lockstep.torch._feed._feeder import Feeder
+from lockstep.torch._feed._feeding import Feeding
+from lockstep.torch._feed._fitting import Fitting
 from lockstep.torch._feed._lengths import Lengths
 from lockstep.torch._feed._reading import Splits
 from lockstep.torch._feed._seeds import job_seed
@@ -35,7 +38,7 @@ from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._recipe._state import State
 from lockstep.torch._training import Training
-from lockstep.torch._upgrade import continues_old_job
+from lockstep.torch._upgrade import continues_old_job, has_old_job
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
@@ -47,7 +50,7 @@ _MASKING = {"rand", "rand_like", "uniform", "bernoulli", "randint", "randint_lik
 class Job:
     """Reads the data into a folder. write adds JOB_FILE and the weights. The module stays as it is."""
 
-    def __init__(self, folder: Path, training: Training) -> None:
+    def __init__(self, folder: Path, training: Training, feeding: Feeding | None = None) -> None:
         self._folder, self._training, optimizer = folder, training, plain_optimizer(training.optimizer)
         self.step = (
             FunctionStep(training.module, training.step, lambda tensors: self._data.layout.rebuild(tensors), optimizer)
@@ -57,7 +60,9 @@ class Job:
         self._tensors = _weights.named_tensors(self.step.module, self.step.loss)
         _inspection.check_tensors(self._tensors)
         check_optimizer(optimizer, self._tensors)
-        self._data: Splits = Splits(folder, training)
+        if feeding and feeding.cluster is None and has_old_job(self.name(), self._tensors.values(), training):
+            feeding = None  # its epochs were written ahead
+        self._data: Splits = Splits(folder, training, feeding)
         self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
         per_epoch = self._data.steps_per_epoch()
         self.schedule = Schedule(
@@ -78,8 +83,9 @@ class Job:
         with self.step.plainly(), in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             program = self._capture()
             seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
-            self._fused = not (local and continues_old_job(self._name(), seed["seed"], training))
-            network = self._compared_network(program)
+            self._fused = not (local and continues_old_job(self.name(), seed["seed"], training))
+            network = self._written = self._compared_network(program)
+            self._only_sizes = data.sizes() if has_one_size(program) else network.batch_sizes
             self._compare_last_batch(network)
             if network.mixes_records:
                 data.permute()
@@ -101,17 +107,37 @@ class Job:
             return seeded_loss(self.step, self._sample)
         return math.nan
 
-    def _sizes(self, records: int) -> list[int]:
-        """Return the sizes of the first and the last batch of some records."""
-        batch = min(self._data.batch_size, records)
-        return [batch, records % batch] if records % batch else [batch]
+    def feeder(self, *, supervised: bool) -> Feeder | None:
+        """Return what gives the job its batches, after write; None if the folder has them all."""
+        training, preview = self._training, self._data.preview
+        if not preview:
+            return None
+
+        preview.stream.bookmarks.open((self._folder / JOB_FILE).read_bytes(), preview.total_steps())
+        fitting = Fitting(self._data, self._only_sizes, self._recheck)
+
+        def arrays(step: list[list[Any]]) -> dict[str, Any]:
+            own = fitting.arrays(step)
+            lengths = self._lengths.arrays(own, self._written.lengths) if self._lengths else {}
+            return own | lengths | self._written.derived(own)
+
+        uses_epochs = any([supervised, training.setting("epochs"), "validation" in training.splits, training.scheduler_step == "epoch"])
+        return Feeder(preview, arrays, supervised=supervised, by_passes=uses_epochs and not training.steps_per_epoch)
+
+    def _recheck(self) -> None:
+        """Refuse a step that reads a field which has proved not to be constant, or padding which has proved to be needed."""
+        buffers = {name: x for name, x in self._tensors.items() if not isinstance(x, nn.Parameter)}
+        with self.step.plainly(), in_modes(self._modes), restored(buffers), torch.random.fork_rng(devices=[]):
+            seeded_loss(self.step, self._sample)
+            for level in self._levels:
+                _step.check_padding(self.step, self._data, self._sampler, len(self._sample[0]), self._tensors, level)
 
     def _capture(self) -> ExportedProgram:
         """Also choose the sample and the modes, and find the trained tensors."""
         if not (was_training := self.step.module.training):
             self.step.module.train()
         _inspection.check_modules(self.step)
-        sizes = self._sizes(self._data.epoch_records())
+        sizes = self._data.sizes()
         self._sampler = Sampler(self._data, self._tensors, sizes[0])
         with restored(self._tensors):
             self._sample = sample_for(self.step, self._sampler.records, self._sampler.count, sizes)
@@ -127,7 +153,7 @@ class Job:
             self._sample = self._sampler.records(sizes[0])
         return program
 
-    def _name(self) -> str:
+    def name(self) -> str:
         return re.sub(r"[^a-z0-9]+", "-", type(self.step.module).__name__.lower()).strip("-")[:40] or "module"
 
     def _find_trained(self) -> None:
@@ -148,10 +174,11 @@ class Job:
         if network.batch_sizes:
             self._check_batches(network.batch_sizes)
 
+        self._levels = (0.5, 0.001, 0.999) if masks else (0.5,)
         check_padding = partial(_step.check_padding, self.step, self._data, self._sampler, len(self._sample[0]), self._tensors)
         implied = network.lengths and self._sampler.shows_padding()  # by the comparison, if that succeeds
         if not implied:
-            for level in (0.5, 0.001, 0.999) if masks else (0.5,):
+            for level in self._levels:
                 check_padding(level)
 
         if network.lengths:
@@ -174,12 +201,12 @@ class Job:
             with _step.revealed(self._tensors):
                 _inspection.check_order(self.step, self._sample, self._tensors)
         for name, split in list(self._data.arrays.items())[1:]:
-            if self._sizes(split.records)[0] not in sizes:
+            if self._data.sizes(name)[0] not in sizes:
                 raise InvalidJob(f"{name}: has {split.records} records, but the loss needs batches of {sizes[0]}; give it that many")
 
     def _network(self, program: ExportedProgram, lengths: Mapping[int, str]) -> Network:
-        held = [size for split in list(self._data.arrays.values())[1:] for size in self._sizes(split.records)]
-        sizes = Sizes(train=self._sizes(self._data.epoch_records()), other=[len(self._sample[0]), *held])
+        held = [size for split in list(self._data.arrays)[1:] for size in self._data.sizes(split)]
+        sizes = Sizes(train=self._data.sizes(), other=[len(self._sample[0]), *held])
         weights = {
             id(x): Weight(name, x, name in self._trained)
             for name, x in self._tensors.items()
@@ -196,7 +223,7 @@ class Job:
 
     def _compare_last_batch(self, network: Network) -> None:
         """Warn if a loss that was lowered by size treats a very short batch in another way than PyTorch, as after a branch."""
-        size = self._sizes(self._data.epoch_records())[-1]
+        size = self._data.sizes()[-1]
         if size in network.batch_sizes and size < len(self._sample[0]):
             with suppress(ValueError, Error):  # PyTorch's batch norm or loss may need more records
                 want = reference(self.step, records := self._sampler.records(size), self._tensors).tensors
@@ -226,7 +253,7 @@ class Job:
                 self._lengths.write(split, network.lengths)
         fields = network.fields(random=random)
         data = {"format": "arrays"} | {split: split for split in splits} | fields.pop("data")
-        job = {"name": self._name()} | job | {"data": data, "start": {"weights": "start.safetensors"}}
+        job = {"name": self.name()} | job | {"data": data, "start": {"weights": "start.safetensors"}}
         state = self.state.parts(network.parameters) if folder == self._folder and self._fused else {}  # 0.7 began without it
         if state:
             job["start"]["optimizer"] = True

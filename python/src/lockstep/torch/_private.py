@@ -112,3 +112,18 @@ def without_mask_detection() -> Iterator[None]:
         yield
     finally:
         transformer._detect_is_causal_mask = detect
+
+
+def swap_persistent_workers(loader: Any, workers: Any) -> Any:
+    """Replace the iterator that a DataLoader keeps between its passes, and return the old one. With None it starts new workers."""
+    old = getattr(loader, "_iterator", None)
+    if old is not workers:
+        loader._iterator = workers
+    return old
+
+
+def reseed_quietly(seed: int) -> None:
+    """Seed the global generator, but leave torch.initial_seed(), which is the first field of its state."""
+    state = torch.Generator().manual_seed(seed).get_state()
+    state[:8] = torch.get_rng_state()[:8]
+    torch.set_rng_state(state)

@@ -4,12 +4,15 @@ import json
 import os
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from torch import Tensor
+
 from lockstep._warnings import warn
+from lockstep.torch._feed._seeds import job_seed
 from lockstep.torch._training import Training
 
 
@@ -22,6 +25,13 @@ def continues_old_job(name: str, seed: int, training: Training) -> bool:
             f"if you do not want to continue it, add fresh=True or delete {folder}"
         )
     return folder is not None
+
+
+def has_old_job(name: str, tensors: Iterable[Tensor], training: Training) -> bool:
+    """Anticipate continues_old_job before the data are read. It assumes that the loss reaches all of the optimizer's parameters."""
+    optimized = {id(x) for group in training.optimizer.param_groups for x in group["params"] if x.requires_grad}
+    seed = job_seed(x for x in tensors if id(x) in optimized and x.numel())
+    return _interrupted(name, training.changed().get("seed", seed), training.flags) is not None
 
 
 def _interrupted(name: str, seed: int, flags: Mapping[str, Any]) -> Path | None:

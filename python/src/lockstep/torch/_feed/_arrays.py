@@ -15,6 +15,8 @@ from lockstep._warnings import warn
 from lockstep.torch._feed._collation import padded
 from lockstep.torch._lower._graph import MAX_INDEX
 
+IGNORED = -100  # the label that PyTorch's losses leave out
+
 _FIRST = 8  # records
 _MAX_VALUES = 1 << 20  # distinct integers of a file; of more, only the smallest and the largest are remembered
 _CHUNK_BYTES = 1 << 26
@@ -28,6 +30,7 @@ class Arrays:
         self.folder, self.what = folder, what
         self.files = {name: folder / f"{name}.npy" for name in names}
         self.records = 0
+        self.complete = True  # otherwise they are a sample of the records
         self.first: list[Tensor] = []  # the first records
         self.shapes: list[tuple[int, ...]] = []  # of a record in each file: the largest so far
         self.integers: dict[str, set[int]] = {}  # the values in each file of integers
@@ -40,12 +43,12 @@ class Arrays:
 
     def size(self) -> int:
         """Return the bytes of the finished files."""
-        return self.records * sum(prod(shape) * _stored(x).itemsize for shape, x in zip(self.shapes, self.first, strict=True))
+        return self.records * sum(prod(shape) * stored(x).itemsize for shape, x in zip(self.shapes, self.first, strict=True))
 
     def growth(self, shapes: Sequence[tuple[int, ...]]) -> int:
         """Return the bytes of the padded copies that finish writes."""
         ragged = [i for i, shape in enumerate(shapes) if any(batch[i][1:] != shape for batch in self._batches)]
-        return self.records * sum(prod(shapes[i]) * _stored(self.first[i]).itemsize for i in ragged)
+        return self.records * sum(prod(shapes[i]) * stored(self.first[i]).itemsize for i in ragged)
 
     def append(self, batch: Sequence[Tensor], *, ragged: bool = False) -> None:
         """Write a batch. With ragged, its axes may have other lengths than those of earlier batches."""
@@ -59,9 +62,9 @@ class Arrays:
                     f"{self.what}: a record from number {self.records} on has other shapes or types than the first; "
                     "pad sequences, and resize images"
                 )
-            self.shapes[i], array = tuple(map(max, self.shapes[i], x.shape[1:])), _stored(x)
+            self.shapes[i], array = tuple(map(max, self.shapes[i], x.shape[1:])), stored(x)
             with path.open("ab") as file:
-                file.write(array.tobytes())
+                array.tofile(file)
             if not x.is_floating_point():
                 values = np.bincount(array.ravel()).nonzero()[0] if x.dtype == torch.uint8 else np.unique(array)
                 (seen := self.integers.setdefault(name, set())).update(values.tolist())
@@ -75,7 +78,7 @@ class Arrays:
         """Give the records of each file a shape, by padding them with its value, and write the headers."""
         self.shapes = list(shapes)
         for i, (name, path) in enumerate(self.files.items()):
-            dtype = _stored(self.first[i]).dtype
+            dtype = stored(self.first[i]).dtype
             if any(batch[i][1:] != shapes[i] for batch in self._batches):
                 with path.open("rb") as old, path.with_suffix(".padded").open("wb") as new:
                     new.write(old.read(_HEADER_BYTES))
@@ -116,5 +119,6 @@ class Arrays:
         return [torch.from_numpy(self[name][picked]).to(like.dtype) for name, like in zip(self.files, self.first, strict=True)]
 
 
-def _stored(x: Tensor) -> Any:
+def stored(x: Tensor) -> Any:
+    """Return a tensor as the array that a job reads."""
     return (x.float() if x.is_floating_point() else x).detach().cpu().contiguous().numpy()

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
 
-from lockstep.torch._feed._layout import Place, batch_axes, fields, same
+from lockstep.torch._feed._layout import Place, batch_axes, checksums, fields, same
 from lockstep.torch._feed._seeds import snapshot
 
 _PROBE = 32  # records
@@ -57,6 +57,22 @@ def examine(loader: DataLoader[Any]) -> Collation:
         return Collation()
     finally:
         restore()
+
+
+def follows_generators(loader: DataLoader[Any]) -> bool:
+    """Report whether a loader without workers gives some records again if the global generators are set back."""
+
+    def read() -> list[int]:
+        restore = snapshot()
+        try:
+            return checksums(loader.collate_fn([_own(record) for record in _fetch(loader.dataset, _spread(loader.dataset))]))
+        finally:
+            restore()
+
+    try:
+        return read() == read()
+    except Exception:  # noqa: BLE001 - as in examine
+        return False
 
 
 def _spread(dataset: Any) -> list[int]:

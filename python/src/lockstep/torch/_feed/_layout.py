@@ -125,6 +125,10 @@ class Layout:
         plain = {(i,): 0 for i in range(len(self.axes))}
         return isinstance(self._like, list | tuple) and not self._others and self.axes == plain
 
+    def constants(self) -> list[Place]:
+        """Return the other fields that were the same in all batches so far."""
+        return [at for at, x in self._others.items() if not isinstance(x, _Absent)]
+
     def names(self) -> list[str]:
         """Return a name for each tensor: its key if that is possible, and otherwise x, or x1, x2, …."""
         keys = ["_".join(map(str, at)) for at in self.axes]

@@ -1,6 +1,6 @@
 """Finds where the padding of each record begins. That is a guess from the data, which the comparison must confirm."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -17,12 +17,13 @@ class Lengths:
     """Arrays whose first axes are equally long share a length: behind it, each holds only its padding value."""
 
     def __init__(self, data: Arrays) -> None:
+        self._integers = set(data.integers)
         self._groups: dict[int, dict[str, Any]] = {}  # the padding value, by the number of positions and by array
         for name, shape in zip(data.files, data.shapes, strict=True):
             if len(shape) in (1, 2) and shape[0] >= _MIN_POSITIONS and all(shape):
                 values, counts = np.unique(data[name][:: max(1, data.records // _SAMPLE), -1], return_counts=True)
                 self._groups.setdefault(shape[0], {})[name] = values[counts.argmax()]
-        lengths = {steps: self._of(data, steps) for steps in self._groups}
+        lengths = {steps: self._of(_mapped(data), steps) for steps in self._groups}
         worth = [steps for steps, own in lengths.items() if own.mean() <= _MAX_FILL * steps]
         data.shortest = [int(lengths[steps].argmin()) for steps in worth]
         shifted = {steps - 1: steps for steps in worth if steps - 1 not in lengths}  # a decoder reads x[:, :-1]
@@ -32,22 +33,29 @@ class Lengths:
 
     def write(self, data: Arrays, inputs: Collection[str]) -> None:
         """Add those of the lengths to a split that are among the inputs."""
-        for steps, name in self.names.items():
-            if name in inputs:
-                np.save(data.folder / f"{name}.npy", self._of(data, self._sources[steps]).clip(max=steps))
+        for name, lengths in self.arrays(_mapped(data), inputs).items():
+            np.save(data.folder / f"{name}.npy", lengths)
 
-    def _of(self, data: Arrays, steps: int) -> Any:
-        lengths = np.ones(data.records, np.int32)
+    def arrays(self, data: Mapping[str, Any], inputs: Collection[str]) -> dict[str, Any]:
+        """Return those of the lengths of some records that are among the inputs."""
+        return {name: self._of(data, self._sources[steps]).clip(max=steps) for steps, name in self.names.items() if name in inputs}
+
+    def _of(self, data: Mapping[str, Any], steps: int) -> Any:
+        lengths = np.ones(len(next(iter(data.values()))), np.int32)
         for name, value in self._groups[steps].items():
             for rows, x in _chunks(data[name]):
                 real = (x != value).reshape(len(x), steps, -1).any(2)
                 lengths[rows] = np.maximum(lengths[rows], (real * np.arange(1, steps + 1)).max(1))
         # Another integer may be a length or a position, and so declare real what looks like padding.
-        for name in data.integers.keys() - {name for group in self._groups.values() for name in group}:
+        for name in self._integers - {name for group in self._groups.values() for name in group}:
             for rows, x in _chunks(data[name]):
                 places = x.reshape(len(x), -1).astype(np.int64)
                 lengths[rows] = np.maximum(lengths[rows], np.where(places <= steps, places + 1, 0).max(1, initial=0))
         return lengths.clip(max=steps)
+
+
+def _mapped(data: Arrays) -> dict[str, Any]:
+    return {name: data[name] for name in data.files}
 
 
 def _chunks(array: Any) -> Iterator[tuple[slice, Any]]:

@@ -1,7 +1,7 @@
 """Says how a job gets the batches of a DataLoader, another iterable or a Dataset.
 
 Records that are the same in every epoch are read once, and the job shuffles them if the sampler does. Any other loader
-is run for each epoch, which gives the draws of the job: that keeps random transforms, collators and samplers.
+is run for each epoch, beside the training or ahead of it: that keeps random transforms, collators and samplers.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
@@ -46,6 +46,8 @@ class Source:
     drop_last: bool = False  # once returns records that an epoch leaves out
     batch_size: int | None = None
     batches: int | None = None  # of an epoch, if that is known
+    records: int | None = None  # of an epoch, if a sampler tells
+    loader: Any = None  # the object that draw reads
     collation: Collation = field(default_factory=Collation)
 
     def any_epoch(self, epoch: int) -> Iterable[Any]:
@@ -65,7 +67,7 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
     if isinstance(data, list | tuple):
         return Source(once=lambda: data, batches=len(data))
     loader = _unwrapped(data, what)
-    source = Source(draw=lambda epoch: _epoch(loader, epoch, several))
+    source = Source(draw=lambda epoch: _epoch(loader, epoch, several), loader=loader)
     with suppress(TypeError):  # a stream has no length
         source.batches = len(loader)
     if type(loader).__iter__ is not DataLoader.__iter__:
@@ -73,6 +75,8 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
     source.collation, batcher = examine(loader), loader.batch_sampler
     if type(batcher) is not torch_data.BatchSampler or isinstance(loader.dataset, IterableDataset) or source.collation.axes == {}:
         return source
+    if source.batches:
+        source.records = min(len(batcher.sampler), source.batches * batcher.batch_size)
     indices, shuffled = _indices(batcher.sampler)
     source.batch_size, source.shuffled = batcher.batch_size, shuffled and source.collation.separate
     by_epoch = any(hasattr(part, "set_epoch") for part in (*parts_of(loader.dataset), *parts_of(loader.collate_fn)))

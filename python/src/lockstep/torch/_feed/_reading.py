@@ -1,9 +1,16 @@
-"""Reads the training, validation and test data of a call into the folder of its job."""
+"""Reads the training, validation and test data of a call into the folder of its job.
+
+Of training data that differ between epochs, it writes only a sample if the job can be fed, and otherwise whole epochs, the draws.
+"""
 
 import math
 import re
 import shutil
+import tempfile
 from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -13,15 +20,21 @@ from lockstep._errors import InvalidJob
 from lockstep._progress import bar
 from lockstep._warnings import warn
 from lockstep.torch._feed import _loader
-from lockstep.torch._feed._arrays import Arrays
+from lockstep.torch._feed._arrays import IGNORED, Arrays
+from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._layout import Layout
 from lockstep.torch._feed._loader import Source
+from lockstep.torch._feed._preview import Preview
 from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._feed._stream import Stream
 from lockstep.torch._training import Training
 
 _DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
 _CHECK_EVERY = 256  # batches, after which the space is checked again
-_IGNORED = -100  # the label that PyTorch's losses leave out
+
+
+class _Uneven(InvalidJob):
+    """The batches differ in size. The caller feeds them if it can."""
 
 
 class Splits:
@@ -29,10 +42,12 @@ class Splits:
 
     layout: Layout
 
-    def __init__(self, folder: Path, training: Training) -> None:
+    def __init__(self, folder: Path, training: Training, feeding: Feeding | None = None) -> None:
         self._folder, self._training = folder, training
         self.arrays: dict[str, Arrays] = {}  # by split
-        self.order: dict[str, Any] = {}  # the fields shuffle, drop_last and draws
+        self.order: dict[str, Any] = {}  # the fields shuffle, drop_last, draws and feed
+        self.preview: Preview | None = None  # if the job is fed
+        self._why_drawn = ""  # ends the messages about the limits of draws
         self.narrowest: dict[str, list[list[Tensor]]] = {}  # by split and tensor, the batch to which the job adds most padding
         self.partial = False  # the steps end within the first epoch, whose rest is not read
         self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
@@ -40,19 +55,13 @@ class Splits:
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
         self._pass_batches = source.batches or 0  # of one pass over the data; 0 if unknown
-        if training.steps_per_epoch:
-            if not self.batched:
-                raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
-            source = _loader.continued(source)
+        if training.steps_per_epoch and not self.batched:
+            raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
-        self._read_training(source)
-        if training.steps_per_epoch and (records := self._pass_records(source)):
-            self._check_epoch(math.ceil(records / self.batch_size))
+        self._read_training(source, feeding)
         self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
-        if self.epoch_records() < 2:
-            raise InvalidJob(
-                f"data: has {'only one record' if self.epoch_records() else 'no whole batch'}; at least two records are needed"
-            )
+        if (records := self._epoch_records()) < 2:
+            raise InvalidJob(f"data: has {'only one record' if records else 'no whole batch'}; at least two records are needed")
         for split in list(training.splits)[1:]:
             held = self._source(split)
             self._write(split, held, held.any_epoch(0))
@@ -61,14 +70,24 @@ class Splits:
         self.padding = [padding.get(at, self._usual_padding(name)) for at, name in places]
         self._finish()
 
-    def epoch_records(self) -> int:
-        """Return the number of records that an epoch trains on."""
+    def sizes(self, split: str = "train") -> list[int]:
+        """Return the sizes of the batches of a split, the largest first."""
+        if split == "train" and self.preview:
+            return self.preview.sizes()
+        records = self._epoch_records() if split == "train" else self.arrays[split].records
+        batch = min(self.batch_size, records)
+        return [batch, records % batch] if records % batch else [batch]
+
+    def _epoch_records(self) -> int:
+        """Return the number of written records that an epoch trains on."""
         records = self.arrays["train"].records // self.order.get("draws", 1)
         drops = self._training.changed().get("drop_last", self.order.get("drop_last"))
         return records - records % self.batch_size if drops else records
 
     def steps_per_epoch(self) -> int:
-        return max(1, math.ceil(self.epoch_records() / self.batch_size))
+        if self.preview:
+            return self.preview.steps_per_epoch()
+        return max(1, math.ceil(self._epoch_records() / self.batch_size))
 
     def permute(self) -> None:
         """Store the training records of a Dataset in a random order, as those of a shuffling DataLoader are."""
@@ -84,7 +103,8 @@ class Splits:
 
     def _check_epoch(self, per_pass: int) -> None:
         """Warn if steps_per_epoch changes the meaning of another argument. per_pass are the steps of a pass over the data."""
-        if (length := self._training.steps_per_epoch) == per_pass:
+        length = self._training.steps_per_epoch
+        if not length or per_pass in (0, length):
             return
         meaning = f"counts periods of {length} steps (steps_per_epoch), not passes over the data, which take {per_pass}"
         if epochs := self._training.setting("epochs"):
@@ -99,18 +119,56 @@ class Splits:
         several = split == "train" and (self._training.setting("epochs") or 1) > 1 and self._training.draws != 1
         return _loader.of_batches(data, _what(split), several=several)
 
-    def _read_training(self, source: Source) -> None:
-        restore, needed = snapshot(), self._needed_batches(source)
-        self.partial = bool(source.draw and needed and needed < (source.batches or 0))
-        if source.once and not self.partial:
-            try:
-                self._write("train", source, source.once())
-                self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
+    def _read_training(self, source: Source, feeding: Feeding | None) -> None:
+        if source.once and not self._training.steps_per_epoch:
+            restore = snapshot(source.loader)
+            with suppress(_loader.Varies, _Uneven):
+                self._read_fixed(replace(source))
                 return
-            except _loader.Varies:
-                restore()
-                self.arrays, self.narrowest = {}, {}
-        self._draw(source)
+            restore()
+            self.arrays, self.narrowest = {}, {}
+            self.partial = False
+
+        if feeding and (obstacle := feeding.obstacle(self._training)):
+            self._why_drawn = f". Without {obstacle}, the loader would run beside the training, with no such limit"
+        elif feeding:
+            self._feed(source, feeding)
+            return
+        self._draw(_loader.continued(source) if self._training.steps_per_epoch else source)
+
+    def _read_fixed(self, source: Source) -> None:
+        assert source.once
+        if self._is_partial(source):
+            self._draw(source)
+            return
+        self._write("train", source, source.once())
+        self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
+
+    def _feed(self, source: Source, feeding: Feeding) -> None:
+        size = self._training.setting("global_batch")
+        flatten = partial(self._flatten, "train", source)
+        stream = Stream(source, flatten, None if size == source.batch_size else size, continuous=bool(self._training.steps_per_epoch))
+        feeding.exits.push(stream.close)
+        file = feeding.exits.enter_context(tempfile.TemporaryFile(dir=self._folder))  # noqa: SIM115
+        self.preview = Preview(stream, self._training, file)
+
+        first = 0
+        with bar(self._training.progress, "reading data", unit="batch", delay=2, leave=False) as shown:
+            for piece, sampled in self.preview.read():
+                if sampled:
+                    self.arrays["train"].append(piece, ragged=True)
+                first = first or len(piece[0])
+                self._note("train", source, piece, first)
+                shown.update()
+
+        self.arrays["train"].complete = False
+        self.batch_size = self.preview.batch_size()
+        self.order = {"feed": {"steps_per_epoch": self.preview.steps_per_epoch()}}
+        self._check_epoch(self.preview.pass_steps())
+
+    def _is_partial(self, source: Source) -> bool:
+        needed = self._needed_batches(source)
+        return bool(source.draw and needed and needed < (source.batches or 0))
 
     def _needed_batches(self, source: Source) -> int | None:
         """Return how many batches of the source the steps of the job need at most, if they are limited."""
@@ -118,10 +176,10 @@ class Splits:
         return steps and steps * max(1, math.ceil(self.batch_size / (source.batch_size or 1)))
 
     def _draw(self, source: Source) -> None:
-        assert source.draw
+        self.partial = self._is_partial(source)
         needed, length = self._needed_batches(source), self._training.steps_per_epoch
         source.batches = min(filter(None, [source.batches, needed]), default=None) if source.batches else None
-        records = self._write("train", source, source.draw(0), length or self._training.setting("steps"))
+        records = self._write("train", source, source.any_epoch(0), length or self._training.setting("steps"))
         if length and records != length * self.batch_size:
             raise InvalidJob(
                 f"steps_per_epoch: needs {length * self.batch_size} records, but the batches of data give {records}; "
@@ -137,25 +195,24 @@ class Splits:
         elif draws < epochs and not self._training.draws:
             warn(
                 f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn, and then repeated; "
-                f"draws={epochs} writes all, {epochs * size / 1e9:.0f} GB. The field augment of a job needs no space"
+                f"draws={epochs} writes all, {epochs * size / 1e9:.0f} GB. The field augment of a job needs no space{self._why_drawn}"
             )
         self._check_space((draws - 1) * size)
         for epoch in range(1, draws):
-            if (drawn := self._write("train", source, source.draw(epoch), length)) != records:
+            if (drawn := self._write("train", source, source.any_epoch(epoch), length)) != records:
                 raise InvalidJob(
                     f"data: epoch {epoch + 1} has {drawn} records, but the first has {records}; "
                     "give a DataLoader whose epochs are equally long, or all batches as one epoch"
                 )
         self.order = ({} if source.shuffled and draws < epochs else {"shuffle": "none"}) | ({"draws": draws} if draws > 1 else {})
+        self._check_epoch(math.ceil(self._pass_records(source) / self.batch_size))
 
     def _write(self, split: str, source: Source, batches: Iterable[Any], steps: int | None = None) -> int:
         """Append an epoch to a split, or what some steps need of it, and return the number of its records."""
         what, sizes, records = _what(split), list[int](), 0
         with bar(self._training.progress, f"reading {what}", total=source.batches, unit="batch", delay=2, leave=False) as shown:
             for batch in batches:
-                if split not in self.arrays:
-                    self._begin(split, source, batch)
-                tensors = self.layout.flatten(batch, what)
+                tensors = self._flatten(split, source, batch)
                 self.arrays[split].append(tensors, ragged=self.batched)
                 sizes.append(len(tensors[0]))
                 records += sizes[-1]
@@ -171,6 +228,11 @@ class Splits:
         if split not in self.arrays:
             raise InvalidJob(f"{what}: has no records")
         return records
+
+    def _flatten(self, split: str, source: Source, batch: Any) -> list[Tensor]:
+        if split not in self.arrays:
+            self._begin(split, source, batch)
+        return self.layout.flatten(batch, _what(split))
 
     def _begin(self, split: str, source: Source, batch: Any) -> None:
         if split == "train":
@@ -194,9 +256,10 @@ class Splits:
         size = source.batch_size = source.batch_size or sizes[0]
         self.batch_size = self.batch_size or size
         if not 0 < sizes[-1] <= size or sizes[-2:-1] not in ([], [size]):
-            raise InvalidJob(
-                f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but in a job only the last of an epoch "
+            raise _Uneven(
+                f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but of a written epoch only the last "
                 "may be short; use drop_last=True or a sampler with one batch size, and a collate_fn that gives one row for each record"
+                + self._why_drawn
             )
 
     def _note(self, split: str, source: Source, batch: list[Tensor], size: int) -> None:
@@ -228,7 +291,7 @@ class Splits:
     def _usual_padding(self, name: str) -> float:
         """Guess the padding of a tensor that the collate_fn was not seen to pad. The comparison refuses a wrong guess."""
         values = self.train.integers.get(name)
-        return _IGNORED if values and (_IGNORED in values or name == "labels") else 0
+        return IGNORED if values and (IGNORED in values or name == "labels") else 0
 
     def _finish(self) -> None:
         """Pad all splits alike, and give the training data the integers of all."""
@@ -242,6 +305,9 @@ class Splits:
             arrays.finish(shapes, self.padding)
             for name, values in self.train.integers.items():
                 values |= arrays.integers.get(name, set())
+        for name, value in zip(self.train.files, self.padding, strict=True):
+            if self.preview and value == IGNORED and name in self.train.integers:  # a later batch may be padded
+                self.train.integers[name].add(IGNORED)
 
 
 def _what(split: str) -> str:

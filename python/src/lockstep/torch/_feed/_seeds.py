@@ -3,13 +3,24 @@
 import hashlib
 import pickle
 import random
+import zlib
 from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from lockstep.torch._private import reseed_quietly
+
+State = list[Any]  # of Generators. It survives JSON, with lists for its arrays
+
 _MAX_MANUAL_SEED = 1 << 40  # a process that sets no seed gets one of 64 random bits
+
+
+def is_seeded() -> bool:
+    return torch.initial_seed() < _MAX_MANUAL_SEED
 
 
 def job_seed(weights: Iterable[Tensor]) -> int:
@@ -18,8 +29,7 @@ def job_seed(weights: Iterable[Tensor]) -> int:
     A further call starts from other weights, and so draws other numbers. An interrupted call leaves the weights alone,
     so its repetition is the same job, also in a new process.
     """
-    manual = torch.initial_seed()
-    digest = hashlib.sha256(str(manual if manual < _MAX_MANUAL_SEED else None).encode())
+    digest = hashlib.sha256(str(torch.initial_seed() if is_seeded() else None).encode())
     for x in weights:
         digest.update(x.detach().contiguous().view(-1).numpy())
     return int.from_bytes(digest.digest()[:6], "little")
@@ -35,17 +45,32 @@ def global_state() -> bytes:
     return random_state() + torch.get_rng_state().numpy().tobytes()
 
 
+class Generators:
+    """The global generators of Python, NumPy and PyTorch, and the attribute generator of some loaders or samplers."""
+
+    def __init__(self, owners: Iterable[object]) -> None:
+        found = [torch.default_generator, *(getattr(owner, "generator", None) for owner in owners)]
+        self._torch = [generator for generator in found if isinstance(generator, torch.Generator)]
+
+    def get(self) -> State:
+        return [random.getstate(), np.random.get_state(legacy=False), *(generator.get_state() for generator in self._torch)]
+
+    def set(self, state: State) -> None:
+        (version, words, gauss), numpy, *others = state
+        random.setstate((version, tuple(words), gauss))
+        np.random.set_state(numpy)
+        for generator, own in zip(self._torch, others, strict=True):
+            generator.set_state(torch.as_tensor(own, dtype=torch.uint8))
+
+
 def snapshot(*loaders: object) -> Callable[[], None]:
     """Return a function that takes the global generators, and those of some DataLoaders, back to their present state."""
-    owners = [*loaders, *(getattr(loader, "sampler", None) for loader in loaders)]
-    generators = [torch.default_generator, *(getattr(owner, "generator", None) for owner in owners)]
-    states = [(g, g.get_state()) for g in generators if isinstance(g, torch.Generator)]
-    python, numpy = random.getstate(), np.random.get_state()
+    generators = Generators([*loaders, *(getattr(loader, "sampler", None) for loader in loaders)])
+    return partial(generators.set, generators.get())
 
-    def restore() -> None:
-        random.setstate(python)
-        np.random.set_state(numpy)
-        for generator, state in states:
-            generator.set_state(state)
 
-    return restore
+def branch_off() -> None:
+    """Let the global generators draw other numbers than they would have, which still follow from their present state."""
+    random.seed(random.getrandbits(64))
+    np.random.seed(np.random.randint(1 << 31))
+    reseed_quietly(zlib.crc32(torch.randint(1 << 62, (4,)).numpy()))  # a drawn number itself could be the seed of a loader's worker

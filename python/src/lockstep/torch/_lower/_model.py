@@ -11,10 +11,10 @@ from torch.export.graph_signature import OutputKind
 from torch.fx import Node
 
 from lockstep._errors import InvalidJob
-from lockstep.torch._capture._batch import Records, Sizes, is_size, sources
+from lockstep.torch._capture._batch import Records, Sizes, arguments, is_size, sources
 from lockstep.torch._capture._export import FunctionStep, Step, origin, refusal
 from lockstep.torch._capture._split import check_mixing, model_nodes, needed
-from lockstep.torch._feed._arrays import Arrays
+from lockstep.torch._feed._arrays import IGNORED, Arrays
 from lockstep.torch._lower import _loss
 from lockstep.torch._lower._evaluate import Values, as_called, blaming, joined, operands, received, value_of
 from lockstep.torch._lower._graph import Layer, Traced, of_weight, ordered, stored
@@ -176,6 +176,8 @@ class _Run:
     def _total(self, node: Node) -> Total:
         if node in self._records.sums:
             classes = set().union(*(self._data.integers.get(name, ()) for name in self.targets))
+            if not self._data.complete:  # a later batch may have the label that the script has chosen to ignore
+                classes |= {arguments(node).get("ignore_index", IGNORED)} - {IGNORED}
             total = _loss.total(node, *operands(node, self.values), classes)
         elif any(x in self._records or (x in self._records.sized and not is_size(x)) for x in sources(node)):
             raise NotLinear

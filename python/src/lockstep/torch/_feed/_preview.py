@@ -1,0 +1,138 @@
+"""Reads the first steps of a stream, until they show what the job must know: the length of an epoch, and the largest shapes.
+
+The limits count steps and bytes, never time or free space, because the job depends on them.
+"""
+
+import math
+import pickle
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from typing import IO, Any
+
+from torch import Tensor
+
+from lockstep._errors import InvalidJob
+from lockstep.torch._feed._arrays import IGNORED, stored
+from lockstep.torch._feed._stream import Stream, records_of
+from lockstep.torch._training import Training
+
+_FIRST_STEPS, _FIRST_BYTES = 32, 64 << 20  # either is enough if all batches are alike
+_LONG_STEPS, _LONG_BYTES = 256, 1 << 30  # the same if the length of a pass is unknown; the latter also if the shapes vary
+_REPEATS = 4  # a length that this many batches have reached, and that a whole pass has not exceeded, is taken for the largest
+_MAX_BYTES = 8 << 30  # of a pass that must be counted
+
+
+class Preview:
+    """The steps wait in a file until the job asks for them, so the loader runs only once."""
+
+    def __init__(self, stream: Stream, training: Training, file: IO[bytes]) -> None:
+        self.stream = stream
+        self._training, self._file = training, file
+        self._offsets: list[int] = []  # of the steps in the file
+        self._bytes = 0
+        self._sizes: Counter[int] = Counter()  # of the steps
+        self._lengths: dict[tuple[int, int], Counter[int]] = defaultdict(Counter)  # by tensor and axis
+        self._ignoring: set[int] = set()  # the tensors that had the label IGNORED
+        self._first_size = 0  # of a batch
+        self.passes: list[int] = []  # the steps of those that have ended
+
+    def __len__(self) -> int:
+        return len(self._offsets)
+
+    def __getitem__(self, step: int) -> list[list[Any]]:
+        self._file.seek(self._offsets[step])
+        return pickle.load(self._file)
+
+    def read(self) -> Iterator[tuple[list[Tensor], bool]]:
+        """Yield the pieces of the steps, and whether each belongs to the sample: the first, and those that show something new."""
+        while not self._enough():
+            if not (step := self.stream.next()):
+                self.passes.append(self.stream.pass_steps)
+                continue
+
+            sampled = self._is_early() or records_of(step) > max(self._sizes)
+            self._sizes[records_of(step)] += 1
+            self._first_size = self._first_size or len(step[0][0])
+            for piece in step:
+                yield piece, self._note(piece) or sampled
+
+            self._offsets.append(self._bytes)
+            pickle.dump([list(map(stored, piece)) for piece in step], self._file, pickle.HIGHEST_PROTOCOL)
+            self._bytes = self._file.tell()
+        self._file.flush()
+
+    def pass_steps(self) -> int:
+        """Return the steps of a pass, as counted or as the loader promises; 0 if they are unknown."""
+        source, size = self.stream.source, self.stream.size
+        if self.passes:
+            return self.passes[0]
+        if not source.batches or not size:
+            return source.batches or 0
+        return math.ceil((source.records or source.batches * (source.batch_size or self._first_size)) / size)
+
+    def steps_per_epoch(self) -> int:
+        return self._training.steps_per_epoch or self.pass_steps() or self._training.setting("steps") or 0
+
+    def total_steps(self) -> int:
+        return self._training.total_steps(self.steps_per_epoch())
+
+    def sizes(self) -> list[int]:
+        """Return the sizes of the steps as far as they are known, the largest first."""
+        sizes, records = set(self._sizes), self.stream.source.records
+        spans_passes = self.stream.size and self._training.steps_per_epoch
+        if records and not self.passes and not spans_passes and self.pass_steps() <= self.total_steps():
+            sizes.add(records % self.batch_size())
+        return sorted(sizes - {0}, reverse=True)
+
+    def batch_size(self) -> int:
+        """Return the number of records that no step is expected to exceed."""
+        largest, promised = max(self._sizes), self.stream.size or self.stream.source.batch_size or 0
+        if largest <= promised:
+            return promised
+        is_usual = 2 * self._sizes[largest] >= len(self)
+        return largest if is_usual or len(self) >= self.total_steps() else 2 * largest
+
+    def _note(self, piece: list[Tensor]) -> bool:
+        """Count the lengths of a piece, and report whether it shows something new."""
+        ignoring = {i for i, x in enumerate(piece) if x.dtype.is_signed and not x.is_floating_point() and IGNORED in x}
+        new = not ignoring <= self._ignoring
+        self._ignoring |= ignoring
+
+        for i, x in enumerate(piece):
+            for axis in range(1, x.dim()):
+                new |= x.shape[axis] > max(self._lengths[i, axis], default=-1)
+                self._lengths[i, axis][x.shape[axis]] += 1
+        return new
+
+    def _is_early(self) -> bool:
+        return len(self) < 2 or (len(self) < _FIRST_STEPS and self._bytes < _FIRST_BYTES)
+
+    def _enough(self) -> bool:
+        if len(self) == self._training.setting("steps"):
+            return True
+        if not len(self) or not self._knows_epoch():
+            return False
+        return len(self) >= self.total_steps() or self._knows_shapes()
+
+    def _knows_epoch(self) -> bool:
+        source = self.stream.source
+        if self._training.steps_per_epoch or self.passes or source.records:
+            return True
+        if source.batches or not self._training.setting("epochs"):  # the length of a stream is only an estimate
+            endless = isinstance(source.loader, Iterator) and not source.batches
+            return endless or len(self) >= _LONG_STEPS or self._bytes >= _LONG_BYTES
+        if self._bytes > _MAX_BYTES and not self._training.setting("steps"):
+            raise InvalidJob(f"data: has no length, and has not ended after {self._bytes / 1e9:.1f} GB; give steps_per_epoch")
+        return False
+
+    def _knows_shapes(self) -> bool:
+        source = self.stream.source
+        if self._is_early():
+            return False
+
+        counts = [*self._lengths.values(), self._sizes]
+        if self._bytes >= _LONG_BYTES or (all(len(count) == 1 for count in counts) and not source.collation.padding):
+            return True
+
+        repeats = min(count[max(count)] for count in counts)
+        return repeats >= _REPEATS if self.passes else repeats >= _LONG_STEPS and not source.batches

@@ -1,0 +1,124 @@
+"""Runs a loader pass after pass, and groups its batches into the steps of a job."""
+
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager
+from itertools import count
+from typing import Any
+
+from torch import Tensor
+from torch.utils.data import DataLoader
+
+from lockstep._errors import InvalidJob
+from lockstep.torch._feed._bookmarks import Bookmarks
+from lockstep.torch._feed._loader import Source, parts_of
+from lockstep.torch._feed._seeds import Generators, branch_off
+from lockstep.torch._private import swap_persistent_workers
+
+Pieces = list[list[Tensor]]  # the flattened batches, or parts of them, that make up a step
+
+
+class Stream:
+    """The steps of a loader. They are the same whatever other code runs between them.
+
+    For that, the loader takes the global generators and its persistent workers with it, and the script gets others.
+    With size, a step has that many records instead of one batch; if continuous, they may come from two passes.
+    """
+
+    def __init__(self, source: Source, flatten: Callable[[Any], list[Tensor]], size: int | None, *, continuous: bool) -> None:
+        self.source, self.size = source, size
+        self._flatten, self._continuous = flatten, continuous
+        self.position = 0  # the next step
+        self.pass_steps = 0  # of the last pass that has ended
+
+        parts = parts_of(source.loader)
+        self._generators = Generators(parts)
+        self.bookmarks = Bookmarks(source.loader)
+        self.state = self._generators.get()  # of the loader's generators, which the script gets back in close
+        self._workers = {part: swap_persistent_workers(part, None) for part in parts if isinstance(part, DataLoader)}
+        self._steps = self._read(0)
+        branch_off()
+
+    def next(self) -> Pieces:
+        """Return the next step, or nothing once at the end of each pass."""
+        with self._turn():
+            step = next(self._steps)
+        self.position += bool(step)
+        return step
+
+    def approach(self, step: int) -> None:
+        """Go to the last bookmark up to a step, unless the present position is a better start."""
+        mark = self.bookmarks.find(step)
+        if mark is None or mark.step <= self.position <= step:
+            return
+
+        with self._turn():
+            self._steps.close()
+        self.position, self.state = mark.step, mark.state
+        self._steps = self._read(mark.number)
+        self.bookmarks.expect(mark)
+
+    def close(self, failure: object, *_: object) -> None:
+        """Serve as __exit__. After a failure, the same call must start new workers to get the same batches."""
+        self._swap()
+        self._steps.close()
+        if failure:
+            for loader in self._workers:
+                swap_persistent_workers(loader, None)
+
+    @contextmanager
+    def _turn(self) -> Iterator[None]:
+        self._swap()
+        try:
+            yield
+        finally:
+            self._swap()
+
+    def _swap(self) -> None:
+        other = self._generators.get()
+        self._generators.set(self.state)
+        self.state = other
+        self._workers = {loader: swap_persistent_workers(loader, own) for loader, own in self._workers.items()}
+
+    def _read(self, first: int) -> Generator[Pieces, None, None]:
+        pending: Pieces = []
+        for number in count(first):
+            start, state = self.position, self._generators.get()
+            batches = 0
+            for batches, batch in enumerate(self.source.any_epoch(number), 1):
+                tensors = self._flatten(batch)
+                if batches == 1 and not pending:
+                    self.bookmarks.note(start, number, state, tensors)
+                yield from self._group(tensors, pending)
+
+            if not batches:
+                raise InvalidJob(_ended(self.position))
+            if pending and not self._continuous:
+                yield pending
+                pending = []
+            self.pass_steps = self.position - start
+            yield []
+
+    def _group(self, batch: list[Tensor], pending: Pieces) -> Iterator[Pieces]:
+        """Yield the steps that a batch completes, and leave its rest in pending."""
+        if not len(batch[0]):
+            raise InvalidJob(f"data: a batch of step {self.position + 1} has no records; let the loader leave it out")
+        if not self.size:
+            yield [batch]
+            return
+
+        while len(batch[0]) >= (missing := self.size - records_of(pending)):
+            yield [*pending, [x[:missing] for x in batch]]
+            pending.clear()
+            batch = [x[missing:] for x in batch]
+        if len(batch[0]):
+            pending.append([x.clone() for x in batch])  # a generator may fill the same tensors again
+
+
+def records_of(step: list[list[Any]]) -> int:
+    return sum(len(piece[0]) for piece in step)
+
+
+def _ended(steps: int) -> str:
+    if not steps:
+        return "data: has no records, or no whole batch"
+    return f"data: has ended after {steps} steps, and its next epoch has 0 records; give a DataLoader, which can be read again, or steps={steps}"

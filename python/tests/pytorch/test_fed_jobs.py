@@ -1,0 +1,192 @@
+"""Jobs that a loader feeds, with the real program."""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+from cluster import TIMEOUT, Cluster
+from test_feeding import Noisy, noise, seed
+from test_loaders import TEXTS, Encoder, X, masked
+from torch import Tensor, nn
+from torch.nn import functional as F
+from torch.utils import data as D
+
+import lockstep
+import lockstep.torch
+
+LOCAL = {"workers": 1, "threads": 1}
+
+
+def fit(data: Any, build: Callable[[], nn.Module] = lambda: nn.Linear(3, 2), **options: Any) -> tuple[Tensor, lockstep.Model]:
+    seed()
+    module = build()
+    options = {"loss": F.cross_entropy, "optimizer": torch.optim.SGD(module.parameters(), 0.05)} | options
+    model = lockstep.torch.fit(module, data, **options)
+    return nn.utils.parameters_to_vector(module.parameters()), model
+
+
+def loop(data: Any, epochs: int, loss: Any = F.cross_entropy) -> Tensor:
+    seed()
+    module = nn.Linear(3, 2)
+    optimizer = torch.optim.SGD(module.parameters(), 0.05)
+    for _ in range(epochs):
+        for x, y in data:
+            optimizer.zero_grad()
+            loss(module(x), y).backward()
+            optimizer.step()
+    return nn.utils.parameters_to_vector(module.parameters())
+
+
+class Uneven:
+    """Has the label 7 only from its 21st pass on."""
+
+    passes = 0
+
+    def __iter__(self) -> Iterator[tuple[Tensor, Tensor]]:
+        self.passes += 1
+        for x in X.split([9, 1, 9, 3]):
+            y = torch.arange(len(x)) % 2
+            y[2:5] = 7 if self.passes > 20 else 0
+            yield x + noise(), y
+
+
+def test_short_batches_and_a_late_ignored_label_follow_the_loop() -> None:
+    def loss(scores: Tensor, y: Tensor) -> Tensor:
+        return 2 * F.cross_entropy(scores, y, ignore_index=7)
+
+    got, _ = fit(Uneven(), epochs=25, loss=loss, **LOCAL)
+    torch.testing.assert_close(got, loop(Uneven(), 25, loss), atol=1e-4, rtol=0)
+
+
+def test_padded_texts_give_the_tensors_of_written_epochs() -> None:
+    loader, options = D.DataLoader(TEXTS, 4, shuffle=True, collate_fn=masked), {"loss": None, "epochs": 12, **LOCAL}
+    assert fit(loader, Encoder, **options)[0].equal(fit(loader, Encoder, draws=12, **options)[0])
+
+
+def test_a_job_that_stops_early_has_read_little() -> None:
+    dataset = Noisy()
+    fit(D.DataLoader(dataset, 4), epochs=1000, on_epoch=lambda epoch: epoch.stop(), **LOCAL)
+    assert dataset.reads < 20 * len(dataset)
+
+
+class Growing(D.Dataset):
+    epoch = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self.epoch = epoch
+
+    def __len__(self) -> int:
+        return len(X)
+
+    def __getitem__(self, i: int) -> tuple[Tensor, int]:
+        return X[i].repeat(1 + (self.epoch > 6), 1), i % 2
+
+
+def test_a_late_long_batch_starts_the_training_again() -> None:
+    def loss(scores: Tensor, y: Tensor) -> Tensor:
+        return F.cross_entropy(scores[:, 0], y)
+
+    loader = D.DataLoader(Growing(), 4)
+    with pytest.warns(UserWarning, match=r"shape \[2, 3\].*starts again.*draws=8"):
+        got, _ = fit(loader, epochs=8, loss=loss, **LOCAL)
+    torch.testing.assert_close(got, loop(loader, 8, loss), atol=1e-4, rtol=0)
+
+
+def test_a_constant_that_changes_late_is_refused() -> None:
+    module = nn.Linear(3, 1)
+    batches = ({"x": X, "factor": 1 + (i > 40)} for i in range(50))
+    with pytest.raises(lockstep.InvalidJob, match="the step reads batch..factor"):
+        fit(batches, lambda: module, loss=None, step=lambda batch: module(batch["x"]).mean() * batch["factor"], steps=50, **LOCAL)
+
+
+def test_a_failed_loader_continues(capsys: pytest.CaptureFixture[str]) -> None:
+    def draw() -> float:
+        if dataset.reads == 600:
+            raise OSError("a damaged image")
+        return noise()
+
+    dataset = Noisy(draw)
+    loader = D.DataLoader(dataset, 4, shuffle=True)
+    with pytest.raises(OSError, match="a damaged image"):
+        fit(loader, epochs=30, **LOCAL)
+    assert "the same call continues from there; add unfinished=True" in capsys.readouterr().err
+
+    so_far, _ = fit(loader, epochs=30, unfinished=True)
+    got, model = fit(loader, epochs=30, **LOCAL)
+    assert "continuing the interrupted" in model.notes and "other batches" not in model.notes
+    assert not so_far.equal(got) and not so_far.equal(loop(loader, 0))
+    torch.testing.assert_close(got, loop(loader, 30), atol=1e-4, rtol=0)
+
+
+@pytest.mark.parametrize("local", [True, False])
+def test_an_unseeded_script_is_told(local: bool, plain_cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+    def build() -> nn.Module:
+        torch.seed()
+        return nn.Linear(3, 2)
+
+    def interrupt(_: object) -> None:
+        said.append(capsys.readouterr().err)
+        raise KeyboardInterrupt
+
+    said: list[str] = []
+    where = LOCAL if local else {"cluster": plain_cluster.addresses["c1"]}
+    for _ in range(2):
+        with pytest.raises(KeyboardInterrupt):
+            fit([(X, torch.arange(22) % 2)], build, epochs=3, on_epoch=interrupt, **where)
+        assert "keeps its start weights; the script does not call torch.manual_seed" in capsys.readouterr().err
+    assert ["torch.manual_seed" in text for text in said] == [False, True]
+
+
+def test_a_cancelled_job_continues_with_its_callback(plain_cluster: Cluster) -> None:
+    def interrupt(epoch: lockstep.torch.Epoch) -> None:
+        if epoch.number == 9:
+            raise KeyboardInterrupt
+
+    loader, options = D.DataLoader(Noisy(), 4, shuffle=True), {"epochs": 12, "cluster": plain_cluster.addresses["c1"]}
+    with pytest.raises(KeyboardInterrupt):
+        fit(loader, on_epoch=interrupt, **options)
+    got, model = fit(loader, on_epoch=lambda _: noise(), **options)
+    assert "attached to" in model.notes
+    torch.testing.assert_close(got, loop(loader, 12), atol=1e-4, rtol=0)
+
+
+def script(dataset: Noisy, **options: Any) -> str:
+    def build() -> nn.Module:
+        return nn.Sequential(nn.Linear(3, 8, bias=False), nn.BatchNorm1d(8), nn.Dropout(0.2), nn.Linear(8, 2))
+
+    return fit(D.DataLoader(dataset, 8, shuffle=True), build, epochs=100, **options)[1].weights_sha256
+
+
+def test_one_hash_through_a_killed_script_worker_and_leader(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    def draw() -> float:
+        if dataset.reads in (700, 1100):
+            killed.append("w2" if dataset.reads == 700 else cluster.leader())
+            cluster.kill(killed[-1])
+            cluster.start(killed[-1])
+        return noise()
+
+    dataset, killed = Noisy(draw), list[str]()
+    with closing(Cluster(tmp_path, coordinators=3, tls=False)) as cluster:
+        cluster.start("w2")
+        cluster.start("w3")
+        cluster.leader()
+        addresses = ",".join(cluster.addresses.values())
+        env = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+        assert subprocess.run([sys.executable, __file__, addresses], env=env, timeout=5 * TIMEOUT, check=False).returncode == -signal.SIGKILL
+
+        want = script(Noisy(), **LOCAL)
+        assert script(dataset, cluster=addresses, overrides={"workers.min": 3}) == want
+    assert len(killed) == 2
+    assert "attached to" in capsys.readouterr().err
+
+
+if __name__ == "__main__":  # the script that is killed
+    doomed = Noisy(lambda: noise() if doomed.reads < 900 else os.kill(os.getpid(), signal.SIGKILL))
+    script(doomed, cluster=sys.argv[1], overrides={"workers.min": 3})

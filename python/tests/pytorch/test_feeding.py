@@ -1,0 +1,252 @@
+"""A random or endless loader runs beside the training. These tests stand in for the program."""
+
+import json
+import random
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+import torch
+from test_loaders import PLAIN, TEXTS, X, masked
+from torch import Tensor, nn
+from torch.utils import data as D
+
+import lockstep
+from lockstep.torch._feed import _feeding
+from lockstep.torch._feed._feeder import Feeder
+from lockstep.torch._feed._fitting import Fitting, Misfit
+from lockstep.torch._feed._reading import Splits
+from lockstep.torch._training import Training
+
+
+def seed() -> None:
+    random.seed(0)
+    np.random.seed(0)
+    torch.manual_seed(0)
+
+
+def noise() -> float:
+    return random.random() + np.random.rand() + torch.rand(()).item()
+
+
+class Noisy(D.Dataset):
+    def __init__(self, draw: Callable[[], float] = noise) -> None:
+        self.draw, self.reads = draw, 0
+
+    def __len__(self) -> int:
+        return len(X)
+
+    def __getitem__(self, i: int) -> tuple[Tensor, int]:
+        self.reads += 1
+        return X[i] + self.draw(), i % 2
+
+
+def training(data: Any, **given: Any) -> Training:
+    names = "loss", "step", "optimizer", "scheduler", "scheduler_step", "clip_norm", "epochs", "steps", "steps_per_epoch", "batch_size", "draws"
+    return Training(nn.Identity(), {"train": data}, **dict.fromkeys(names) | given)
+
+
+class Program:
+    def __init__(self, data: Splits, supervised: bool, by_passes: bool) -> None:
+        self.data, self.rechecks = data, []
+        data.preview.stream.bookmarks.open(b"job", data.preview.total_steps())
+        fitting = Fitting(data, (), lambda: self.rechecks.append(data.preview.stream.position))
+        self.feeder = Feeder(data.preview, fitting.arrays, supervised=supervised, by_passes=by_passes)
+
+    def ask(self, until: int, start: int | None = None) -> list[Any]:
+        """Return the first array of each batch that arrives."""
+
+        def receive(line: str, *parts: Any) -> None:
+            assert int(line.split()[2]) == len(b"".join(parts))
+            entry = next(iter(json.loads(parts[0][8:]).values()))
+            got.append(np.frombuffer(parts[1], {"F32": "f4", "I64": "i8"}[entry["dtype"]]).reshape(entry["shape"]).tolist())
+
+        got: list[Any] = []
+        self.feeder.request({"until": until} | ({} if start is None else {"from": start}))
+        while self.feeder.has_work():
+            self.feeder.work(receive)
+        return got
+
+
+@contextmanager
+def fed(data: Any, supervised: bool = False, **given: Any) -> Iterator[Program]:
+    seed()
+    with ExitStack() as exits:
+        splits = Splits(Path(), training(data, **given), _feeding.Feeding(None, exits))
+        yield Program(splits, supervised, by_passes=supervised or "epochs" in given)
+
+
+def loop(loader: Any, epochs: int) -> list[Any]:
+    seed()
+    return [x.tolist() for _ in range(epochs) for x, _ in loader]
+
+
+LOADERS = {
+    "plain": lambda: D.DataLoader(Noisy(), 4, shuffle=True),
+    "generator": lambda: D.DataLoader(Noisy(), 4, shuffle=True, generator=torch.Generator()),
+    "workers": lambda: D.DataLoader(Noisy(), 4, shuffle=True, num_workers=1),
+    "persistent": lambda: D.DataLoader(Noisy(), 4, shuffle=True, num_workers=2, persistent_workers=True),
+}
+
+
+@pytest.mark.parametrize("kind", LOADERS)
+def test_batches_of_the_loop_whatever_runs_between_and_after_a_restart(kind: str) -> None:
+    want, after = loop(LOADERS[kind](), 8), noise()
+    with fed(loader := LOADERS[kind](), epochs=8) as program:
+        got = program.ask(33, 0)
+        noise()
+        list(loader)
+        assert got + program.ask(48) == want
+    assert noise() == after
+
+    with fed(LOADERS[kind](), epochs=8) as program:
+        assert program.ask(48, 44) == want[44:]
+
+
+def test_a_restart_skips_the_past_epochs() -> None:
+    with fed(LOADERS["plain"](), epochs=90) as program:
+        want = program.ask(485, 0)
+    with fed(loader := LOADERS["plain"](), epochs=90) as program:
+        loader.dataset.reads = 0
+        assert program.ask(485, 482) == want[482:]
+        assert loader.dataset.reads == 20
+        assert program.ask(50, 3) == want[3:50]
+        program.feeder.finish(540)
+    assert not list(Path("home/lockstep/loaders").iterdir())
+
+
+def test_a_dataset_with_its_own_generator_is_read_again() -> None:
+    with fed(D.DataLoader(Noisy(random.Random(1).random), 4), epochs=10) as program:
+        want = program.ask(60, 0)
+    with fed(D.DataLoader(Noisy(random.Random(1).random), 4), epochs=10) as program:
+        assert program.ask(60, 55) == want[55:]
+        with pytest.raises(lockstep.Error, match="cannot be rewound"):
+            program.ask(60, 40)
+
+
+def test_a_bookmark_that_misleads_is_dropped() -> None:
+    def loader() -> D.DataLoader:
+        reads = count()
+        return D.DataLoader(Noisy(lambda: noise() + (next(reads) > 400)), 4)
+
+    with fed(loader(), epochs=20) as program:
+        want = program.ask(120, 0)
+    with fed(loader(), epochs=20) as program, pytest.raises(lockstep.Error, match="run the script again"):
+        program.ask(120, 115)
+    with fed(loader(), epochs=20) as program:
+        assert program.ask(120, 115) == want[115:]
+
+
+def test_the_script_draws_other_numbers_than_the_loader() -> None:
+    with fed((torch.rand(2, 1) for _ in count()), steps=10**9) as program:
+        assert len(program.data.preview) == 32
+        assert torch.rand(2, 1).tolist() not in program.ask(99, 0)
+        assert torch.initial_seed() == 0
+
+
+def test_the_loader_waits_for_the_callback() -> None:
+    with fed(LOADERS["plain"](), supervised=True, epochs=9) as program:
+        assert len(program.ask(54, 35)) == 7
+        program.feeder.passed(36)
+        assert not program.ask(54)
+        program.feeder.passed(42)
+        assert len(program.ask(54)) == 6
+
+
+def test_generators_after_an_early_stop_do_not_depend_on_the_credit() -> None:
+    after = set()
+    for credit in (40, 50):
+        with fed(LOADERS["plain"](), epochs=9) as program:
+            program.ask(credit, 0)
+            program.feeder.finish(36)
+        after.add(noise())
+    assert len(after) == 1
+
+
+class Sharded(D.IterableDataset):
+    def __len__(self) -> int:
+        return len(PLAIN)
+
+    def __iter__(self) -> Iterator[Any]:
+        return (PLAIN[i] for i in range(D.get_worker_info().id, len(PLAIN), 2))
+
+
+@pytest.mark.parametrize(
+    ("data", "given", "sizes"),
+    [
+        (D.DataLoader(Sharded(), 8, num_workers=2), {"epochs": 2}, [8, 8, 3, 3] * 2),
+        (D.DataLoader(PLAIN, 8), {"steps": 5, "steps_per_epoch": 2}, [8, 8, 6, 8, 8]),
+        (D.DataLoader(PLAIN, 8), {"steps": 3, "steps_per_epoch": 2, "batch_size": 16}, [16] * 3),
+        (D.DataLoader(Noisy(), 4), {"epochs": 2, "batch_size": 9}, [9, 9, 4] * 2),
+        ([X[:2], X[:1], X[:5]], {"epochs": 2}, [2, 1, 5] * 2),
+        (iter([X, X[:3]]), {"epochs": 1}, [22, 3]),
+    ],
+)
+def test_sizes_of_the_steps(data: Any, given: dict[str, int], sizes: list[int]) -> None:
+    with fed(data, **given) as program:
+        assert list(map(len, program.ask(program.data.preview.total_steps(), 0))) == sizes
+        assert program.data.batch_size == max(sizes)
+
+
+def test_the_longest_text_and_the_last_batch_are_known_in_advance() -> None:
+    with fed(D.DataLoader([*TEXTS * 10, torch.full([40], 3)], 2, collate_fn=masked), epochs=99) as program:
+        assert len(program.data.preview) == 4 * 71
+        assert {len(batch[0]) for batch in program.ask(400, 0)} == {40}
+    with fed(D.DataLoader(D.ConcatDataset([Noisy()] * 7), 4), epochs=1) as program:
+        assert (len(program.data.preview), program.data.sizes()) == (32, [4, 2])
+
+
+Y = torch.zeros(4, dtype=torch.int64)
+
+
+@pytest.mark.parametrize(
+    ("late", "error", "message"),
+    [
+        ([(X[:8], Y.repeat(2))], Misfit, "8 records"),
+        ([(X[:4].repeat(1, 2), Y)], Misfit, r"shape \[6\]"),
+        ([(X[:4], Y - 100)], Misfit, "label -100"),
+        ([(X[:4], Y.float())], lockstep.InvalidJob, "another type"),
+        ([], lockstep.InvalidJob, "ended after 40 steps"),
+    ],
+)
+def test_late_surprises(late: list[Any], error: type[Exception], message: str) -> None:
+    with fed(iter([(X[:4], Y)] * 40 + late), steps=50) as program, pytest.raises(error, match=message):
+        program.ask(50, 0)
+
+
+def test_late_padding_and_changed_constants_are_checked_once() -> None:
+    with fed(((X[:4, : 3 - (i >= 40)], i >= 45) for i in count()), steps=50) as program:
+        assert program.ask(50, 0)[-1][0] == [*X[0, :2].tolist(), 0]
+        assert program.rechecks == [41, 46]
+
+
+class Passes:
+    def __init__(self, *lengths: int) -> None:
+        self.lengths = iter(lengths)
+
+    def __iter__(self) -> Iterator[Tensor]:
+        return iter([X] * next(self.lengths))
+
+
+def test_passes_of_other_lengths() -> None:
+    with fed(Passes(40, 38, 41, 40), epochs=3) as program, pytest.warns(UserWarning, match="takes 38 steps, but an epoch of the job has 40"):
+        assert len(program.ask(120, 0)) == 120
+    with fed(Passes(300, 300), supervised=True, steps=500) as program, pytest.raises(Misfit, match="takes 300 steps"):
+        program.ask(500, 0)
+
+
+def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
+    def order(data: Any = None, **given: Any) -> dict[str, Any]:
+        with ExitStack() as exits:
+            return Splits(Path(), training(data or LOADERS["plain"](), epochs=2, **given), _feeding.Feeding(None, exits)).order
+
+    assert order() == {"feed": {"steps_per_epoch": 6}}
+    assert order(D.DataLoader(PLAIN, 4, shuffle=True)) == {}
+    for given in ({"draws": 2}, {"flags": {"machines": 2}}, {"overrides": {"local_steps": 4}}, {"flags": {"set": "data.test=0.1"}}):
+        assert order(**given)["draws"] == 2
+    monkeypatch.setattr(_feeding, "releases", lambda *_: [(0, 8), (0, 7)])
+    assert order()["draws"] == 2
