@@ -41,7 +41,6 @@ var (
 	archiveName  = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 	otherArchive = regexp.MustCompile(`(?i)\.(zip|7z|rar|tar\.(bz2|xz))$`)
 	yamlName     = regexp.MustCompile(`(?i)\.ya?ml$`)
-	notInName    = regexp.MustCompile(`[^a-z0-9_-]+`)
 )
 
 // IsData reports whether FILE is data and not a job file.
@@ -195,13 +194,6 @@ func SplitBy(group, time string) map[string]any {
 		}
 	}
 	return split
-}
-
-// nameOfData returns the name of the job for a file or folder.
-func nameOfData(path string) string {
-	name, _, _ := strings.Cut(strings.ToLower(filepath.Base(path)), ".")
-	name = strings.Trim(notInName.ReplaceAllString(name, "-"), "-_")
-	return cmp.Or(name[:min(len(name), 63)], "model")
 }
 
 // warnUnused tells the user of flags that a job file ignores. That is not an error, as the

@@ -4,7 +4,6 @@ package jobfile
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -43,6 +42,9 @@ type File struct {
 	Auto      *Auto
 	Completed bool
 	Table     *profile.Table
+	// NameByFolder names the job for a Path such as reviews/data/train.csv after its folder. It is not for jobs that
+	// outlive the command, because scripts rely on their ids and on the names of their files.
+	NameByFolder bool
 	// SearchDropped says that the file has a search section, and the request of Read has not.
 	SearchDropped bool
 
@@ -64,7 +66,12 @@ func (f *File) Decode() (*job.Spec, []byte, error) {
 }
 
 // Warnings returns where warnings and the progress of transfers go.
-func (f *File) Warnings() io.Writer { return cmp.Or(f.Log, display.Escaping(os.Stderr)) }
+func (f *File) Warnings() io.Writer {
+	if f.Log == nil { // one writer for all, which knows whether a warning must replace a bar
+		f.Log = display.Escaping(os.Stderr)
+	}
+	return f.Log
+}
 
 // Settings returns what replaces fields of the job file.
 func (f *File) Settings() []string {

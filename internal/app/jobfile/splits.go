@@ -50,7 +50,7 @@ func (f *File) source() source {
 			return f.within(name)
 		}
 	}
-	s := source{nameOfData(f.Path), field(splitname.Train), field(splitname.Test), field(splitname.Validation)}
+	s := source{f.jobName(), field(splitname.Train), field(splitname.Test), field(splitname.Validation)}
 	if s.train == nil {
 		s.train = f.Path
 	}

@@ -35,7 +35,7 @@ import (
 type Training struct {
 	File jobfile.File
 	On   runner.Target
-	Out  string // model file; "" means the job's name with .safetensors
+	Out  string // model file; "" means File.ModelName with .safetensors
 	// OutName is what messages call Out; "" means --out. Others are further files that the caller writes.
 	OutName string
 	Others  []outfile.Output
@@ -89,7 +89,7 @@ func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root
 func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*Result, error) {
 	root := request.GetDataRoot()
 	if t.Out == "" {
-		t.Out = outfile.DefaultModel(spec.Name, spec, root, t.On.Log)
+		t.Out = outfile.DefaultModel(t.File.ModelName(spec), spec, root, t.On.Log)
 	}
 	if err := t.guard(ctx, t.Out, spec, root); err != nil {
 		return nil, err

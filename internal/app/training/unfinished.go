@@ -35,7 +35,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	}
 	out := t.Out
 	if out == "" {
-		out = outfile.DefaultModel(spec.Name+"-unfinished", spec, root, t.On.Log)
+		out = outfile.DefaultModel(t.File.ModelName(spec)+"-unfinished", spec, root, t.On.Log)
 	}
 	if err := cmp.Or(t.guard(ctx, out, spec, root), outfile.CheckModel(ctx, out)); err != nil {
 		return nil, err

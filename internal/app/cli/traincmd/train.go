@@ -81,6 +81,8 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 			if t.parent.attached {
 				return t.executeAttached(cmd)
 			}
+
+			t.File.NameByFolder = true
 			return t.File.WithoutPlaces(t.execute(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()))
 		},
 	}
@@ -97,7 +99,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		}
 		return cliflag.Usage(cmd, err)
 	})
-	cmd.Flags().StringVarP(&t.Out, "out", "o", "", "model file to write (default: the job's name.safetensors)")
+	cmd.Flags().StringVarP(&t.Out, "out", "o", "", "model file to write (default: NAME.safetensors, after the job file's field name or the data)")
 	cmd.Flags().BoolVar(&t.WithoutBase, "without-base", false, clustercmd.WithoutBaseUsage)
 	cmd.Flags().StringVar(&t.trace, "trace", "", "file to write with a timeline of the last steps (see lockstep trace)")
 	t.addResumeFlags(cmd.Flags())
