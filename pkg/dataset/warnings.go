@@ -44,7 +44,7 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	}
 	splitFolders := warnSplitFolders(s, spec)
 	warnText(s, length, m.Fit.Tokenizers)
-	warnClasses(s)
+	warnClasses(s, spec)
 	warnFew(s)
 	for name, p := range s.Parts() {
 		if !core.NotesOf(p).Trained {
@@ -91,11 +91,18 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 }
 
 // warnClasses warns of classes with too few training records to learn from, and of a target
-// that is always the same.
-func warnClasses(s *Summary) {
+// that is always the same. A class is not rare just because a stratified validation split took its part.
+func warnClasses(s *Summary, spec Spec) {
+	heldOut := map[string]int64{}
+	if spec.Validation.Stratify && s.Validation != nil {
+		for _, c := range s.Validation.Classes {
+			heldOut[c.Name] = c.Count
+		}
+	}
+
 	var rare []string
 	for _, c := range s.Train.Classes {
-		if c.Count < core.MinRows {
+		if c.Count+heldOut[c.Name] < core.MinRows {
 			rare = append(rare, fmt.Sprintf("%q has %d", c.Name, c.Count))
 		}
 		if c.Count == s.Train.Records {
