@@ -97,3 +97,15 @@ func TestExampleWithoutItsData(t *testing.T) {
 		t.Errorf("a mirror that is not a URL gives the error %v", err)
 	}
 }
+
+// These are the jobs of the README, whose data are in the repository.
+func TestOwnExamplesGiveNoWarning(t *testing.T) {
+	tier.From(t, tier.CI)
+	t.Chdir("../../../examples")
+	for _, line := range []string{"digits/job.yaml", "penguins/data/penguins.csv --target species", "intents-small/data --target category"} {
+		out, err := typed(t, strings.Fields("validate "+line)...)
+		if err != nil || strings.Contains(out, "warning") {
+			t.Errorf("%s: %v\n%s", line, err, out)
+		}
+	}
+}

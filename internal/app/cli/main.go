@@ -85,8 +85,10 @@ func (p Program) reader() job.Reader {
 // execute runs the command that args name. Control characters in its output are escaped.
 func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	root.SetArgs(args)
-	root.SetOut(display.Escaping(root.OutOrStdout()))
-	root.SetErr(display.Escaping(root.ErrOrStderr()))
+	stdout, stderr := display.EscapingBoth(root.OutOrStdout(), root.ErrOrStderr())
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+
 	cmd, err := root.ExecuteContextC(display.WithArguments(ctx, args))
 	if err == nil {
 		return nil

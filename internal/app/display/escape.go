@@ -4,6 +4,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 
@@ -51,7 +52,18 @@ func oneLineEach(texts []string) []string {
 func Escaping(out io.Writer) io.Writer { return Spelling(out, remedy.Flag) }
 
 // Spelling is [Escaping] that also spells the settings in messages for a way of giving jobs.
-func Spelling(out io.Writer, way remedy.Way) io.Writer { return escaping{Raw(out), "\n\t", way} }
+func Spelling(out io.Writer, way remedy.Way) io.Writer {
+	return escaping{Raw(out), "\n\t", way, barOf(out)}
+}
+
+// EscapingBoth is [Escaping] for the two outputs of a command. In a terminal, a message on either replaces a bar on the other.
+func EscapingBoth(stdout, stderr io.Writer) (io.Writer, io.Writer) {
+	stdout = Escaping(stdout)
+	if IsTerminal(stdout) && IsTerminal(stderr) {
+		stderr = escaping{out: Raw(stderr), bar: barOf(stdout)}
+	}
+	return stdout, Escaping(stderr)
+}
 
 // WayOf returns the way for which a writer spells settings.
 func WayOf(out io.Writer) remedy.Way {
@@ -60,7 +72,7 @@ func WayOf(out io.Writer) remedy.Way {
 }
 
 // EscapingLines is [Escaping] for a log in which each write is an entry: only a line break at its end stays.
-func EscapingLines(out io.Writer) io.Writer { return escaping{Raw(out), "\t", remedy.Flag} }
+func EscapingLines(out io.Writer) io.Writer { return escaping{Raw(out), "\t", remedy.Flag, barOf(out)} }
 
 // Raw returns out without its escaping: for output that programs read, generated text, and our own escape sequences.
 func Raw(out io.Writer) io.Writer {
@@ -73,15 +85,34 @@ func Raw(out io.Writer) io.Writer {
 	return out
 }
 
+// barOf returns the flag that says whether the current line of out has a bar. A writer without one gets a new flag.
+func barOf(out io.Writer) *atomic.Bool {
+	switch w := out.(type) {
+	case escaping:
+		return w.bar
+	case untilDone:
+		return barOf(w.Writer)
+	}
+	return new(atomic.Bool)
+}
+
 type escaping struct {
 	out  io.Writer
 	keep string
 	way  remedy.Way
+	bar  *atomic.Bool // set by Redraw
 }
 
 func (w escaping) Write(p []byte) (int, error) {
 	text := strings.TrimSuffix(string(p), "\n")
-	if _, err := io.WriteString(w.out, Escape(w.way.Spell(text), w.keep)+string(p[len(text):])); err != nil {
+	text = Escape(w.way.Spell(text), w.keep) + string(p[len(text):])
+
+	hadBar := w.bar.Swap(false)
+	if hadBar && text != "\n" {
+		text = "\r" + eraseRight + text
+	}
+
+	if _, err := io.WriteString(w.out, text); err != nil {
 		return 0, err
 	}
 	return len(p), nil

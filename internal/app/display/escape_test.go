@@ -44,3 +44,19 @@ func TestEscapingWriters(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageReplacesBar(t *testing.T) {
+	var screen strings.Builder
+	out := Escaping(&screen)
+
+	Redraw(SilenceAfter(t.Context(), out), "reading", 0)
+	fmt.Fprintln(Escaping(out), "first")
+	fmt.Fprintln(out, "second")
+	Redraw(out, "sent", 0)
+	fmt.Fprintln(out)
+	fmt.Fprintln(out, "third")
+
+	if want := "\rreading\x1b[K\r\x1b[Kfirst\nsecond\n\rsent\x1b[K\nthird\n"; screen.String() != want {
+		t.Errorf("got %q, want %q", &screen, want)
+	}
+}

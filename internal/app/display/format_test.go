@@ -11,7 +11,7 @@ import (
 
 func TestFormats(t *testing.T) {
 	for v, want := range map[float64]string{
-		0: "0.0000", 0.12345: "0.1235", 0.00012345: "1.234e-04", 12.3456: "12.35", 51234.5: "51234", 1e7: "1.000e+07", math.Inf(1): "+Inf",
+		0: "0.0000", 0.12345: "0.1235", 0.00012345: "1.234e-04", 12.3456: "12.35", 51234.5: "51234", 2601323.1: "2601323", 1e12: "1.000e+12", math.Inf(1): "+Inf",
 	} {
 		if got := Number(v); got != want {
 			t.Errorf("number(%v) = %q, want %q", v, got, want)

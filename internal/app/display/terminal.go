@@ -72,12 +72,17 @@ func Lines(out io.Writer, lines []string) error {
 	return err
 }
 
+// eraseRight clears a line from the cursor to its end.
+const eraseRight = "\x1b[K"
+
 // Redraw replaces the current line of a terminal that has width columns. A width of 0 is unlimited.
+// If out is from [Escaping], the next message replaces that line too; a bare line break keeps it.
 func Redraw(out io.Writer, text string, width int) {
 	if text = OneLine(text); width > 0 {
 		text = Clip(text, width-1)
 	}
-	fmt.Fprint(Raw(out), "\r", text, "\x1b[K")
+	fmt.Fprint(Raw(out), "\r", text, eraseRight)
+	barOf(out).Store(text != "")
 }
 
 // Erase clears the current line of a terminal.
@@ -115,7 +120,7 @@ const Gap = "  " // between parts
 // During shows on a terminal what takes so long, while do runs.
 func During(out io.Writer, what string, do func()) {
 	if IsTerminal(out) {
-		fmt.Fprint(out, what, " …")
+		Redraw(out, what+" …", TerminalWidth(out))
 		defer Erase(out)
 	}
 	do()

@@ -8,14 +8,14 @@ import (
 	"strconv"
 )
 
-// Text formats a loss or metric with about four significant digits. NaN means undefined.
+// Text formats a loss, metric or prediction with about four significant digits, or up to twelve before the point. NaN means undefined.
 func Text(v float64) string {
 	switch a := math.Abs(v); {
 	case math.IsNaN(v):
 		return "undefined"
 	case math.IsInf(v, 0):
 		return strconv.FormatFloat(v, 'f', -1, 64)
-	case a != 0 && a < 1e-3 || a >= 1e6:
+	case a != 0 && a < 1e-3 || a >= 1e12:
 		return strconv.FormatFloat(v, 'e', 3, 64)
 	case a >= 1000:
 		return strconv.FormatFloat(v, 'f', 0, 64)
@@ -23,6 +23,15 @@ func Text(v float64) string {
 		return strconv.FormatFloat(v, 'f', 2, 64)
 	}
 	return strconv.FormatFloat(v, 'f', 4, 64)
+}
+
+// Exact formats a float of 32 or 64 bits with the digits that it takes to read it back. As in Python, only
+// numbers below 1e-4 or from 1e16 on have an exponent.
+func Exact(v float64, bits int) string {
+	if a := math.Abs(v); a >= 1 && a < 1e16 {
+		return strconv.FormatFloat(v, 'f', -1, bits)
+	}
+	return strconv.FormatFloat(v, 'g', -1, bits)
 }
 
 // JSON is a float64 whose NaN and infinities, which JSON lacks, become null.

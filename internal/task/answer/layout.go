@@ -188,7 +188,9 @@ func cell(value any) string {
 	case string:
 		return v
 	case float64:
-		return strconv.FormatFloat(v, 'g', -1, 64)
+		return number.Exact(v, 64)
+	case float32:
+		return number.Exact(float64(v), 32)
 	}
 	return fmt.Sprint(value)
 }

@@ -47,3 +47,13 @@ func TestProbabilitiesFollowTheNamesOfClasses(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestLargeCellsHaveNoExponent(t *testing.T) {
+	for want, value := range map[string]any{
+		"2601323.106839383": 2601323.106839383, "-1000000": -1e6, "2601323": float32(2601323), "0.1": float32(0.1), "1e-07": 1e-7, "1e+16": 1e16,
+	} {
+		if got := cell(value); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

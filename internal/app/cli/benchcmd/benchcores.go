@@ -63,7 +63,7 @@ func newBenchCores(r job.Reader) *cobra.Command {
 				return cliflag.Usage(cmd, errors.New("--runs must be at least 1"))
 			}
 			f.Path = args[0]
-			ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+			ctx, end := display.ReadingOnTerminal(cmd.Context(), f.Warnings())
 			c, err := jobfile.Check(ctx, &f)
 			if end(); err != nil {
 				return f.WithoutPlaces(err)

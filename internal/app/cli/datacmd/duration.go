@@ -8,6 +8,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // printDuration prints the estimated durations of a job, and advice on the settings that limit them. r may be nil.
@@ -49,4 +51,14 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 		return err
 	}
 	return display.Text(out, strings.Join(advice, "\n"))
+}
+
+// plannedTimesNote says why the ratio of two estimated times differs from the speedup of a plan.
+func plannedTimesNote(scale *job.Scale, cores int) string {
+	note := "every row times the planned job, even on one machine; the speedup above is over the job without a plan"
+	if scale.Cores != cores {
+		note += fmt.Sprintf("\nthat speedup is for machines with %s, but those of the table have %d; %s plans for them",
+			display.Plural(scale.Cores, "core"), cores, remedy.Set("scale.cores", cores))
+	}
+	return note
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 func TestPrintDuration(t *testing.T) {
@@ -28,5 +29,14 @@ lanes: raise them
 `
 	if diff := cmp.Diff(want, out.String()); err != nil || diff != "" {
 		t.Errorf("%v (-want +got)\n%s", err, diff)
+	}
+}
+
+func TestPlannedTimesNoteComparesCores(t *testing.T) {
+	for cores, differs := range map[int]bool{2: true, 16: false} {
+		note := plannedTimesNote(&job.Scale{Cores: 16}, cores)
+		if !strings.Contains(note, "without a plan") || strings.Contains(note, "16 cores, but") != differs {
+			t.Errorf("%d cores: %s", cores, note)
+		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -65,7 +66,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path = args[0]
 			out := cmd.OutOrStdout()
-			ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+			ctx, end := display.ReadingOnTerminal(cmd.Context(), f.Warnings())
 			c, err := jobfile.Check(ctx, &f)
 			if err == nil && gradients != "" {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
@@ -279,6 +280,11 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	}
 	if err := printDuration(out, c.Duration); err != nil {
 		return err
+	}
+	if c.Duration != nil && c.Job.ScaleNote() != "" {
+		if err := display.Text(out, "\n"+plannedTimesNote(c.Spec.Scale, machine.Threads())); err != nil {
+			return err
+		}
 	}
 	if v.RefitSteps > 0 {
 		fmt.Fprintf(out, "\na refit on all %s records follows the training, with up to %s\n", display.Thousands(c.Job.Refit.Manifest.Records), display.Plural(v.RefitSteps, "step"))

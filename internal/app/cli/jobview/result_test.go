@@ -115,3 +115,17 @@ func TestNaiveForecastBesideMetrics(t *testing.T) {
 		t.Errorf("no series: %q", got)
 	}
 }
+
+func TestSummaryMentionsOnlyFrequentRepeats(t *testing.T) {
+	for _, c := range []struct {
+		repeats, steps int64
+		want           bool
+	}{{1, 4, false}, {49, 1000, false}, {50, 1000, true}} {
+		j := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, RepeatedSteps: c.repeats, Cursor: &pb.Cursor{Step: c.steps}}
+		var out bytes.Buffer
+		err := Conclude(j, &out, nil)
+		if err != nil || bytes.Contains(out.Bytes(), []byte("repeated steps")) != c.want {
+			t.Errorf("%d repeats in %d steps: %q, %v", c.repeats, c.steps, &out, err)
+		}
+	}
+}

@@ -21,6 +21,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// Healthy jobs repeat a step now and then. The result mentions repeats from this number and this fraction of the steps on.
+const (
+	minRepeats          = 5
+	minRepeatedFraction = 0.05
+)
+
 // Watch shows a job until it has ended, and returns it.
 func Watch(ctx context.Context, c *client.Client, r job.Reader, id string, out io.Writer) (*pb.Job, error) {
 	p := NewProgress(r, out)
@@ -55,8 +61,8 @@ func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*da
 		return err
 	}
 	var lines []string
-	if n := j.GetRepeatedSteps(); n > 0 {
-		lines = append(lines, "repeated steps "+display.Thousands(n))
+	if n := j.GetRepeatedSteps(); n >= minRepeats && float64(n) >= minRepeatedFraction*float64(runner.FinishedSteps(j)) {
+		lines = append(lines, "repeated steps "+display.Thousands(n)+": gradients grew suddenly, which cost time; the learning rate may be too high")
 	}
 	e := runs.OfModel(j.GetHistory())
 	if text := compareWithStart(runs.Start(j.GetHistory()), e); text != "" {

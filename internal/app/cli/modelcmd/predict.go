@@ -230,7 +230,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		}
 		return c.report(warn, err)
 	}
-	out = display.Raw(out) // of the formats only text is escaped, line by line
+	out = display.Raw(out) // each format does its own escaping
 	w := p.predictionWriter(out, m)
 	if p.format == formatArray {
 		return p.writeArray(ctx, out, warn, m, w.layout.Array)

@@ -2,7 +2,6 @@ package modelcmd
 
 import (
 	"cmp"
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -43,7 +42,7 @@ type predictionWriter struct {
 
 	form    answer.Form
 	fields  []answer.Field // of the form; nil before the first row
-	csv     *csv.Writer
+	csv     *display.CSV
 	parquet *parquetfile.Writer
 
 	rows, escaped int // the number of rows, and of cells that were escaped
@@ -73,7 +72,7 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 		for _, c := range answer.Columns(w.fields) {
 			names = append(names, c.Name)
 		}
-		w.csv = csv.NewWriter(w.out)
+		w.csv = display.NewCSV(w.out)
 		err = w.writeCSV(names)
 	}
 	return err
@@ -134,8 +133,7 @@ func (w *predictionWriter) close(warn io.Writer) error {
 	case w.parquet != nil:
 		err = w.parquet.Close()
 	case w.csv != nil:
-		w.csv.Flush()
-		err = w.csv.Error()
+		err = w.csv.Flush()
 	case w.format == formatJSON && w.rows == 0:
 		_, err = fmt.Fprintln(w.out, "[]")
 	case w.format == formatJSON:

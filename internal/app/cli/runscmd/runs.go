@@ -66,7 +66,7 @@ runs to tensorboard --logdir.`,
 				}
 			}
 			if asCSV {
-				return writeRunsCSV(display.Raw(cmd.OutOrStdout()), all)
+				return writeRunsCSV(cmd.OutOrStdout(), all)
 			}
 			if len(all) == 0 && len(found.Rows) > 0 && !k.asJSON {
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "none of the %s in %s has a job whose name contains %q\n", display.Plural(len(found.Rows), "run"), s.Dir, name)

@@ -1,16 +1,16 @@
 package runscmd
 
 import (
-	"encoding/csv"
 	"fmt"
 	"io"
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
@@ -46,7 +46,14 @@ func writeRunsCSV(out io.Writer, all []runs.Summary) error {
 		}
 		rows = append(rows, row)
 	}
-	return csv.NewWriter(out).WriteAll(rows)
+
+	w := display.NewCSV(out)
+	for _, row := range rows {
+		if err := w.Write(row); err != nil {
+			return err
+		}
+	}
+	return w.Flush()
 }
 
 // runCells returns the cells of a run by their columns.
@@ -64,7 +71,7 @@ func runCells(r runs.Summary) map[string]string {
 	for split, metrics := range r.Results {
 		for name, v := range metrics {
 			if !math.IsNaN(float64(v)) {
-				cells[split+"."+name] = strconv.FormatFloat(float64(v), 'g', -1, 64)
+				cells[split+"."+name] = number.Exact(float64(v), 64)
 			}
 		}
 	}
