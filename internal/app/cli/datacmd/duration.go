@@ -55,7 +55,7 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 
 // plannedTimesNote says why the ratio of two estimated times differs from the speedup of a plan.
 func plannedTimesNote(scale *job.Scale, cores int) string {
-	note := "every row times the planned job, even on one machine; the speedup above is over the job without a plan"
+	note := "all rows are for the planned job, even on one machine; the speedup above is over the job without a plan"
 	if scale.Cores != cores {
 		note += fmt.Sprintf("\nthat speedup is for machines with %s, but those of the table have %d; %s plans for them",
 			display.Plural(scale.Cores, "core"), cores, remedy.Set("scale.cores", cores))
