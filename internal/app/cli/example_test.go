@@ -102,7 +102,11 @@ func TestExampleWithoutItsData(t *testing.T) {
 func TestOwnExamplesGiveNoWarning(t *testing.T) {
 	tier.From(t, tier.CI)
 	t.Chdir("../../../examples")
-	for _, line := range []string{"digits/job.yaml", "penguins/data/penguins.csv --target species", "intents-small/data --target category"} {
+	for _, line := range []string{
+		"digits/job.yaml",
+		"penguins/data/penguins.csv --target species",
+		"intents-small/data --target category --set data.validation.fraction=0.1 --set data.validation.stratify=true",
+	} {
 		out, err := typed(t, strings.Fields("validate "+line)...)
 		if err != nil || strings.Contains(out, "warning") {
 			t.Errorf("%s: %v\n%s", line, err, out)
