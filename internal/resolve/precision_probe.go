@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/resolve/mixedprobe"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -47,7 +46,6 @@ func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedp
 		return measured, nil
 	}
 
-	progress.Report(ctx, "testing the pretrained weights in mixed precision", 0, 0)
 	if measured, err = mixedprobe.Measure(ctx, model, decoding.Threads); err != nil {
 		return measured, err
 	}

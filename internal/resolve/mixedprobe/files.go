@@ -1,6 +1,7 @@
 package mixedprobe
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 
@@ -17,9 +18,17 @@ type watchedFiles struct {
 	opened []fs.File
 }
 
-// streams implements [pretrained.Folder.Streams]. They are valid until close.
-func (w *watchedFiles) streams(n *pretrained.Network, want []nn.Tensor) ([]nn.Tensor, string, error) {
+// streams implements [pretrained.Folder.Streams] for the backbone. They are valid until close.
+func (w *watchedFiles) streams(config pretrained.Config, want []nn.Tensor) ([]nn.Tensor, string, error) {
 	folder, err := pretrained.Open(w)
+	if err != nil {
+		return nil, "", err
+	}
+
+	// With its own options, an adapter is not merged into the weights. That would load each whole matrix in every pass.
+	options, _ := folder.AdapterOptions()
+	options.Output, options.Mode = pretrained.Hidden, cmp.Or(options.Mode, pretrained.Full)
+	n, err := pretrained.Build(config, options)
 	if err != nil {
 		return nil, "", err
 	}

@@ -23,6 +23,9 @@ type network struct {
 	errors []float64 // of each dense layer
 	err    error     // the first failure to read
 
+	reads, allReads int64 // of whole matrices
+	report          func(done, total int64)
+
 	wide, product []float32 // scratch
 }
 
@@ -39,8 +42,10 @@ func (n *network) plan(layers []nn.Node) (*nn.Plan, error) {
 		switch node.Kind {
 		case "dense":
 			node = custom(node, (&dense{net: n, fields: node.Fields, weight: n.addMatrix(node)}).fit)
+			n.allReads += forwardPasses + backwardPasses
 		case "embedding":
 			node = custom(node, (&embedding{net: n, fields: node.Fields, table: n.addMatrix(node)}).fit)
+			n.allReads += forwardPasses
 		}
 		spec.Model = append(spec.Model, node)
 	}
@@ -86,6 +91,9 @@ func (n *network) read(m *nn.Tensor, each func(piece []float32, first, rows int)
 	if n.err != nil {
 		return
 	}
+
+	n.reads++
+	n.report(n.reads, n.allReads)
 
 	first, columns := 0, m.Shape[1]
 	rows := max(pieceSize/columns/tensor.Int8Block, 1) * tensor.Int8Block

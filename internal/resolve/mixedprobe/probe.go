@@ -11,7 +11,7 @@
 //
 // A coordinator may have less memory than the model has weights. So the dense layers and embeddings are replaced by
 // layers that read their matrices from the files, piece by piece. Memory holds the activations of one batch, and the
-// files are read six times.
+// files are read six times. A matrix that is stored transposed, as in GPT-2, is loaded whole.
 package mixedprobe
 
 import (
@@ -21,6 +21,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/numerics/randominput"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -60,9 +61,14 @@ func Measure(ctx context.Context, m Model, threads int) (Result, error) {
 		return Result{}, errors.New("the model has no dense layer")
 	}
 
+	n.report = func(done, total int64) {
+		progress.Report(ctx, "testing the pretrained weights in mixed precision", done, total)
+	}
+	n.report(0, n.allReads)
+
 	files := &watchedFiles{ctx: ctx, folder: m.Files}
 	defer files.close()
-	tensors, digest, err := files.streams(backbone, append(plan.Tensors(), n.tensors()...))
+	tensors, digest, err := files.streams(m.Config, append(plan.Tensors(), n.tensors()...))
 	if err != nil {
 		return Result{}, err
 	}
@@ -84,6 +90,8 @@ const (
 	exact
 	quantized
 )
+
+const forwardPasses, backwardPasses = 3, 2 // of all phases
 
 // run computes all phases.
 func (n *network) run(plan *nn.Plan, tokens *tokenizer.Tokenizer, threads int) error {

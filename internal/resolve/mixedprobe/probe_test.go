@@ -1,18 +1,24 @@
 package mixedprobe
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
 	"testing"
+	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
+
+const models = "../../../pkg/pretrained/testdata/"
 
 func open(t *testing.T, dir string) Model {
 	t.Helper()
@@ -38,19 +44,20 @@ func llama(t *testing.T, vocabulary int) Model {
 	return m
 }
 
+const llamaError = 0.03733195531905692 // with 512 tokens
+
 func TestResultIsPinned(t *testing.T) {
-	const want = 0.03733195531905692
 	m := llama(t, 512)
 	for threads, isa := range map[int]string{1: "", 3: "portable"} {
 		t.Setenv("LOCKSTEP_ISA", isa)
-		if got, err := Measure(t.Context(), m, threads); err != nil || got.Error != want {
-			t.Errorf("%d threads: got %v, %v; want %v", threads, got.Error, err, want)
+		if got, err := Measure(t.Context(), m, threads); err != nil || got.Error != llamaError {
+			t.Errorf("%d threads: got %v, %v; want %v", threads, got.Error, err, llamaError)
 		}
 	}
 }
 
 func TestEveryTransformerCanBeProbed(t *testing.T) {
-	files, _ := filepath.Glob("../../../pkg/pretrained/testdata/*/model.safetensors")
+	files, _ := filepath.Glob(models + "*/model.safetensors")
 	if len(files) == 0 {
 		t.Fatal("no models")
 	}
@@ -103,5 +110,60 @@ func TestReportsProgressAndStops(t *testing.T) {
 		if reports, err := stopAt(last); !errors.Is(err, context.Canceled) || reports > last+1 {
 			t.Errorf("canceled at report %d: %d reports, %v", last, reports, err)
 		}
+	}
+}
+
+func TestCountsUpToItsTotal(t *testing.T) {
+	var done, total int64
+	ctx := progress.With(t.Context(), func(doing string, count, of int64) {
+		if doing != "" {
+			done, total = count, of
+		}
+	})
+
+	if _, err := Measure(ctx, open(t, models+"llama"), 1); err != nil || done == 0 || done != total {
+		t.Errorf("ended at %d of %d: %v", done, total, err)
+	}
+}
+
+func TestAdaptersAndPyTorchFilesCanBeProbed(t *testing.T) {
+	for dir, base := range map[string]string{
+		"adapters/attention": "llama", "adapters/classifier": "distilbert", "adapters/conv1d": "gpt2", "adapters/patterns": "llama",
+		"adapters/pooler": "bert", "adapters/rslora": "llama", "pickled/llama": "llama", "pickled/qwen2": "qwen2",
+	} {
+		m := open(t, models+base)
+		if filepath.Dir(dir) == "pickled" { // safetensors would be preferred
+			config, err := os.ReadFile(models + base + "/config.json")
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.Files = fstest.MapFS{"config.json": {Data: config}}
+		}
+
+		m.Files = hub.Overlay(os.DirFS(models+dir), m.Files)
+		if got, err := Measure(t.Context(), m, 1); err != nil || got.Error > 0.1 {
+			t.Errorf("%s: got %v, %v", dir, got.Error, err)
+		}
+	}
+}
+
+func TestAdapterIsNotMerged(t *testing.T) {
+	const layer = "base_model.model.model.layers.0.mlp.up_proj"
+	var weights bytes.Buffer
+	err := safetensors.Write(&weights, []safetensors.Tensor{
+		{Name: layer + ".lora_A.weight", Shape: []int{1, 384}, F32: noise(384)},
+		{Name: layer + ".lora_B.weight", Shape: []int{1500, 1}, F32: noise(1500)},
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m := llama(t, 512)
+	m.Files = hub.Overlay(fstest.MapFS{
+		"adapter_config.json":       {Data: []byte(`{"peft_type": "LORA", "r": 1, "lora_alpha": 2, "target_modules": ["up_proj"]}`)},
+		"adapter_model.safetensors": {Data: weights.Bytes()},
+	}, m.Files)
+	if got, err := Measure(t.Context(), m, 1); err != nil || got.Error != llamaError {
+		t.Errorf("got %v, %v; the base model has %v", got.Error, err, llamaError)
 	}
 }
