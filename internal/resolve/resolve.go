@@ -41,6 +41,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).splitter, defaults.StartModel, "the same data are split as they were"},
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
 	}
+	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{
 		{(*resolver).draws, defaults.StartModel, "it has the same training records"},
 		{(*resolver).objective, defaults.Default, "suits the kind of target"},
@@ -52,8 +53,10 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).calibrate, defaults.Default, "a new head on a pretrained model tends to be overconfident"},
 		{(*resolver).muon, defaults.Default, "tuned for Muon, where the job names no rate"},
 		{(*resolver).precision, defaults.Default, "this network is wide enough to gain from int8 products"},
+		edition, // the costs of a plan depend on it
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
-		{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"},
+		edition, // a larger batch may quantize more layers
+		{(*resolver).unnameFirstEdition, defaults.Default, "a job without an edition has the first one"},
 	}
 	return completing, pinning, reading, training
 }

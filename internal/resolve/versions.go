@@ -49,14 +49,9 @@ func (r *resolver) dataRules(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// edition gives a new job the edition of outlier channels, if it would have any. It leaves the first edition
-// unnamed, because workers of release 0.7 do not know the field.
+// edition gives a new job the edition of outlier channels, if it would have any.
 func (r *resolver) edition(context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if d.Has("edition") && d.Edition == edition.First {
-		d.Replace("edition", nil)
-		return d.Apply()
-	}
 	if d.Has("edition") || defaults.Of(r.spec).Resolved || !r.defaults().OutlierChannels || !d.Net.Int8 && !d.Net.Mixed {
 		return r.spec, nil
 	}
@@ -74,4 +69,15 @@ func (r *resolver) edition(context.Context) (*job.Spec, error) {
 		return r.spec, nil
 	}
 	return spec, nil
+}
+
+// unnameFirstEdition removes the field if it names the first edition, because workers of release 0.7 do not know it.
+func (r *resolver) unnameFirstEdition(context.Context) (*job.Spec, error) {
+	d := r.draft()
+	if !d.Has("edition") || d.Edition != edition.First {
+		return r.spec, nil
+	}
+
+	d.Replace("edition", nil)
+	return d.Apply()
 }
