@@ -91,12 +91,19 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	if j == nil {
 		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
 	}
-	if err = t.CountWorkers(ctx, spec, root, j); err == nil && j != nil {
+	if err := t.CountWorkers(ctx, spec, root, j); err != nil {
+		return resolved, err
+	}
+
+	if j == nil && spec.Start.Weights != "" {
+		j, _ = resolveSmall(ctx, spec, root, maxSizingBytes)
+	}
+	if j != nil {
 		if advice := estimate.Precision(j, t.Local.Workers); advice != "" {
 			fmt.Fprintln(t.Log, "lockstep:", advice)
 		}
 	}
-	return resolved, err
+	return resolved, nil
 }
 
 // resolvesFirst reports whether Size reads the data of a job, however large they are.

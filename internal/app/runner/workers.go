@@ -62,6 +62,17 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 	return prepare.Outline(ctx, spec, root)
 }
 
+// resolveSmall is prepareSmall without reading the start weights, so only the data count toward maxBytes.
+func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
+	defer panics.Catch(&err)
+	onlyData := *spec
+	onlyData.Start.Weights = ""
+	if !filesWithin(ctx, &onlyData, root, maxBytes) {
+		return nil, nil
+	}
+	return prepare.Resolve(ctx, spec, root)
+}
+
 // filesWithin reports whether the files of a job exist, and have at most maxBytes together.
 func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int64) bool {
 	files, err := jobfile.LocalFiles(ctx, spec, root)

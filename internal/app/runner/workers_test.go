@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -143,6 +144,40 @@ func TestIdleWorkersGetNoCores(t *testing.T) {
 		err := run.CountWorkers(t.Context(), &job.Spec{Lanes: 2, Workers: job.Workers{Min: 1, Max: 2}}, "", nil)
 		if err != nil || run.Local.Threads != c.want {
 			t.Errorf("%+v: %d threads, %v", c, run.Local.Threads, err)
+		}
+	}
+}
+
+func TestLargeStartWeightsDoNotPreventAdvice(t *testing.T) {
+	const data = "x,y\n1,2\n2,4\n3,5\n4,9\n"
+	const text = `name: module
+data: {format: csv, train: data.csv, target: y, columns: {x: number, y: number}}
+start: {weights: start.safetensors}
+model: [{dense: {units: 500, name: wide}}, dense]
+loss: mse
+optimizer: sgd
+epochs: 1
+global_batch: 2
+lanes: 1
+`
+	var weights bytes.Buffer
+	if err := safetensors.Write(&weights, []safetensors.Tensor{{Name: "wide.weight", Shape: []int{500, 1}, F32: make([]float32, 500)}}, nil); err != nil {
+		t.Fatal(err)
+	}
+	root := t.TempDir()
+	for name, content := range map[string][]byte{"data.csv": []byte(data), "start.safetensors": weights.Bytes()} {
+		if err := os.WriteFile(filepath.Join(root, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	spec, err := job.Decode("job.yaml", []byte(text), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for limit, want := range map[int]bool{len(data): true, len(data) - 1: false} {
+		if j, err := resolveSmall(t.Context(), spec, root, int64(limit)); err != nil || (j != nil) != want {
+			t.Errorf("a limit of %d bytes: resolved %t, %v", limit, j != nil, err)
 		}
 	}
 }
