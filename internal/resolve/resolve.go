@@ -110,6 +110,9 @@ func (r *resolver) defaults() defaults.Table { return r.draft().Defaults() }
 
 // Complete turns a job with "model: auto" into an ordinary one. The table is nil unless one was read.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
+	ctx, end := parsecache.With(ctx)
+	defer end()
+
 	completing, _, _, _ := stages()
 	r := newResolver(spec, root)
 	if err := r.run(ctx, completing); err != nil {

@@ -5,7 +5,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -37,13 +39,23 @@ func markOf(spec *job.Spec) defaults.Mark {
 
 // dataRules names the rules of the job's defaults, unless it has those anyway. It runs before any data are read, and
 // again once the job has inherited its rules and has its final format.
-func (r *resolver) dataRules(context.Context) (*job.Spec, error) {
+func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
 	implied, wanted := d.Data.Rules(), int(d.Defaults().DataRules)
 	if d.Start.Weights != "" && (r.start == nil || wanted > implied) { // those weights were not fitted to newer rules
 		return r.spec, nil
 	}
-	if implied != 0 && implied != wanted && !defaults.Of(r.spec).Resolved {
+	if implied == 0 || d.Has("data.rules") || defaults.Of(r.spec).Resolved {
+		return r.spec, nil
+	}
+
+	if d.Has("edition") && d.Edition == edition.First {
+		wanted = min(wanted, int(rules.Default))
+	}
+	if wanted > int(rules.Default) { // workers of release 0.7 refuse such a job
+		wanted = min(wanted, dataset.NeededRules(ctx, d.Data, r.root))
+	}
+	if implied != wanted {
 		d.Set("data.rules", wanted)
 	}
 	return d.Apply()

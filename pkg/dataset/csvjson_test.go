@@ -32,7 +32,7 @@ func TestBadJSON(t *testing.T) {
 		good + "\n" + `{"area": "big", "where": "north", "price": 1}`:     `t.json: line 2: column "area": "big" is not a number`,
 		good + "\n" + `{"area": 1,`:                                       "t.json: line 2: is not valid JSON; correct it",
 		"[" + good + `, {"area": "1,5", "where": "north", "price": 1}]`:   `t.json: record 1: column "area": "1,5"`,
-		"[\n" + good + ",\n{\"area\": NaN}]":                              "t.json: is not valid JSON: line 3: invalid character 'N'",
+		"[\n" + good + ",\n{\"area\": None}]":                             "t.json: is not valid JSON: line 3: invalid character 'N'",
 		"[" + good + ",\n{\"where\": \"Köln, K\xf6ln, Düren, Münster\"}]": "t.json: is not valid JSON: line 2 is not UTF-8",
 		`{"a": [` + good + `], "b": [[1]]}`:                               "t.json: has the lists a, b, but none called train",
 		`[{"area": 1, "where": "north", "age": 1, "cost": 1}]`:            `t.json has no column "price"; its columns are area, where, age, cost`,
@@ -56,5 +56,14 @@ func TestClassesWithAFullStop(t *testing.T) {
 		if diff := cmp.Diff(want, all(t, open(t, spec, root, test, "")).Targets[0].I32); diff != "" {
 			t.Errorf("%s(-want +got):\n%s", train, diff)
 		}
+	}
+}
+
+func TestNaNIsMissingInChats(t *testing.T) {
+	chats := func(input string) any {
+		return tableData(t, "a.jsonl", `{"instruction": "a", "input": `+input+`, "output": "b"}`, Language{}).sequences(t)
+	}
+	if diff := cmp.Diff(chats("null"), chats("NaN")); diff != "" {
+		t.Error(diff)
 	}
 }

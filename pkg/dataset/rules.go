@@ -2,10 +2,13 @@ package dataset
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -15,6 +18,24 @@ func (s Spec) Rules() int {
 		return cmp.Or(h.Rules, int(rules.Default))
 	}
 	return 0
+}
+
+// NeededRules returns the data.rules for a new job: the newest version if it reads the training files differently, and
+// otherwise the default, which earlier releases know too. It reads the keys of JSON files, and leaves their errors to Build.
+func NeededRules(ctx context.Context, spec Spec, root string) int {
+	table, _ := spec.Options.(*CSV)
+	if series, ok := spec.Options.(*Series); ok {
+		table = &series.CSV
+	}
+	if table == nil || spec.Local() != nil {
+		return int(rules.Default)
+	}
+
+	ctx, end := parsecache.With(ctx)
+	defer end()
+
+	train, _, _ := spec.splits()
+	return int(tables.NeededRules(ctx, table, spec.env(root), train))
 }
 
 // TrainedBy returns s, the data of a model file's job, with the rules by which they were read in training.

@@ -26,7 +26,8 @@ type Values struct {
 //	             value; a date may be a time.Time, a list a []string or []any. An image is an
 //	             image.Image, the []byte of its file or a data URL, never a path. If the only
 //	             column is text, a string will do. A json.RawMessage of either is decoded when
-//	             its turn comes. A column such as customer.age may be the member of a nested map
+//	             its turn comes. A column such as customer.age may be the member of a nested map.
+//	             A column that had gaps in training may be left out
 //	series       a []map[string]any, the rows of a window; rows without targets may follow, with
 //	             the columns that are known in advance
 //	tagged       a string, a []string of words, or a map[string]any with one of them

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
 // checkEdition reports whether the job can be read at all. A job of a newer edition may have fields that
@@ -43,6 +44,9 @@ func (d *decoder) fieldOfEdition10() string {
 	}
 	if d.root.field("start").field("optimizer") != nil {
 		return "start.optimizer"
+	}
+	if v, _ := strconv.Atoi(fmt.Sprint(scalarOf(d.root.field("data").field("rules")))); v > int(rules.Default) {
+		return "data.rules"
 	}
 	return ""
 }

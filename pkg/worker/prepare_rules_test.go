@@ -14,7 +14,7 @@ func TestModelsStateTheRulesOfOlderShards(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for recorded, want := range map[rules.Version]rules.Version{0: 2, rules.Newest: rules.Newest} {
+	for recorded, want := range map[rules.Version]rules.Version{0: 2, rules.Default: rules.Default} {
 		a.Rules = int32(recorded)
 		read, err := withRulesOfShards(j, a)
 		if err != nil {
@@ -24,7 +24,7 @@ func TestModelsStateTheRulesOfOlderShards(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if read.Spec.Data.Rules() != int(want) || strings.Contains(p.Job, "rules:") != (want != rules.Newest) {
+		if read.Spec.Data.Rules() != int(want) || strings.Contains(p.Job, "rules:") != (want != rules.Default) {
 			t.Errorf("with rules %d recorded, the model has the job\n%s", recorded, p.Job)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
@@ -19,7 +20,7 @@ func (f *File) PlainTable(ctx context.Context) (*dataset.Spec, error) {
 	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.namesModel() || !a.hasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}
-	data := map[string]any{"format": "table", "train": f.trainPath(), "hf_features": true} // as train reads it
+	data := map[string]any{"format": "table", "train": f.trainPath(), "hf_features": true, "rules": int(rules.Newest)} // as train reads it
 	model := "auto"
 	if a.Target != "" {
 		data["target"] = strings.FieldsFunc(a.Target, func(r rune) bool { return r == ',' })

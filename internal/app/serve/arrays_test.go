@@ -24,12 +24,17 @@ func arraysModel(t *testing.T, overrides ...string) string {
 	spec, err := job.Decode("job.yaml", []byte("{name: m, data: {format: arrays, train: ., inputs: x, target: x}, "+
 		"model: [flatten, dense: 4, reshape: [1, 1, 2, 2]], loss: mse, optimizer: sgd, epochs: 1, global_batch: 1, lanes: 1}"), overrides)
 	must(t, err)
+	return untrainedModel(t, spec, dir)
+}
+
+// untrainedModel returns the model file of a job with its initial weights.
+func untrainedModel(t *testing.T, spec *job.Spec, dir string) string {
 	j, err := prepare.New(t.Context(), spec, dir)
 	must(t, err)
 	m, err := model.New(model.Parts{Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan}, model.Options{Threads: 1})
 	must(t, err)
 	defer m.Close()
-	path := filepath.Join(dir, "m.safetensors")
+	path := filepath.Join(t.TempDir(), "m.safetensors")
 	must(t, outfile.Replace(path, m.WriteSafetensors))
 	return path
 }

@@ -156,6 +156,10 @@ func isBinary(body []byte) bool {
 
 // parseJSON splits an array of records, or takes a single one. The rows of a table stay JSON until they are encoded.
 func (in *instance) parseJSON(body []byte, isArray bool) (_ input, err error) {
+	if in.kind != task.Arrays { // they have no missing values
+		body = textfile.StandardJSON(body)
+	}
+
 	texts := make([]json.RawMessage, 1)
 	switch {
 	case !isArray:

@@ -26,7 +26,7 @@ const (
 
 // Table holds the defaults that may differ between versions.
 type Table struct {
-	// DataRules is data.rules.
+	// DataRules is data.rules. A job gets a version above rules.Default only if its data need it.
 	DataRules rules.Version
 	// TestFraction and ValidationFraction are held out of the data of an automatic job.
 	TestFraction, ValidationFraction float64
@@ -67,6 +67,7 @@ func (v Version) Table() Table {
 	}
 
 	if v.since(Release08) {
+		t.DataRules = 6
 		t.SizesAsIfUnnamed = true
 		t.LimitsMixed = false
 		t.InheritsMetrics = true

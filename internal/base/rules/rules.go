@@ -7,6 +7,7 @@
 //	3        0.5
 //	4        0.6
 //	5        from 0.7 on
+//	6        from 0.8 on, for the jobs whose data it reads differently; it implies edition 10
 //
 // A job has version 5 unless data.rules names another. The job in a model file names its version,
 // unless the edition in its provenance implies it.
@@ -14,7 +15,7 @@
 // # Changing a reader
 //
 // If the old reader gave a usable result, add a version, and a method that says what it changes. The reader
-// asks that method and keeps both ways. Resolving writes the version into new jobs, with an edition that knows it.
+// asks that method and keeps both ways. Resolving writes the version into the new jobs that need it, with an edition that knows it.
 // A reader that failed, or gave values that were not in the file, is
 // simply corrected. TestStoredModelsPredictAsTheirRelease in internal/testing/e2e notices a change that lacks a version.
 package rules
@@ -30,7 +31,7 @@ const (
 	// Default is the version of a job that names none. It never changes, because resolved jobs rely on it.
 	Default Version = 5
 	// Newest is the highest version that a job may name.
-	Newest Version = 5
+	Newest Version = 6
 	// Unstated is the version of a model file that names none, and has no edition.
 	Unstated Version = 2
 )
@@ -118,3 +119,7 @@ func (v Version) NullsOfSQL() bool { return v.since(5) }
 // ReviewsColumns reports whether inference finds lists of numbers such as 4,27, images in a subfolder, and short texts whose
 // words predict the target. Otherwise the first are decimals, and the others identifiers or categories.
 func (v Version) ReviewsColumns() bool { return v.since(5) }
+
+// KeysOfWholeTable reports whether the keys of all JSON files of a table decide its columns, whether the keys at all depths of an object
+// decide if it is a map, and whether the columns have a limit. Otherwise the first file decides, and each level of an object by itself.
+func (v Version) KeysOfWholeTable() bool { return v.since(6) }

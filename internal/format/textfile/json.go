@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -29,18 +27,34 @@ var ErrJSON = errors.New("is not valid JSON")
 //	JSON Lines   one record per line
 //	a list       of records
 //	an object    with such a list, such as {"train": [...], "test": [...]}
+//	an object    of records by their ids, or of columns that each map ids to values
 type JSONRows struct {
 	// Null stands for null, and for a name that the object lacks.
 	Null string
 
-	lines   *jsonLines        // nil if the document is not JSON Lines
-	records []json.RawMessage // otherwise, those not yet read
-	names   []string          // of the columns; nil if records are lists
-	columns map[string]int    // their places
-	parents map[string]bool   // the paths of the objects that hold columns; nil without Select
-	schema  Key
-	fields  []string
-	path    [maxPath]byte // a buffer
+	lines    *jsonLines      // nil if the document is not JSON Lines
+	document document        // otherwise
+	read     int             // of its records
+	names    []string        // of the columns; nil if records are lists
+	columns  map[string]int  // their places
+	parents  map[string]bool // the paths of the objects that hold columns; nil without Select
+	schema   Schema
+	fields   []string
+	path     [maxPath]byte // a buffer
+}
+
+// JSONOptions say where the records are in a document that is one object.
+type JSONOptions struct {
+	// List names the list to take, if there are several.
+	List string
+	// Columns are the paths of some columns that the records are expected to have.
+	Columns []string
+	// Single makes the object one record if it has the Columns, whatever lists it has.
+	Single bool
+	// Keyed allows an object of objects to be a table.
+	Keyed bool
+	// Limited ends the reading with ErrTooWide as soon as the records have too many keys for any table.
+	Limited bool
 }
 
 // IsJSON reports whether a text that begins with head is JSON, and not a table that begins
@@ -49,6 +63,12 @@ func IsJSON(head []byte) bool {
 	if head = bytes.TrimSpace(head); len(head) < 2 || head[0] != '{' && head[0] != '[' {
 		return false
 	}
+
+	head = StandardJSON(head)
+	if len(head) > bufferSize/2 { // it may be cut within NaN or Infinity
+		head = bytes.TrimRight(head, "NaInfity")
+	}
+
 	d := json.NewDecoder(bytes.NewReader(head))
 	for {
 		if _, err := d.Token(); err != nil {
@@ -57,16 +77,15 @@ func IsJSON(head []byte) bool {
 	}
 }
 
-// NewJSONRows reads a document. If it is an object with several lists of records, the one called name is
-// taken. open returns the text from its beginning. JSON Lines are read once for the names of their
-// columns, and again row by row; other documents are measured, and then held in memory. An object that
-// has all of the columns, if any are given, is one record whatever lists it has.
-func NewJSONRows(open func() (io.Reader, error), name string, columns ...string) (*JSONRows, error) {
+// NewJSONRows reads a document. open returns the text from its beginning. JSON Lines are read once for the
+// names of their columns, and again row by row; other documents are measured, and then held in memory.
+func NewJSONRows(open func() (io.Reader, error), o JSONOptions) (*JSONRows, error) {
 	r, err := open()
 	if err != nil {
 		return nil, err
 	}
 	s, all := new(JSONRows), &io.LimitedReader{R: r, N: math.MaxInt64}
+	s.schema.Root.limited = o.Limited
 	isLines, err := s.learnLines(newJSONLines(all))
 	if err == nil && !isLines {
 		_, err = io.Copy(io.Discard, io.LimitReader(all, MaxJSON+1))
@@ -84,10 +103,9 @@ func NewJSONRows(open func() (io.Reader, error), name string, columns ...string)
 	if isLines {
 		s.lines = newJSONLines(r)
 	} else {
-		err = s.readDocument(r, size, name, columns)
+		err = s.readDocument(r, size, o)
 	}
-	s.schema.findMaps()
-	s.setNames(Paths(s.Keys()))
+	s.SetNames(Paths(s.schema.Root.Members))
 	return s, err
 }
 
@@ -108,7 +126,7 @@ func (l *jsonLines) next() ([]byte, error) {
 	for l.scanner.Scan() {
 		l.line++
 		if text := bytes.TrimSpace(l.scanner.Bytes()); len(text) > 0 {
-			return text, nil
+			return StandardJSON(text), nil
 		}
 	}
 	return nil, cmp.Or(l.scanner.Err(), io.EOF)
@@ -116,13 +134,13 @@ func (l *jsonLines) next() ([]byte, error) {
 
 // learnLines reports whether the text is JSON Lines, and then learns their names. Otherwise it stops early.
 func (s *JSONRows) learnLines(lines *jsonLines) (bool, error) {
+	var first []byte // it is a record only if another line follows
 	for n := 0; ; n++ {
 		record, err := lines.next()
 		switch {
 		case err == io.EOF && n > 1:
 			return true, nil
 		case err == io.EOF, n == 0 && (errors.Is(err, bufio.ErrTooLong) || err == nil && !json.Valid(record)):
-			s.schema = Key{}
 			return false, nil
 		case errors.Is(err, bufio.ErrTooLong):
 			return false, fmt.Errorf("line %d is longer than %d MiB; write one record per line", lines.line+1, maxJSONLine>>20)
@@ -131,96 +149,47 @@ func (s *JSONRows) learnLines(lines *jsonLines) (bool, error) {
 		case !utf8.Valid(record):
 			return false, fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, lines.line)
 		}
-		s.schema.learnRecord(record)
+
+		switch n {
+		case 0:
+			first = bytes.Clone(record)
+		case 1:
+			err = cmp.Or(s.schema.learn(first), s.schema.learn(record))
+		default:
+			err = s.schema.learn(record)
+		}
+		if err != nil {
+			return false, err
+		}
 	}
 }
 
 // readDocument reads the records of a document of size bytes.
-func (s *JSONRows) readDocument(r io.Reader, size int64, name string, columns []string) error {
+func (s *JSONRows) readDocument(r io.Reader, size int64, o JSONOptions) error {
 	text := make([]byte, size)
 	_, err := io.ReadFull(r, text)
 	if err != nil {
 		return err
 	}
-	line := 0
-	for l := range bytes.Lines(text) {
-		if line++; !utf8.Valid(l) {
-			return fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, line)
-		}
-	}
-	s.records, err = listIn(text, name, columns)
-	for _, record := range s.records {
-		s.schema.learnRecord(bytes.TrimSpace(record))
+
+	s.document, err = parseDocument(StandardJSON(text), o)
+	s.schema.Layout = s.document.layout
+	for i := 0; err == nil && i < s.document.count; i++ {
+		err = s.schema.learn(s.document.record(i))
 	}
 	return err
 }
 
-// listIn returns the list of records in a document.
-func listIn(text []byte, name string, columns []string) ([]json.RawMessage, error) {
-	var list []json.RawMessage
-	if err := json.Unmarshal(text, &list); err == nil {
-		if len(list) > 0 && !isRecord(list[0]) { // one record, of values
-			list = []json.RawMessage{text}
-		}
-		return list, nil
-	}
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(text, &members); err != nil {
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
-			err = fmt.Errorf("line %d: %w", 1+bytes.Count(text[:min(int(syntax.Offset), len(text))], []byte("\n")), err)
-		}
-		return nil, fmt.Errorf("%w: %w", ErrJSON, err)
-	}
-	lists := map[string][]json.RawMessage{}
-	var names []string
-	for key, value := range members {
-		if json.Unmarshal(value, &list) == nil && len(list) > 0 && isRecord(list[0]) {
-			lists[key], names, list = list, append(names, key), nil
-		}
-	}
-	slices.Sort(names)
-	switch {
-	case len(names) == 0, hasColumns(members, columns): // one record
-		return []json.RawMessage{text}, nil
-	case lists[name] != nil:
-		return lists[name], nil
-	case name == "validation" && lists["val"] != nil:
-		return lists["val"], nil
-	case len(names) == 1:
-		return lists[names[0]], nil
-	}
-	return nil, fmt.Errorf("has the lists %s, but none called %s; put the records into a file of their own", strings.Join(names, ", "), name)
-}
-
-// isRecord reports whether a value is an object or a list.
-func isRecord(value json.RawMessage) bool {
-	return len(value) > 0 && (value[0] == '{' || value[0] == '[')
-}
-
-// hasColumns reports whether there are columns, and an object has a key for each.
-func hasColumns(object map[string]json.RawMessage, columns []string) bool {
-	for _, path := range columns {
-		found := object[path] != nil
-		for parent := range Parents(path) {
-			found = found || isObject(object[parent]) || isBlank(object[parent])
-		}
-		if !found {
-			return false
-		}
-	}
-	return len(columns) > 0
-}
-
-func (s *JSONRows) setNames(names []string) {
+// SetNames makes these keys of the records the columns. Their values stay as they are written.
+func (s *JSONRows) SetNames(names []string) {
 	s.names, s.columns = names, make(map[string]int, len(names))
 	for at, name := range names {
 		s.columns[name] = at
 	}
 }
 
-// Keys returns the keys of the records, nil if they are lists.
-func (s *JSONRows) Keys() []*Key { return s.schema.Members }
+// Schema describes the records.
+func (s *JSONRows) Schema() *Schema { return &s.schema }
 
 // Names returns the names of the columns, nil if records are lists.
 func (s *JSONRows) Names() []string { return s.names }
@@ -271,11 +240,11 @@ func (s *JSONRows) nextRecord() (record []byte, err error) {
 	if s.lines != nil {
 		return s.lines.next()
 	}
-	if len(s.records) == 0 {
+	if s.read == s.document.count {
 		return nil, io.EOF
 	}
-	record, s.records = s.records[0], s.records[1:]
-	return bytes.TrimSpace(record), nil
+	s.read++
+	return s.document.record(s.read - 1), nil
 }
 
 // wrongKind says why a record is not a row.

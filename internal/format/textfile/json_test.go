@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,9 +15,9 @@ func opener(text string) func() (io.Reader, error) {
 }
 
 // jsonRowsOf returns the names and rows of a document, one per line.
-func jsonRowsOf(t *testing.T, text, name string) string {
+func jsonRowsOf(t *testing.T, text string, o JSONOptions) string {
 	t.Helper()
-	s, err := NewJSONRows(opener(text), name)
+	s, err := NewJSONRows(opener(text), o)
 	if err != nil {
 		return err.Error()
 	}
@@ -37,23 +38,66 @@ func jsonRowsOf(t *testing.T, text, name string) string {
 
 func TestJSONRows(t *testing.T) {
 	for text, want := range map[string]string{
-		`{"a": 1.50, "b": "x, y"}` + "\n\n" + `{"b": null, "c": true}`: "a|b|c\n1 1.50|x, y|-\n3 -|-|true",
-		`{"a": 1}` + "\n{broken\n" + `{"a": 2}`:                        "a\n1 1\nline 2 is not valid JSON\n3 2",
-		"[1, \"a\"]\n[2, \"b\"]":                                       "\n1 1|a\n2 2|b",
-		`[{"b": 1, "a": 2}, {"a": 3}]`:                                 "b|a\n0 1|2\n0 -|3",
-		"[\n  [1, 2],\n  [3, 4]\n]":                                    "\n0 1|2\n0 3|4",
-		`{"train": [[1], [2]], "test": [[3]], "about": "numbers"}`:     "\n0 1\n0 2",
-		`{"records": [{"a": "é"}], "version": 1}`:                      "a\n0 é",
-		`{"a": 1, "b": [2, 3]}`:                                        "a|b\n0 1|[2, 3]",
-		`{"one": [[1]], "two": [[2]]}`:                                 "has the lists one, two, but none called train; put the records into a file of their own",
-		`{"a": 1}` + "\n[2]":                                           "a\n1 1\nline 2 is not valid JSON of a table: it is not an object, but other records are",
-		"[1]\n2":                                                       "\n1 1\nline 2 is not valid JSON of a table: it is not a list, but other records are",
-		`[]`:                                                           "",
-		`[{"a": 1}`:                                                    "is not valid JSON: line 1: unexpected end of JSON input",
+		`{"a": 1.50, "b": "x, y"}` + "\n\n" + `{"b": null, "c": true}`:     "a|b|c\n1 1.50|x, y|-\n3 -|-|true",
+		`{"a": 1}` + "\n{broken\n" + `{"a": 2}`:                            "a\n1 1\nline 2 is not valid JSON\n3 2",
+		"[1, \"a\"]\n[2, \"b\"]":                                           "\n1 1|a\n2 2|b",
+		`[{"b": 1, "a": 2}, {"a": 3}]`:                                     "b|a\n0 1|2\n0 -|3",
+		"[\n  [1, 2],\n  [3, 4]\n]":                                        "\n0 1|2\n0 3|4",
+		`{"train": [[1], [2]], "test": [[3]], "about": "numbers"}`:         "\n0 1\n0 2",
+		`{"records": [{"a": "é"}], "version": 1}`:                          "a\n0 é",
+		`{"a": 1, "b": [2, 3]}`:                                            "a|b\n0 1|[2, 3]",
+		`{"one": [[1]], "two": [[2]]}`:                                     "has the lists one, two, but none called train; put the records into a file of their own",
+		`{"a": 1}` + "\n[2]":                                               "a\n1 1\nline 2 is not valid JSON of a table: it is not an object, but other records are",
+		"[1]\n2":                                                           "\n1 1\nline 2 is not valid JSON of a table: it is not a list, but other records are",
+		`{"a": NaN, "b": "\"NaN"}` + "\n" + `{"a": -Infinity, "b": [NaN]}`: "a|b\n1 -|\"NaN\n2 -inf|[null]",
+		"[[NaN,\nInfinity]]":                                               "\n0 -|inf",
+		`[]`:                                                               "",
+		`[{"a": 1}`:                                                        "is not valid JSON: line 1: unexpected end of JSON input",
 	} {
-		if got := jsonRowsOf(t, text, "train"); got != want {
+		if got := jsonRowsOf(t, text, JSONOptions{List: "train"}); got != want {
 			t.Errorf("%s\ngives %q\nwant  %q", text, got, want)
 		}
+	}
+}
+
+func TestRecordsOfAnObject(t *testing.T) {
+	const table = "a|b\n0 1|2\n0 3|4"
+	for _, c := range []struct{ text, columns, want string }{
+		{`{"a": {"7": 1, "5": 3}, "b": {"7": 2, "5": 4}}`, "", table},
+		{`{"a": {"0": 1}, "b": {"0": 2}}`, "A b", "a|b\n0 1|2"},
+		{`{"a": {"0": 1, "1": 3}}`, "a", "a\n0 1\n0 3"},
+		{`{"a": {"0": {"c": 1}}, "b": {"0": 2}}`, "a.c", "a|b\n0 {\"c\": 1}|2"},
+		{`{"7": {"a": 1, "b": 2}, "5": {"b": 4, "a": 3}}`, "", table},
+		{`{"ann": {"a": 1, "b": 2}, "bob": {"a": 3, "b": 4}}`, "b", table},
+		{`{"a": "export", "rows": [{"A": 1}]}`, "a", "a|rows\n0 export|[{\"A\": 1}]"},
+		{`{"a": "export", "rows": [{"a": 1, "b": 2}, {"a": 3, "b": 4}]}`, "a b c", table},
+		{`{"a": "export", "rows": [[1, 2]]}`, "a b", "\n0 1|2"},
+
+		// Each of these is one record.
+		{`{"a": {"c": 1}, "b": {"c": 2}}`, "", "a|b\n" + `0 {"c": 1}|{"c": 2}`},
+		{`{"a": {"c": 1}, "b": {"c": 2}}`, "a b", "a|b\n" + `0 {"c": 1}|{"c": 2}`},
+		{`{"a": {"0": 1}, "b": {"0": 2}}`, "a.0", "a|b\n" + `0 {"0": 1}|{"0": 2}`},
+		{`{"a": {"0": 1}, "b": {"1": 2}}`, "a b", "a|b\n" + `0 {"0": 1}|{"1": 2}`},
+		{`{"a": {"12": 5, "77": 3}}`, "a", "a\n" + `0 {"12": 5, "77": 3}`},
+		{`{"a": 1, "items": [{"c": 2}]}`, "a b", "a|items\n" + `0 1|[{"c": 2}]`},
+	} {
+		o := JSONOptions{Columns: strings.Fields(c.columns), Keyed: true, Single: true}
+		if got := jsonRowsOf(t, c.text, o); got != c.want {
+			t.Errorf("%s for %q\ngives %q\nwant  %q", c.text, c.columns, got, c.want)
+		}
+	}
+}
+
+func TestTooManyKeysEndTheReading(t *testing.T) {
+	var text strings.Builder
+	for i := range 2 * maxColumns {
+		fmt.Fprintf(&text, "{\"k%d\": 1}\n", i)
+	}
+
+	r := strings.NewReader(text.String())
+	_, err := NewJSONRows(func() (io.Reader, error) { return r, nil }, JSONOptions{Limited: true})
+	if !errors.Is(err, ErrTooWide) || r.Len() < text.Len()/3 {
+		t.Errorf("%v, with %d of %d bytes left", err, r.Len(), text.Len())
 	}
 }
 
@@ -61,7 +105,7 @@ func TestJSONRows(t *testing.T) {
 func TestJSONLinesAreStreamed(t *testing.T) {
 	text := strings.Repeat(`{"a": 1}`+"\n", 100_000) + `{"c": 3, "` + "\n" + `{"b": 2}`
 	var r *strings.Reader
-	s, err := NewJSONRows(func() (io.Reader, error) { r = strings.NewReader(text); return r, nil }, "")
+	s, err := NewJSONRows(func() (io.Reader, error) { r = strings.NewReader(text); return r, nil }, JSONOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +117,7 @@ func TestJSONLinesAreStreamed(t *testing.T) {
 
 // Public data call the validation records val, too.
 func TestValidationInJSON(t *testing.T) {
-	if got := jsonRowsOf(t, `{"train": [[1]], "val": [[2]], "test": [[3]]}`, "validation"); got != "\n0 2" {
+	if got := jsonRowsOf(t, `{"train": [[1]], "val": [[2]], "test": [[3]]}`, JSONOptions{List: "validation"}); got != "\n0 2" {
 		t.Errorf("%q", got)
 	}
 }
@@ -81,6 +125,7 @@ func TestValidationInJSON(t *testing.T) {
 func TestIsJSON(t *testing.T) {
 	for text, want := range map[string]bool{
 		`{"a": 1}`: true, "\n [\n [1, 2": true, `{"a": 1}` + "\n" + `{"a": 2}`: true,
+		`{"a": NaN}`: true, "[" + strings.Repeat("NaN,", bufferSize/4) + "Na": true,
 		"[a],b\n1,2": false, "a,b": false, "": false, "[": false, "{x}": false, `"a","b"`: false, "[1],2\n": false,
 	} {
 		if IsJSON([]byte(text)) != want {
@@ -94,15 +139,26 @@ func FuzzJSONRows(f *testing.F) {
 	f.Add(`{"a": 1}` + "\n" + `{"b": [null]}`)
 	f.Add(`{"x": [[1, 2]], "y": {"z": []}}`)
 	f.Add(`{"a": {"b": [{"c": "\u00e9"}], "d": {}}, "a.b": 1}`)
+	f.Add(`{"a": {"0": NaN, "1": "NaN"}, "b": {"0": {"c": 1}, "1": -Infinity}}`)
+	f.Add(`{"u1": {"a": 1, "A": 2}, "u2": {}}`)
 	f.Fuzz(func(t *testing.T, text string) {
+		if got := string(StandardJSON([]byte(text))); got != text && json.Valid([]byte(text)) {
+			t.Fatalf("StandardJSON gives %q", got)
+		}
 		if got := Canonical(text); got != text && !json.Valid([]byte(got)) {
 			t.Fatalf("Canonical gives %q", got)
 		}
-		s, err := NewJSONRows(opener(text), "x")
+		s, err := NewJSONRows(opener(text), JSONOptions{List: "x", Columns: []string{"a", "b.c"}, Keyed: true, Single: len(text)%2 == 0})
 		if err != nil {
 			return
 		}
-		if keys := s.Keys(); len(keys) > 0 {
+		var merged Key
+		merged.Merge(&s.Schema().Root)
+		merged.Merge(&s.Schema().Root)
+		if got := Paths(merged.Members); !slices.Equal(got, s.Names()) {
+			t.Fatalf("two copies have the keys %q", got)
+		}
+		if keys := s.Schema().Root.Members; len(keys) > 0 {
 			s.Select(append(Paths(keys), Paths(keys[0].Members)...))
 		}
 		var record map[string]any

@@ -22,7 +22,7 @@ func Parents(path string) iter.Seq[string] {
 // Select makes the values at these paths the columns, instead of the keys of the records. A key with
 // a dot takes precedence over a member with the same path. Lists of objects get one spelling.
 func (s *JSONRows) Select(paths []string) {
-	s.setNames(paths)
+	s.SetNames(paths)
 	s.parents = map[string]bool{}
 	for _, path := range paths {
 		for parent := range Parents(path) {

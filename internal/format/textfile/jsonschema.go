@@ -3,7 +3,9 @@ package textfile
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
@@ -15,12 +17,28 @@ const (
 	maxSparseKeys  = 100
 	maxLearnedKeys = 10_000
 	sparseness     = 10
+	// A table has at most maxColumns columns, and maxSparseColumns if the average column has a value in fewer than
+	// one in sparseness of the records, or in fewer than minValues.
+	maxColumns       = 100_000
+	maxSparseColumns = 10_000
+	minValues        = 10
 )
+
+// ErrTooWide means that the keys of the records are probably data.
+var ErrTooWide = fmt.Errorf("has too many keys: a JSON table may have %d columns, or %d if few records share them", maxColumns, maxSparseColumns)
+
+// Schema describes the records of a document.
+type Schema struct {
+	// Root has their keys as its Members; none if they are lists.
+	Root Key
+	// Layout says how an object of objects is read, which depends on JSONOptions.Columns. Other documents have "".
+	Layout string `json:",omitempty"`
+}
 
 // Key describes the values that the records of a document have under one key.
 type Key struct {
-	// Path has the keys that lead to it, with dots between them: customer.age.
-	Path string
+	// Path has the keys that lead to it, with dots between them: customer.age. Name is the last of them.
+	Path, Name string
 	// Members are the keys of those values that are objects, in the order of their first use.
 	Members []*Key `json:",omitempty"`
 	// Plain means that some value is neither an object nor blank.
@@ -30,9 +48,15 @@ type Key struct {
 	// Point means that some value is a JSON number, or may have a decimal point. Comma means that some string is a
 	// number only with a decimal comma.
 	Point, Comma bool `json:",omitempty"`
+	// Objects counts the objects that are not empty, and Values all their members.
+	Objects, Values int64 `json:",omitempty"`
 
-	byName          map[string]*Key
-	objects, values int64 // the objects that are not empty, and all their members
+	byName  map[string]*Key
+	limited bool // it is a root that stops learning beyond maxColumns members
+
+	// Of a merged key.
+	byFoldedName map[string]*Key
+	files        int
 }
 
 // Paths returns the path of each key.
@@ -43,19 +67,26 @@ func Paths(keys []*Key) (paths []string) {
 	return paths
 }
 
-// learnRecord adds the keys of a record, if it is a valid object. Next reports a bad one.
-func (k *Key) learnRecord(record []byte) {
+// learn adds the keys of a record, if it is a valid object. Next reports a bad one.
+func (s *Schema) learn(record []byte) error {
+	k := &s.Root
 	if isObject(record) && !k.learn(record, true, false) && json.Valid(record) { // few records bring anything new
 		k.learn(record, true, true)
 	}
+	if k.isFull() {
+		return ErrTooWide
+	}
+	return nil
 }
+
+func (k *Key) isFull() bool { return k.limited && len(k.Members) > maxColumns }
 
 // learn counts the members of an object. Unless that is known to be valid, it returns false at the first that would change the schema.
 func (k *Key) learn(object []byte, top, valid bool) bool {
 	var values int64
 	for name, value := range members(object) {
 		m := k.byName[string(name)]
-		if values++; m == nil && !valid {
+		if values++; m == nil && (!valid || k.isFull()) {
 			return false
 		} else if m == nil {
 			m = k.add(string(name), top)
@@ -74,7 +105,8 @@ func (k *Key) learn(object []byte, top, valid bool) bool {
 			m.Plain = true
 		}
 	}
-	k.objects, k.values = k.objects+min(values, 1), k.values+values
+	k.Objects += min(values, 1)
+	k.Values += values
 	return true
 }
 
@@ -98,7 +130,7 @@ func (k *Key) seeDecimalSign(value []byte) {
 }
 
 func (k *Key) add(name string, top bool) *Key {
-	m := &Key{Path: name}
+	m := &Key{Path: name, Name: name}
 	if !top {
 		m.Path = k.Path + "." + name
 	}
@@ -111,17 +143,56 @@ func (k *Key) add(name string, top bool) *Key {
 
 // checkMap makes k a map if it has more than maxKeys keys, which are sparse or, in the end, all of one object.
 func (k *Key) checkMap(maxKeys int64, end bool) {
-	if keys := int64(len(k.Members)); keys > maxKeys && (sparseness*k.values < keys*k.objects || end && k.objects == 1) {
-		k.Map, k.Members, k.byName = true, nil, nil
+	if keys := int64(len(k.Members)); keys > maxKeys && (sparseness*k.Values < keys*k.Objects || end && k.Objects == 1) {
+		k.makeMap()
 	}
 }
 
-// findMaps is called after the last record.
-func (k *Key) findMaps() {
+func (k *Key) makeMap() {
+	k.Map = true
+	k.Members = nil
+	k.byName, k.byFoldedName = nil, nil
+}
+
+// FindMaps marks the maps below a root that has seen all records.
+func (k *Key) FindMaps(v rules.Version) {
 	for _, m := range k.Members {
 		m.checkMap(maxSparseKeys, true)
-		m.findMaps()
+		m.FindMaps(v)
+		if !v.KeysOfWholeTable() {
+			continue
+		}
+
+		if leaves, values := m.leaves(); leaves > maxSparseKeys && sparseness*values < leaves*m.Objects {
+			m.makeMap()
+		}
 	}
+}
+
+// leaves counts the keys without members at any depth below k, and their values.
+func (k *Key) leaves() (leaves, values int64) {
+	values = k.Values
+	for _, m := range k.Members {
+		if len(m.Members) == 0 {
+			leaves++
+			continue
+		}
+
+		innerLeaves, innerValues := m.leaves()
+		leaves += innerLeaves
+		values += innerValues - m.Objects
+	}
+	return leaves, values
+}
+
+// TooWide reports whether a number of columns is beyond the limit for the records of a root.
+func (k *Key) TooWide(columns int) bool {
+	if columns <= maxSparseColumns {
+		return false
+	}
+
+	_, values := k.leaves()
+	return columns > maxColumns || values < int64(columns)*max(k.Objects/sparseness, minValues)
 }
 
 func isObject(value []byte) bool { return len(value) > 0 && value[0] == '{' }

@@ -52,6 +52,7 @@ func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Sp
 	d := &draft.Draft{Spec: spec}
 	d.Replace("data.format", formatTagged)
 	d.Replace("data.columns", nil)
+	d.Replace("data.rules", nil)
 	d.Replace("data.hf_features", nil) // the format always reads the names of tags
 	if o.Words != "" {
 		d.Replace("data.words", o.Words)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -98,7 +99,7 @@ func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, 
 		if err != nil {
 			return err
 		}
-		err = o.records(ctx, src, s.Fitted, func(record []byte, at place) error { return f(src, record, at) })
+		err = o.records(ctx, src, s.Fitted, func(record []byte, at place) error { return f(src, textfile.StandardJSON(record), at) })
 		if err = cmp.Or(err, src.Close()); err != nil {
 			return err
 		}

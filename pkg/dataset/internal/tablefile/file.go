@@ -16,6 +16,8 @@ type file struct {
 	skips   bool // the job skips its first rows, which may be how it passes over a header
 	notes   *[]Note
 
+	mergedKeys func() (*textfile.Key, error) // of all JSON files of its table; nil if it is the only file
+
 	Above        int // rows above the names of the columns
 	leading      int // empty lines above them
 	firstLeading int

@@ -12,14 +12,17 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// files are the files of a table. The first one gives it its columns.
+// files are the files of a table. The first one gives it its columns; if that is JSON, it may take them from all.
 type files struct {
 	File
 	list    []datafile.TableFile
@@ -28,6 +31,7 @@ type files struct {
 	options *Options
 	given   []shard.Column // the wanted columns, as Open got them
 	wanted  []shard.Column
+	merged  *textfile.Key // nil until mergedKeys is called
 	dir     datafile.Dir
 	ctx     context.Context // of the pass
 }
@@ -177,8 +181,8 @@ func (f *files) openWithSums(into *file, part datafile.TableFile, notes *[]Note)
 	return nil
 }
 
-// open closes the file that into has, and reads the header of part instead.
-func (f *files) open(into *file, part datafile.TableFile, notes *[]Note) error {
+// openSource closes the file that into has, and opens part instead.
+func (f *files) openSource(into *file, part datafile.TableFile, notes *[]Note) error {
 	src, err := f.dir.Open(f.Field, part.Name)
 	if err != nil {
 		return err
@@ -188,11 +192,20 @@ func (f *files) open(into *file, part datafile.TableFile, notes *[]Note) error {
 	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); into.cache != nil {
 		src.Prefix = into.cache.Head
 	}
-	if err != nil {
+	if len(f.list) > 1 {
+		into.mergedKeys = f.mergedKeys
+	}
+	return err
+}
+
+// open is openSource, and reads the header.
+func (f *files) open(into *file, part datafile.TableFile, notes *[]Note) error {
+	if err := f.openSource(into, part, notes); err != nil {
 		return err
 	}
+
 	keys := indexNames(part.Keys)
-	err = into.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return len(part.Keys) > 0 && keys.find(c.Name) >= 0 }))
+	err := into.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return len(part.Keys) > 0 && keys.find(c.Name) >= 0 }))
 	if into.cursor != nil {
 		into.cursor.header = into.cursor.done - int64(len(into.ahead))
 	}
@@ -246,10 +259,18 @@ func (r *Rows) match(names []string, before []Column) error {
 	}
 	for i, name := range own {
 		if name != "" && !slices.Contains(r.order, i) && r.fitted {
-			r.note("column "+name, 0, "column %q is ignored, as %s does not have it", name, first)
+			r.note("column "+name, 0, "column %q is ignored, as %s does not have it%s", name, first, r.mergeAdvice())
 		}
 	}
 	return nil
+}
+
+// mergeAdvice says how a job gets the keys of all JSON files as columns, or is "".
+func (r *Rows) mergeAdvice() string {
+	if r.json == nil || !namedJSON(r.files.list[0].Name) || r.Options.Rules.KeysOfWholeTable() {
+		return ""
+	}
+	return r.Options.advice("; to read the keys of all files, use " + remedy.Set("data.rules", int(rules.Newest)))
 }
 
 // arrangement maps the columns of a file to those of its table.

@@ -27,13 +27,11 @@ func (f *file) begin(wanted []shard.Column) error {
 	if typed {
 		return err
 	}
-	if f.text, err = f.openText(); err != nil {
+	head, err := f.peek()
+	if err != nil {
 		return err
 	}
-	head, err := f.text.Peek(f.text.Size())
-	f.whole = err == io.EOF
-	f.keepEncoding()
-	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name) { // if it is not valid, the error says why
+	if f.isJSON(head) {
 		return f.beginJSON(wanted)
 	}
 	if end := bytes.LastIndexAny(head, "\r\n"); end >= 0 && !f.whole {
@@ -67,6 +65,18 @@ func (f *file) begin(wanted []shard.Column) error {
 	f.findRemarks(again, wanted)
 	f.head = early
 	return nil
+}
+
+// peek opens the file as a text, and returns its beginning.
+func (f *file) peek() (head []byte, err error) {
+	if f.text, err = f.openText(); err != nil {
+		return nil, err
+	}
+
+	head, err = f.text.Peek(f.text.Size())
+	f.whole = err == io.EOF
+	f.keepEncoding()
+	return head, nil
 }
 
 // makeColumns is for texts, whose numbers may have any notation.

@@ -2,11 +2,12 @@ package tablefile
 
 import (
 	"errors"
-	"io"
+	"fmt"
 	"path"
 	"slices"
-	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -21,14 +22,29 @@ func namedJSON(name string) bool {
 	return false
 }
 
+// isJSON reports whether the file, whose text begins with head, is read as JSON. If it is not valid, the error says why.
+func (f *file) isJSON(head []byte) bool {
+	return textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name)
+}
+
+// jsonError adds the name of the file to an error, and a remedy.
+func (f *file) jsonError(err error) error {
+	if errors.As(err, new(*datafile.Error)) {
+		return err
+	}
+	if errors.Is(err, textfile.ErrTooWide) {
+		err = fmt.Errorf("%w. If the keys are data, such as ids, write them as values, in a list of records or JSON Lines; to lift the limit, use %s",
+			err, remedy.Set("data.rules", int(rules.Default)))
+	}
+	return f.fileError(err)
+}
+
 // beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
 // text file has them.
 func (f *file) beginJSON(wanted []shard.Column) error {
 	keys, err := f.openJSON(wanted)
-	if errors.As(err, new(*datafile.Error)) {
-		return err
-	} else if err != nil {
-		return f.fileError(err)
+	if err != nil {
+		return f.jsonError(err)
 	}
 	f.whole = true
 	if f.names = slices.Clone(f.json.Names); f.names == nil {
@@ -57,44 +73,41 @@ func (f *file) findDecimalCommas(keys []*textfile.Key, index *nameIndex, wanted 
 // openJSON finds the columns of a document, and its rows. The cache has its keys apart from its rows,
 // because the columns also depend on the job.
 func (f *file) openJSON(wanted []shard.Column) (keys []*textfile.Key, _ error) {
-	o, list, null := f.Options, strings.TrimPrefix(f.Source.Field, "data."), ""
-	if len(o.MissingWords) > 0 {
-		null = o.MissingWords[0]
-	}
-	members := o.Rules.MembersAreColumns() && !o.WholeObjects
-	var single []string // the columns by which a document is one new record
-	if members && o.Unlabeled {
-		single = columnNames(wanted)
-	}
-	document := []any{"json", f.encodingSettings(), list, single}
-	choose := func(keys []*textfile.Key) (names []string, settings []any) {
-		if names = textfile.Paths(keys); members {
-			names = f.jsonColumns(keys, wanted)
-		}
-		return names, []any{document, null, members, names}
-	}
-	if f.readFact(&keys, document) {
-		_, settings := choose(keys)
-		if f.cursor = f.openCached(settings); f.cursor != nil {
-			f.Reader, f.json, f.settings = new(textfile.JSONRows), &f.cursor.facts, settings
-			return keys, nil
-		}
-	}
-	rows, err := textfile.NewJSONRows(func() (_ io.Reader, err error) {
-		f.text, err = f.openText()
-		return f.text, err
-	}, list, single...)
+	o := f.jsonOptions(wanted)
+	schema, rows, err := f.jsonSchema(o)
 	if err != nil {
 		return nil, err
 	}
-	f.keepFact(rows.Keys(), document)
-	names, settings := choose(rows.Keys())
-	if members {
-		rows.Select(names)
+	names, err := f.jsonColumns(&schema.Root, wanted)
+	if err != nil {
+		return nil, err
 	}
-	rows.Null, f.Reader, f.json = null, rows, &facts{Names: names, Lines: rows.Lines()}
-	f.useCache(settings...)
-	return rows.Keys(), nil
+
+	null := ""
+	if words := f.Options.MissingWords; len(words) > 0 {
+		null = words[0]
+	}
+	f.settings = []any{f.documentSettings(o), schema.Layout, null, names}
+
+	if rows == nil {
+		if f.cursor = f.openCached(f.settings); f.cursor != nil {
+			f.Reader, f.json = new(textfile.JSONRows), &f.cursor.facts
+			return schema.Root.Members, nil
+		}
+		if rows, err = f.parseJSON(o); err != nil {
+			return nil, err
+		}
+	}
+
+	if f.Options.readsMembers() {
+		rows.Select(names)
+	} else {
+		rows.SetNames(names)
+	}
+	rows.Null = null
+	f.Reader, f.json = rows, &facts{Names: names, Lines: rows.Lines()}
+	f.useCache(f.settings...)
+	return schema.Root.Members, nil
 }
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.

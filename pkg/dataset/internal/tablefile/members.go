@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // memberChoice chooses the columns of JSON records. The members of an object are columns, as those of a
@@ -22,38 +21,19 @@ type memberChoice struct {
 	note    func(path, message string)
 }
 
-// jsonColumns returns the paths of the columns of a file whose records have these keys.
-func (f *file) jsonColumns(keys []*textfile.Key, wanted []shard.Column) []string {
-	c := newMemberChoice(keys, func(path, message string) {
-		if f.fitted {
-			f.note("object "+path, 0, "column %q %s", path, message)
-		}
-	})
-	inMaps := c.name(slices.Concat(f.Options.Named, columnNames(f.Options.Trained), columnNames(wanted)))
-	var absent []string
-	for _, name := range columnNames(wanted) {
-		// In the first training file an absent member is a typo, and without its target a file is not labelled.
-		if parent := c.parentOfAbsent(name); parent != nil && !parent.Map && (f.later || !f.fitted && !f.Options.isTarget(name)) {
-			if absent = append(absent, name); len(parent.Members) > 0 {
-				f.note("absent "+name, 0, "no record has the member %q, so it counts as missing", name)
-			}
-		}
-	}
-	c.choose(keys, false)
-	for _, path := range slices.Concat(inMaps, absent) {
-		c.add(path)
-	}
-	return c.columns
+func newMemberChoice(top []*textfile.Key, note func(path, message string)) *memberChoice {
+	c := &memberChoice{keys: allKeys(top), named: map[string]bool{}, parents: map[string]bool{}, chosen: map[string]bool{}, note: note}
+	c.index = indexNames(textfile.Paths(c.keys))
+	return c
 }
 
-func newMemberChoice(top []*textfile.Key, note func(path, message string)) *memberChoice {
-	c := &memberChoice{keys: slices.Clone(top), named: map[string]bool{}, parents: map[string]bool{}, chosen: map[string]bool{}, note: note}
-	var paths []string
-	for i := 0; i < len(c.keys); i++ {
-		paths, c.keys = append(paths, c.keys[i].Path), append(c.keys, c.keys[i].Members...)
+// allKeys returns some keys and their members at any depth, level by level.
+func allKeys(top []*textfile.Key) []*textfile.Key {
+	keys := slices.Clone(top)
+	for i := 0; i < len(keys); i++ {
+		keys = append(keys, keys[i].Members...)
 	}
-	c.index = indexNames(paths)
-	return c
+	return keys
 }
 
 // name takes the names that the job uses, and returns those that lie in maps, sorted.

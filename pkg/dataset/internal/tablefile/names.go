@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -35,7 +36,7 @@ func (x *nameIndex) find(want string) int {
 	}
 	if x.byCase == nil {
 		x.byCase = cell.NewSimilar(x.names, cell.FoldCase)
-		x.loose = cell.NewSimilar(x.names, func(name string) string { return cell.Fold(strings.ReplaceAll(name, "_", "")) })
+		x.loose = cell.NewSimilar(x.names, textfile.FoldName)
 	}
 	if at := x.byCase.Find(want); at >= 0 {
 		return at

@@ -43,6 +43,9 @@ type Options struct {
 	Listed func(column string) bool
 	// Invalid, unless it is nil, reports whether a field counts as missing as it does not fit its column.
 	Invalid func(column, field string) bool
+	// Optional, unless it is nil, gets the wanted columns that JSON records lack, and the paths of their keys. It
+	// returns the columns that count as missing, each with a warning or "".
+	Optional func(absent, keys []string) map[string]string
 	// Targets names the target columns, and ClassTarget the one that stratifies splits.
 	Targets     []string
 	ClassTarget string
@@ -60,13 +63,16 @@ type Options struct {
 	Series       bool // rows are the points of a time series
 	Timed        bool // they have times, so an empty row is not a gap
 	WholeObjects bool // the members of JSON objects are never columns
-	HasSettings  bool // the job has the fields totals and quotes
+	HasSettings  bool // the job has the fields totals, quotes and rules
 }
 
 // answersRows reports whether each row is a new record that gets an answer.
 func (o *Options) answersRows() bool { return o.Unlabeled && !o.Series }
 
-// advice returns a text about the field totals or quotes, or "" if the job has no such field.
+// readsMembers reports whether the members of JSON objects may be columns.
+func (o *Options) readsMembers() bool { return o.Rules.MembersAreColumns() && !o.WholeObjects }
+
+// advice returns a text about the field totals, quotes or rules, or "" if the job has no such field.
 func (o *Options) advice(text string) string {
 	if !o.HasSettings {
 		return ""

@@ -305,6 +305,7 @@ func ReadOptions(o *CSV) *tablefile.Options {
 	}
 	if m := o.fitted; m != nil {
 		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, fittedTargets(o, m)), m.Fit.Separator
+		r.Optional = newOptionalKeys(o, m).accept
 	}
 	return r
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -40,6 +41,13 @@ func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column
 // OpenRows opens the rows of a split; doing is for progress reports.
 func OpenRows(ctx context.Context, o *CSV, e *core.Env, s core.Split, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	return csvSource{o, e, s}.rows(ctx, doing, wanted)
+}
+
+// NeededRules implements dataset.NeededRules for the training split of a table.
+func NeededRules(ctx context.Context, o *CSV, e *core.Env, s core.Split) rules.Version {
+	o = WithDefaults(o)
+	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Training: true}
+	return tablefile.NeededRules(ctx, e.Dir, file, *ReadOptions(o), NamedColumns(o))
 }
 
 // namedRows is rows for a table that is not fitted yet. It must have the columns that the job names.

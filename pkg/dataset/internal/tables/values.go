@@ -61,7 +61,9 @@ func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 // NewValueEncoder encodes rows that are given as maps from column to value.
 func NewValueEncoder(o *CSV, m *shard.Manifest) (*RowEncoder, error) {
 	o.unlabelled = true
-	return NewRowEncoder(o, tablefile.InMemory(ReadOptions(o), m.Fit.Columns), m)
+	options := ReadOptions(o)
+	options.Optional = newOptionalKeys(o, m).accept
+	return NewRowEncoder(o, tablefile.InMemory(options, m.Fit.Columns), m)
 }
 
 // value encodes one row.
@@ -71,13 +73,44 @@ func (c *RowEncoder) value(record any) error {
 	}
 	_, err := c.EncodeRow()
 	for i := range c.Inputs {
-		if _, given := c.given[c.Inputs[i].Name]; !given {
-			if _, object := parentOf(c.given, c.Inputs[i].Name); object {
-				c.warnRow(&c.Inputs[i], "its object lacks this member, so it counts as missing")
-			}
+		if warning := c.absent[c.Inputs[i].Name]; warning != "" {
+			c.warnRow(&c.Inputs[i], "%s", warning)
 		}
 	}
 	return err
+}
+
+// findAbsent sets c.absent for a flattened row, and refuses one that lacks a required column.
+func (c *RowEncoder) findAbsent(row map[string]any) error {
+	c.absent = nil
+	var names []string
+	for _, name := range c.Rows.Names {
+		if _, given := row[name]; !given {
+			names = append(names, name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+
+	keys := slices.Sorted(maps.Keys(row))
+	optional := c.Rows.Options.Optional(names, keys)
+	members := c.Opts.rules().MembersAreColumns()
+	c.absent = map[string]string{}
+	for _, name := range names {
+		warning, isOptional := optional[name]
+		blank, object := parentOf(row, name)
+		switch {
+		case isOptional && warning == "", members && blank:
+		case members && object:
+			c.absent[name] = "its object lacks this member, so it counts as missing"
+		case isOptional:
+			c.absent[name] = warning
+		default:
+			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, keys))
+		}
+	}
+	return nil
 }
 
 // parentOf reports whether a flattened row has an object that could have a member, or a blank value in its place.
@@ -99,16 +132,12 @@ func (c *RowEncoder) SetFields(record any) error {
 		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.Rows.Names, ", "))
 	}
 	c.fields, row = c.fields[:0], c.Rows.Renamed(row, c.Rows.Names)
+	if err := c.findAbsent(row); err != nil {
+		return err
+	}
+
 	for _, name := range c.Rows.Names {
-		v, given := row[name]
-		if !given && c.Opts.rules().MembersAreColumns() {
-			blank, object := parentOf(row, name)
-			given = blank || object
-		}
-		if !given {
-			has := slices.Sorted(maps.Keys(row))
-			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, has))
-		}
+		v := row[name]
 		field, err := FieldOf(c.Opts, v)
 		if kind := ColumnType(c.Opts, name); err == nil && !fitsType(v, kind) {
 			err = fmt.Errorf("is %s, but the column is of type %s", KindOf(v), kind)

@@ -1,0 +1,177 @@
+package textfile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// document has the records of a text that is not JSON Lines.
+type document struct {
+	layout string // as in Schema
+	count  int
+	record func(i int) []byte // the result is valid until the next call
+}
+
+func listed(records ...json.RawMessage) document {
+	return document{count: len(records), record: func(i int) []byte { return records[i] }}
+}
+
+// parseDocument finds the records of a text.
+func parseDocument(text []byte, o JSONOptions) (document, error) {
+	if err := checkDocument(text); err != nil {
+		return document{}, err
+	}
+
+	text = bytes.TrimSpace(text)
+	if isObject(text) {
+		if o.Keyed && hasOnlyObjects(text) {
+			return keyedRecords(text, o.Columns), nil
+		}
+		return recordsOfObject(text, o)
+	}
+
+	var list []json.RawMessage
+	if json.Unmarshal(text, &list) != nil {
+		return document{}, fmt.Errorf("%w of a table: it is one value; expected a list of records", ErrJSON)
+	}
+	if len(list) > 0 && !isRecord(list[0]) { // one record, of values
+		return listed(text), nil
+	}
+	return listed(list...), nil
+}
+
+// checkDocument names the first line that is not valid.
+func checkDocument(text []byte) error {
+	line := 0
+	for l := range bytes.Lines(text) {
+		line++
+		if !utf8.Valid(l) {
+			return fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, line)
+		}
+	}
+	if json.Valid(text) {
+		return nil
+	}
+
+	err := json.Unmarshal(text, new(json.RawMessage))
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		line = 1 + bytes.Count(text[:min(int(syntax.Offset), len(text))], []byte("\n"))
+	}
+	return fmt.Errorf("%w: line %d: %w", ErrJSON, line, err)
+}
+
+// recordsOfObject returns a list of records in an object, or the object itself.
+func recordsOfObject(object []byte, o JSONOptions) (document, error) {
+	lists := map[string][]json.RawMessage{}
+	for name, value := range members(object) {
+		var list []json.RawMessage
+		if value[0] == '[' && json.Unmarshal(value, &list) == nil && len(list) > 0 && isRecord(list[0]) {
+			lists[string(name)] = list
+		} else {
+			delete(lists, string(name)) // the last value of a key counts
+		}
+	}
+	names := slices.Sorted(maps.Keys(lists))
+
+	list := lists[o.List]
+	if list == nil && o.List == "validation" {
+		list = lists["val"]
+	}
+	if len(names) == 1 {
+		list = lists[names[0]]
+	}
+
+	switch {
+	case len(names) == 0, o.Single && isOneRecord(object, list, o.Columns):
+		return listed(object), nil
+	case list == nil:
+		return document{}, fmt.Errorf("has the lists %s, but none called %s; put the records into a file of their own", strings.Join(names, ", "), o.List)
+	}
+	return listed(list...), nil
+}
+
+// isOneRecord reports whether an object fits the columns better than the records of its list, which may be nil.
+func isOneRecord(object []byte, list []json.RawMessage, columns []string) bool {
+	if hasColumns(object, columns) {
+		return true
+	}
+
+	var row []json.RawMessage
+	if len(list) > 0 && json.Unmarshal(list[0], &row) == nil && len(row) >= len(columns) {
+		return false
+	}
+
+	own := countColumns(keysOf(object), columns)
+	if own == 0 {
+		return false
+	}
+	inList := countColumns(keysOf(list...), columns)
+	return inList <= own && inList < len(columns)
+}
+
+// isRecord reports whether a value is an object or a list.
+func isRecord(value json.RawMessage) bool {
+	return len(value) > 0 && (value[0] == '{' || value[0] == '[')
+}
+
+// hasColumns reports whether there are columns, and an object has the exact key for each.
+func hasColumns(object []byte, columns []string) bool {
+	values := map[string][]byte{}
+	for name, value := range members(object) {
+		values[string(name)] = value
+	}
+
+	for _, path := range columns {
+		found := values[path] != nil
+		for parent := range Parents(path) {
+			found = found || isObject(values[parent]) || isBlank(values[parent])
+		}
+		if !found {
+			return false
+		}
+	}
+	return len(columns) > 0
+}
+
+// keysOf returns the distinct keys of the values that are objects, in the order of their first use.
+func keysOf(values ...json.RawMessage) (keys []string) {
+	seen := map[string]bool{}
+	for _, value := range values {
+		if !isObject(value) {
+			continue
+		}
+		for name := range members(value) {
+			if !seen[string(name)] {
+				key := string(name)
+				seen[key] = true
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
+}
+
+// countColumns returns how many columns are among the keys, or may be their members.
+func countColumns(keys, columns []string) (n int) {
+	folded := make(map[string]bool, len(keys))
+	for _, key := range keys {
+		folded[FoldName(key)] = true
+	}
+
+	for _, path := range columns {
+		found := folded[FoldName(path)]
+		for parent := range Parents(path) {
+			found = found || folded[FoldName(parent)]
+		}
+		if found {
+			n++
+		}
+	}
+	return n
+}

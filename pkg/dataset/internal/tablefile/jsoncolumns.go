@@ -1,0 +1,126 @@
+package tablefile
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// jsonColumns returns the paths of the columns of a file, given the root of its schema; nil if its records are lists.
+func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string, err error) {
+	o := f.Options
+	if len(own.Members) == 0 {
+		return nil, nil
+	}
+
+	root := own
+	if o.Rules.KeysOfWholeTable() {
+		if root, err = f.tableKeys(own); err != nil {
+			return nil, err
+		}
+	}
+	if root == own {
+		own.FindMaps(o.Rules)
+	}
+
+	c := newMemberChoice(root.Members, f.noteObject)
+	var inMaps []string
+	if o.readsMembers() {
+		inMaps = c.name(slices.Concat(o.Named, columnNames(o.Trained), columnNames(wanted)))
+		c.choose(root.Members, o.answersRows() && root.TooWide(len(c.keys)))
+	} else {
+		c.columns = textfile.Paths(root.Members)
+	}
+	if f.fitted && o.Rules.KeysOfWholeTable() && root.TooWide(len(c.columns)) {
+		return nil, textfile.ErrTooWide
+	}
+
+	absent, err := f.absentColumns(c, own, wanted)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range slices.Concat(inMaps, absent) {
+		c.add(path)
+	}
+
+	if root != own {
+		f.respell(c.columns, own)
+	}
+	return c.columns, nil
+}
+
+func (f *file) noteObject(path, message string) {
+	if f.fitted {
+		f.note("object "+path, 0, "column %q %s", path, message)
+	}
+}
+
+// absentColumns returns the wanted columns that are not among the keys of c, but are read as missing values.
+func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.Column) (columns []string, _ error) {
+	o := f.Options
+	absent := slices.DeleteFunc(columnNames(wanted), func(name string) bool {
+		parent := c.parentOfAbsent(name)
+		unlabeled := !f.later && !f.fitted && o.isTarget(name) // without its target a file is not labelled
+		return c.index.find(name) >= 0 || parent != nil && parent.Map || unlabeled
+	})
+	if len(absent) == 0 {
+		return nil, nil
+	}
+
+	table, err := f.tableKeys(own)
+	if err != nil {
+		return nil, err
+	}
+	inTable := indexNames(textfile.Paths(allKeys(table.Members)))
+
+	var optional map[string]string
+	if o.Optional != nil && !f.fitted {
+		optional = o.Optional(absent, textfile.Paths(c.keys))
+	}
+
+	for _, name := range absent {
+		warning, isOptional := optional[name]
+		parent := c.parentOfAbsent(name)
+		switch {
+		case isOptional && warning == "":
+		case parent != nil && o.readsMembers() && (f.later || !f.fitted): // in the first training file it is a typo
+			if len(parent.Members) > 0 {
+				f.note("absent "+name, 0, "no record has the member %q, so it counts as missing", name)
+			}
+		case isOptional:
+			f.note("absent "+name, 0, "column %q: %s", name, warning)
+		case inTable.find(name) >= 0:
+			f.noteKeyOfOthers(name)
+		default:
+			continue
+		}
+		columns = append(columns, name)
+	}
+	return columns, nil
+}
+
+// noteKeyOfOthers warns, once for a table, that the file lacks a key of other files. It may have been renamed.
+func (f *file) noteKeyOfOthers(path string) {
+	f.note("key of others", 0, "no record has the key %q of other files, so it counts as missing", path)
+}
+
+// respell gives the columns of a table the spelling that they have in the file, whose root is own.
+func (f *file) respell(columns []string, own *textfile.Key) {
+	paths := textfile.Paths(allKeys(own.Members))
+	exact := make(map[string]bool, len(paths))
+	for _, path := range paths {
+		exact[path] = true
+	}
+
+	for i, at := range indexNames(paths).match(columns, func(string) bool { return false }) {
+		switch {
+		case exact[columns[i]]:
+		case at >= 0:
+			columns[i] = paths[at]
+		case !strings.Contains(columns[i], "."): // a member may be in a null or a map
+			f.noteKeyOfOthers(columns[i])
+		}
+	}
+}
