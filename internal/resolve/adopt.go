@@ -223,7 +223,10 @@ func (h *heir) adoptSplits(from *job.Spec) {
 	if InTrainingFile(from.Data.Test) {
 		h.copy(from, "data.test")
 	}
-	if InTrainingFile(from.Data.Validation) {
+	conflicts := from.Data.Validation.Stratify && h.Data.Test.Group+h.Data.Test.Time != ""
+	if conflicts {
+		h.Set("data.validation", map[string]any{"fraction": from.Data.Validation.Fraction})
+	} else if InTrainingFile(from.Data.Validation) {
 		h.copy(from, "data.validation")
 	}
 }

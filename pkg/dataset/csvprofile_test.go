@@ -141,7 +141,7 @@ func TestLeaks(t *testing.T) {
 	})
 	for target, want := range map[string]string{
 		"y":     `a + b is the target "y"|a + b is the target "y"|is a copy of the target "y"|is a monotone function of the target "y"||||`,
-		"class": `||separates the classes of the target "class"|separates the classes of the target "class"||separates the classes of the target "class"|determines the target "class"|`,
+		"class": `||separates the classes of the target "class"|separates the classes of the target "class"|separates the classes of the target "class"|separates the classes of the target "class"|determines the target "class"|`,
 	} {
 		var got []string
 		for _, c := range profileOf(t, text, target).Columns {

@@ -66,10 +66,27 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	return cmp.Or(known, t), core.Public(err)
 }
 
+// ReviewColumns tests the columns of t, the result of Profile, against the targets on the training rows, as an automatic job does.
+// Beyond ReviewIdentifiers, it finds the leaks anew, and ignores paths of files and the inferred texts and categories that a network would
+// only memorize. keepTexts exempts texts from that test, as suits a pretrained encoder. It holds up to 8 million fields and words in memory.
+// Errors are *Error or Errors.
+func ReviewColumns(ctx context.Context, spec Spec, root string, t *profile.Table, keepTexts bool) error {
+	return review(ctx, spec, t, func(ctx context.Context, o CSV, train core.Split) error {
+		return tables.ReviewColumns(ctx, o, spec.env(root), train, t, keepTexts)
+	})
+}
+
 // ReviewIdentifiers tests whether the columns that look like identifiers in t, the result of Profile, predict a target
 // beyond the other inputs. Such a column becomes a text in t, or gets a warning there. The test holds a sample of about
 // 5,000 training rows in memory, and learns from no held-out targets. Errors are *Error or Errors.
 func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.Table) error {
+	return review(ctx, spec, t, func(ctx context.Context, o CSV, train core.Split) error {
+		return tables.Review(ctx, o, spec.env(root), train, t)
+	})
+}
+
+// review calls test with the training split that a table has with the types of t.
+func review(ctx context.Context, spec Spec, t *profile.Table, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
 		return &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected csv", spec.Format)}
@@ -81,7 +98,7 @@ func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.T
 	train, _, _ := spec.splits()
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	return core.Public(tables.Review(ctx, *o, spec.env(root), train, t))
+	return core.Public(test(ctx, *o, train))
 }
 
 // HFFeatures returns the columns of a training table that are class labels or images of a Hugging Face

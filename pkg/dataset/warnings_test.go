@@ -38,9 +38,9 @@ func TestWarnings(t *testing.T) {
 		{"names", "x,town,y", func(i int) string { return fmt.Sprintf("%d,town %d,%d", square(i), i, square(i+5)) }, nil,
 			"data.columns.town: t.csv: has 60 categories in 60 rows"},
 		{"copy of the target", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%[1]d", square(i), 'a'+i%3) }, nil,
-			`data.columns.x: t.csv: is the target "y" in every row`},
+			`data.columns.x: t.csv: is a copy of the target "y"`},
 		{"target in other words", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%s,%d", square(i), []string{"no", "yes"}[i%2], i%2) },
-			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `data.columns.town: t.csv: tells the target "y" in every row`},
+			map[string]any{"columns": map[string]any{"town": "category", "y": "category"}}, `data.columns.town: t.csv: determines the target "y"`},
 		{"code for missing", "x,town,y", func(i int) string {
 			return fmt.Sprintf("%d,%c,%d", []int{-999, square(i), i % 7}[i%3], 'a'+i%4, square(i+5))
 		}, nil,

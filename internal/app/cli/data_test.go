@@ -75,8 +75,8 @@ b                       number          0         5  0 to 4, mean 2
 total                   number          0        11  0 to 10, mean 4.88
 
 target:  total, regression
-warning: a: a + b is the target "total"; ignore both columns unless they are
-         known before the target
+warning: a: a + b is the target "total"; use ` + "`--set data.columns.a=ignore`" + ` and
+         ` + "`--set data.columns.b=ignore`" + ` unless they are known before the target
 `
 	if out != want {
 		t.Errorf("prints\n%s\nerror %v; want\n%s", out, err, want)

@@ -67,7 +67,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 	for number := 1; number <= v.Count; number++ {
 		f := &Fold{Number: number, Test: maps.Clone(split)}
 		f.Test["fold"] = number
-		if f.Spec, err = v.File.Reader.Decode(v.File.Path, resolve.Text(spec), f.settings(spec)); err != nil {
+		if f.Spec, err = v.jobOf(ctx, f, spec, root); err != nil {
 			return nil, usererr.Usage(err)
 		}
 		if folds = append(folds, f); !local {
@@ -83,6 +83,26 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 		f.TrainRecords, f.TestRecords, f.Baselines = j.Train.Manifest.Records, j.Test.Manifest.Records, j.Baselines()
 	}
 	return folds, nil
+}
+
+// jobOf returns the job of a fold. An automatic job chooses its columns anew, without the fold's test rows.
+func (v *CrossValidation) jobOf(ctx context.Context, f *Fold, spec *job.Spec, root string) (*job.Spec, error) {
+	if v.File.Table == nil || !spec.Has("data.target") {
+		return v.File.Reader.Decode(v.File.Path, resolve.Text(spec), f.settings(spec))
+	}
+	own, err := v.File.CompleteWith(ctx, root, f.settings(spec))
+	if err != nil {
+		return nil, fmt.Errorf("fold %d: %w", f.Number, err)
+	}
+
+	usual, _ := spec.Value("data.columns").(map[string]any)
+	types, _ := own.Value("data.columns").(map[string]any)
+	for _, name := range slices.Sorted(maps.Keys(types)) {
+		if types[name] != usual[name] {
+			fmt.Fprintf(v.On.Log, "lockstep: the training rows of fold %d give column %q the type %v\n", f.Number, name, types[name])
+		}
+	}
+	return own, nil
 }
 
 // foldFields returns the field data.test of all folds, without the number of the fold.

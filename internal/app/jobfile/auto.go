@@ -226,6 +226,7 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 		return nil, usererr.Usage(err)
 	}
 	f.Completed = true
+	f.series = spec.Data.Format == "series"
 	return spec, nil
 }
 

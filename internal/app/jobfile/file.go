@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -48,6 +49,7 @@ type File struct {
 	// SearchDropped says that the file has a search section, and the request of Read has not.
 	SearchDropped bool
 
+	series bool // Table describes a time series
 	folder contents
 	notice func(string) // shows each notice of the hub once
 }
@@ -133,6 +135,26 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	}
 	request.DataRoot = root
 	return spec, request, nil
+}
+
+// CompleteWith returns the automatic job that Read has read, but completed with further overrides.
+func (f File) CompleteWith(ctx context.Context, root string, overrides []string) (*job.Spec, error) {
+	f.Log = io.Discard                            // Read has said it all
+	f.copies = slices.Concat(f.copies, overrides) // these come last
+	spec, _, err := f.Decode()
+	if err != nil {
+		return nil, err
+	}
+	if spec, err = f.complete(ctx, spec, root); err != nil {
+		return nil, err
+	}
+	return f.pin(ctx, spec, root)
+}
+
+// Repeats reports whether reading the job's data gives a warning of Table again, as it does for leaks.
+func (f *File) Repeats(w profile.Warning) bool {
+	c := f.Table.Column(w.Column)
+	return !f.series && c != nil && c.Leak != "" && strings.HasPrefix(w.Message, c.Leak)
 }
 
 // Redacted returns a request for the job file without the credentials in its URLs.

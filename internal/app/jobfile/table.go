@@ -6,12 +6,12 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// PlainTable returns the data section for FILE if that is a table, and the command line says no more than how to read
-// it and which columns are targets. Otherwise it returns nil, and Read gives the job.
-func (f *File) PlainTable(ctx context.Context) (*dataset.Spec, error) {
+// PlainTable returns a job with the data section for FILE if that is a table, and the command line says no more than how to read
+// it and which columns are targets. Otherwise it returns nil, and Read gives the whole job.
+func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 	if err := f.findSplits(ctx); err != nil {
 		return nil, err
 	}
@@ -24,6 +24,11 @@ func (f *File) PlainTable(ctx context.Context) (*dataset.Spec, error) {
 	model := "auto"
 	if a.Target != "" {
 		data["target"] = strings.FieldsFunc(a.Target, func(r rune) bool { return r == ',' })
+		for split, files := range map[string]any{"test": f.source().test, "validation": f.source().validation} {
+			if files != nil {
+				data[split] = files
+			}
+		}
 	} else if !f.sets("data.target") {
 		model = "./unused" // only the job of a pretrained model may lack a target
 	}
@@ -31,7 +36,7 @@ func (f *File) PlainTable(ctx context.Context) (*dataset.Spec, error) {
 	switch {
 	case err == nil:
 		f.reportSplits()
-		return &spec.Data, nil
+		return spec, nil
 	case f.hasLabels(): // the overrides may be those of another format
 		return nil, nil
 	}

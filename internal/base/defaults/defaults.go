@@ -32,6 +32,9 @@ type Table struct {
 	TestFraction, ValidationFraction float64
 	// StratifiesValidation keeps the proportions of classes in that validation split, as in the test split.
 	StratifiesValidation bool
+	// TestsAllColumns also ignores useless texts and paths of files, and keeps columns that matter only together.
+	// Otherwise only identifiers and rare categories are tested against the target, each alone.
+	TestsAllColumns bool
 
 	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
 	TunesMuon bool
@@ -68,6 +71,8 @@ func (v Version) Table() Table {
 
 	if v.since(Release08) {
 		t.DataRules = 6
+		t.StratifiesValidation = true
+		t.TestsAllColumns = true
 		t.SizesAsIfUnnamed = true
 		t.LimitsMixed = false
 		t.InheritsMetrics = true

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -103,7 +103,8 @@ const (
 
 // withSplits returns the data with random test and validation splits where it has none, and about how many of
 // the records remain for training.
-func withSplits(t defaults.Table, data dataset.Spec, records int, classes bool) (dataset.Spec, int) {
+func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
+	t, data := a.Defaults(), a.Data
 	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
 		if split.IsZero() {
 			split.Fraction, split.Stratify = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000), stratify
@@ -115,19 +116,29 @@ func withSplits(t defaults.Table, data dataset.Spec, records int, classes bool) 
 	}
 	holdOut(&data.Test, t.TestFraction, classes && mayStratifyTest(data))
 	if records >= minValidated || !data.Validation.IsZero() {
-		holdOut(&data.Validation, t.ValidationFraction, classes && t.StratifiesValidation)
+		holdOut(&data.Validation, t.ValidationFraction, classes && a.mayStratifyValidation())
 	}
 	return data, max(records, 1)
 }
 
 func mayStratifyTest(data dataset.Spec) bool { return data.Validation.Group+data.Validation.Time == "" }
 
+func (a *AutoJob) mayStratifyValidation() bool {
+	if !a.Defaults().StratifiesValidation || a.Data.Test.Group+a.Data.Test.Time != "" || a.Data.Splitter == 1 {
+		return false
+	}
+
+	// Another split would hold out rows that the start model was trained on.
+	old, _ := startmodel.Read(a.Spec, a.Root) // loading the weights reports an error
+	return old.Job == nil || old.Imported() || old.Training != nil && old.Training.Data.Validation.Stratify
+}
+
 // SetSplits sets the splits that withSplits adds, and returns about how many of the records remain for training.
 func (a *AutoJob) SetSplits(records int, classes bool) int {
-	data, records := withSplits(a.Defaults(), a.Data, records, classes)
+	data, records := a.withSplits(records, classes)
 	a.setSplit("data.test", data.Test.Fraction, classes && mayStratifyTest(data))
 	if !data.Validation.IsZero() {
-		a.setSplit("data.validation", data.Validation.Fraction, classes && a.Defaults().StratifiesValidation)
+		a.setSplit("data.validation", data.Validation.Fraction, classes && a.mayStratifyValidation())
 	}
 	return records
 }
@@ -142,15 +153,30 @@ func (a *AutoJob) setSplit(path string, fraction float64, stratify bool) {
 	a.Because(path+".stratify", "keeps the proportions of the classes")
 }
 
-// Review is dataset.ReviewIdentifiers with the splits that an automatic job adds to the data.
-func Review(ctx context.Context, d defaults.Table, data dataset.Spec, root string, t *profile.Table) error {
-	o, ok := data.Options.(*dataset.CSV)
+// Review tests the columns of t against the targets, on the rows that an automatic job will train on.
+func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) error {
+	o, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || o.Target == "" {
 		return nil
 	}
 	target := t.Column(o.Target)
-	data, _ = withSplits(d, data, int(t.Rows-target.Missing), len(o.Targets) < 2 && target.Type == profile.Category)
-	return dataset.ReviewIdentifiers(ctx, data, root, t)
+	records := int(t.Rows - target.Missing)
+	classes := len(o.Targets) < 2 && target.Type == profile.Category
+
+	a := &AutoJob{Draft: Draft{Spec: spec}, Root: root}
+	if !a.Defaults().TestsAllColumns || spec.Start.Weights != "" { // weights need all their inputs
+		data, _ := a.withSplits(records, classes)
+		return dataset.ReviewIdentifiers(ctx, data, root, t)
+	}
+
+	a.SetSplits(records, classes)
+	if _, err := a.Apply(); err != nil {
+		return err
+	}
+	data := a.Data // lacks stratify while the job is automatic
+	data.Test.Stratify = a.Value("data.test.stratify") == true
+	data.Validation.Stratify = a.Value("data.validation.stratify") == true
+	return dataset.ReviewColumns(ctx, data, root, t, spec.Auto != nil && spec.Auto.TextEncoder != "")
 }
 
 // MaxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.

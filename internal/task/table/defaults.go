@@ -49,9 +49,12 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	a.findTexts()
 	a.chooseTypes(targets)
 	if start == nil {
-		if err := draft.Review(ctx, a.Defaults(), a.Data, a.Root, a.Table); err != nil {
+		if err := draft.Review(ctx, a.Spec, a.Root, a.Table); err != nil {
 			return err
 		}
+	}
+	if a.Defaults().TestsAllColumns {
+		return a.setTable(targets)
 	}
 	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
 }

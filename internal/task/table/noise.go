@@ -13,6 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
+// This file serves the defaults up to release 0.7. In later ones, draft.Review also tests rare categories.
+
 // A network memorizes the rows of a category with at least minRareValues values of fewer than maxRareRows
 // rows each, on average. Tables of more than maxScreenedCells fields are not held in memory to test that.
 const (

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/leak"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -130,7 +131,7 @@ func (c *column) summarize(row int64) {
 				c.notDates.add(field)
 			}
 		}
-		if print := e.sampled().print; c.count(print) {
+		if print := e.sampled().Print; c.count(print) {
 			c.values = append(c.values, value{print, 1, c.keep(&e)})
 		}
 	}
@@ -194,16 +195,16 @@ func (c *column) keep(e *entry) cell.Decimal {
 func numberPrint(v float64) uint64 { return stats.FingerprintWord(math.Float64bits(v + 0)) }
 
 // sampled returns the fingerprint and the number of the entry.
-func (e *entry) sampled() sampled {
+func (e *entry) sampled() leak.Cell {
 	switch e.kind {
 	case missingEntry:
-		return sampled{number: math.NaN()}
+		return leak.Missing()
 	case numberEntry:
-		return sampled{numberPrint(e.number), e.number}
+		return leak.Cell{Print: numberPrint(e.number), Number: e.number}
 	case codeEntry:
-		return sampled{stats.Fingerprint(cell.Visible(e.field)), e.number}
+		return leak.Cell{Print: stats.Fingerprint(cell.Visible(e.field)), Number: e.number}
 	}
-	return sampled{stats.Fingerprint(cell.Visible(e.field)), math.NaN()}
+	return leak.Cell{Print: stats.Fingerprint(cell.Visible(e.field)), Number: math.NaN()}
 }
 
 // wordSet is a few words, with a filter on their first byte.

@@ -3,7 +3,7 @@
 //
 // A Profiler makes one pass, and its memory does not grow with the number of rows. For each column
 // it keeps counts, the first 1024 distinct values, and a sketch of the number of distinct values;
-// for the leak checks it keeps a sample of at most 4096 rows. Equal rows give equal results.
+// for the leak checks it keeps a sample of a few thousand rows. Equal rows give equal results.
 //
 // The first rule that holds gives the type of a column:
 //
@@ -22,7 +22,7 @@
 //
 // Some of these are guesses: that Br01 is money, 45322 or 24-Jan a date, or [3, 7] a vector. One step tests them against the
 // whole column, and goes on to the next rule if they are implausible. What stays ambiguous gets a warning.
-// dataset.ReviewIdentifiers then tests the ignored columns against the target.
+// dataset.ReviewColumns then tests the columns against the target, on the training rows alone.
 package profile
 
 import "github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"

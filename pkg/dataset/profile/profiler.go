@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/leak"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -61,7 +62,7 @@ type Profiler struct {
 	rows                      int64 // before the batch
 	batchRows                 int
 	pendingRows, pendingBytes int
-	sample                    sample
+	sample                    leak.Sample
 }
 
 // New returns a Profiler without rows.
@@ -116,16 +117,6 @@ func (p *Profiler) flush() {
 	p.rows, p.pendingRows, p.pendingBytes = first+int64(rows), 0, 0
 }
 
-// sampleBatch offers the rows of the batch to the sample.
-func (p *Profiler) sampleBatch(first int64, rows int) {
-	for i := range rows {
-		p.sample.add(first+int64(i), len(p.columns), func(at int) sampled {
-			e := p.columns[at].batch.entry(i)
-			return e.sampled()
-		})
-	}
-}
-
 // Table returns the rows, the columns and the warnings; how the file is written is left to the caller.
 func (p *Profiler) Table() *Table {
 	p.flush()
@@ -137,12 +128,12 @@ func (p *Profiler) Table() *Table {
 	p.keepAnInput(t)
 	p.settleDates(t)
 	headerRows := p.warnHeaderRows(t)
+	p.findLeaks(t)
 	for at, c := range t.Columns {
 		if p.columns[at].target {
 			if t.warnTarget(c); c.Type == Category {
 				p.columns[at].warnSpellings(t, c)
 			}
-			p.sample.findLeaks(t, at, p.config.Targets)
 		}
 		if kind := c.Type; c.Invalid > p.columns[at].wordsAbove(headerRows) {
 			if c.Unit != "" {

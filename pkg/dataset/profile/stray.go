@@ -42,7 +42,7 @@ type topField struct {
 func (c *column) keepTop() {
 	for i := 0; i < len(c.batch.fields) && len(c.top) <= maxHeaderRows; i++ {
 		e := c.batch.entry(i)
-		c.top = append(c.top, topField{strings.Clone(wording.Clip(e.text())), e.sampled().print, e.kind})
+		c.top = append(c.top, topField{strings.Clone(wording.Clip(e.text())), e.sampled().Print, e.kind})
 	}
 }
 

@@ -82,7 +82,7 @@ func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
 	case err != nil:
 		return err
 	case table != nil:
-		return describeTable(cmd, f, *table, asJSON)
+		return describeTable(cmd, f, table, asJSON)
 	}
 	spec, request, err := f.Read(cmd.Context())
 	if err != nil {

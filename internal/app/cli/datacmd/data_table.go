@@ -15,12 +15,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -34,7 +34,7 @@ const (
 )
 
 // describeTable prints the profile of the table at f.path.
-func describeTable(cmd *cobra.Command, f *jobfile.File, spec dataset.Spec, asJSON bool) error {
+func describeTable(cmd *cobra.Command, f *jobfile.File, spec *job.Spec, asJSON bool) error {
 	out := cmd.OutOrStdout()
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 	t, err := profileTable(ctx, f, spec)
@@ -51,15 +51,15 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, spec dataset.Spec, asJSO
 }
 
 // profileTable describes the table at f.Path, with the tasks that train finds for its targets.
-func profileTable(ctx context.Context, f *jobfile.File, spec dataset.Spec) (*profile.Table, error) {
-	if dataset.IsCoNLL(spec.Train.Path) && len(f.Overrides) == 0 {
-		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Train.Path, remedy.ShellWord(f.Path))
+func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profile.Table, error) {
+	if dataset.IsCoNLL(spec.Data.Train.Path) && len(f.Overrides) == 0 {
+		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Data.Train.Path, remedy.ShellWord(f.Path))
 	}
-	t, err := dataset.Profile(ctx, spec, f.DataRoot)
+	t, err := dataset.Profile(ctx, spec.Data, f.DataRoot)
 	if err != nil {
 		return nil, err
 	}
-	if tagged := spec.AsTagged(ctx, f.DataRoot); tagged != nil {
+	if tagged := spec.Data.AsTagged(ctx, f.DataRoot); tagged != nil {
 		for i, c := range t.Columns {
 			if c.Name == tagged.Target {
 				t.Columns[i].Task = wordTags
@@ -67,7 +67,7 @@ func profileTable(ctx context.Context, f *jobfile.File, spec dataset.Spec) (*pro
 		}
 		return t, nil
 	}
-	return t, draft.Review(ctx, defaults.Newest.Table(), spec, f.DataRoot, t)
+	return t, draft.Review(ctx, spec, f.DataRoot, t)
 }
 
 // printProfile describes a table within profileWidth columns.
@@ -176,12 +176,17 @@ func clipLine(text string, width int) string {
 	return string(runes)
 }
 
-// PrintTypes prints the columns of an automatic job's table.
-func PrintTypes(f *jobfile.File, out io.Writer) error {
+// PrintTypes prints the columns of an automatic job's table, for a command that goes on to show the warnings of its data.
+func PrintTypes(f *jobfile.File, out io.Writer) error { return printTypes(f, out, false) }
+
+func printTypes(f *jobfile.File, out io.Writer, allWarnings bool) error {
 	if f.Table == nil {
 		return nil
 	}
 	shown := *f.Table
 	shown.Warnings = prepare.TableWarnings(f.Table)
+	if !allWarnings {
+		shown.Warnings = slices.DeleteFunc(shown.Warnings, f.Repeats)
+	}
 	return errors.Join(printProfile(out, &shown), display.Text(out, ""))
 }

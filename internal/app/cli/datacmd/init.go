@@ -79,7 +79,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 		_, err := display.Raw(cmd.OutOrStdout()).Write(text)
 		return err
 	}
-	if err := errors.Join(outfile.Check(out), PrintTypes(f, cmd.OutOrStdout())); err != nil {
+	if err := errors.Join(outfile.Check(out), printTypes(f, cmd.OutOrStdout(), true)); err != nil {
 		return err
 	}
 	if err := outfile.Replace(out, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {

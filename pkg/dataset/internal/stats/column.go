@@ -19,9 +19,6 @@ type Accumulator struct {
 	DroppedLine                    int     // the first of them
 	offset                         float64 // of the numbers from those of their rows, while Uneven is false
 	Uneven, Fraction               bool    // the column does not count the rows; it has other than whole numbers
-	Differs                        bool    // from the target, in some row
-	ClassOf                        []int32 // the class that comes with each word, -1 for none yet; nil if one comes with several
-	Current                        int32   // the word of the row, or -1
 }
 
 // AddDropped notes that a row is left out as the column has no value.
@@ -87,9 +84,7 @@ func (t *Accumulator) AddTags(tags []int32) {
 // AddCategory takes a word, by its number among those of the column; a rare word comes after them.
 func (t *Accumulator) AddCategory(i int32) {
 	if t.Present++; int(i) == len(t.Counts) {
-		t.ClassOf = nil
 		return
 	}
 	t.Counts[i]++
-	t.Current = i
 }

@@ -40,6 +40,7 @@ type candidate struct {
 	at     int
 	rows   int64    // of the table
 	values []string // "" if missing
+	paths  bool     // of files, which count as codes
 }
 
 func (c *candidate) add(rows *tablefile.Rows) {
@@ -65,7 +66,7 @@ func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 
 // isWorded reports whether the values are phrases, in contrast to codes.
 func (c *candidate) isWorded() bool {
-	return c.mostly(0.3, func(v string) bool {
+	return !c.paths && c.mostly(0.3, func(v string) bool {
 		spaced := strings.ContainsFunc(v, func(r rune) bool {
 			return unicode.IsSpace(r) || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Thai)
 		})

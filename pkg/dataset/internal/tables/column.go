@@ -124,7 +124,6 @@ func (c *RowEncoder) addTargets(m *shard.Manifest) {
 			c.required = append(c.required, &columns[i])
 		}
 	}
-	c.suspects = slices.Clone(c.required[:len(c.Inputs)])
 	if c.weight != nil {
 		c.required = append(c.required, c.weight)
 	}
@@ -171,7 +170,7 @@ func (c *RowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	for i := range columns {
 		col := &columns[i]
 		col.At, col.plane, col.queued = c.index[col.Name], len(c.Planes), -1
-		col.Counts, col.ClassOf = make([]int64, len(col.Categories)), slices.Repeat([]int32{-1}, len(col.Categories))
+		col.Counts = make([]int64, len(col.Categories))
 		if !variable {
 			col.slot, rest = rest[:size*col.Numbers], rest[size*col.Numbers:]
 		}

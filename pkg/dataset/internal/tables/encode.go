@@ -32,7 +32,7 @@ type RowEncoder struct {
 	targets     []csvColumn
 	weight      *csvColumn
 	required    []*csvColumn   // a row without a value in one of them is left out
-	suspects    []*csvColumn   // the inputs that may still give the target away
+	leaks       *leakTest      // nil unless training rows are described
 	images      *imageReader   // nil if the rows are not from a file, and so cannot name others
 	queue       *rowQueue      // nil if images and texts are encoded at once
 	quantiles   *quantileQueue // nil if numbers are encoded at once
@@ -111,6 +111,9 @@ func (c *RowEncoder) next() (keep bool, err error) {
 	if keep, err = c.EncodeRow(); keep && err == nil {
 		c.WarnOfDurations()
 		c.seeSplitTime()
+		if c.leaks != nil {
+			c.leaks.add(c.Rows)
+		}
 	}
 	return keep, err
 }
@@ -238,7 +241,7 @@ func (c *RowEncoder) encodeText(col *csvColumn, text string) {
 // encodeCategory encodes a category or an id.
 func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) error {
 	r := c.encodeWord(col, encoder.Value{Text: field, Missing: missing})
-	col.Current, col.isUnknown = -1, r.Invalid
+	col.isUnknown = r.Invalid
 	switch {
 	case !r.Invalid:
 		col.Accumulator.AddCategory(r.Index)
@@ -324,12 +327,10 @@ func (c *RowEncoder) encodeTarget(col *csvColumn) error {
 		return checkMissing(c.Opts, c.Rows, col.Name, c.Rows.Field(col.At))
 	}
 	if col.Type == core.ColNumber {
-		c.compare(col, -1)
 		return c.encodeNumber(col)
 	}
 	field := c.Rows.Field(col.At)
 	if col.Type == core.ColList {
-		c.compare(col, -1)
 		return c.encodeList(col, field)
 	}
 	r := c.encodeWord(col, encoder.Value{Text: field})
@@ -338,7 +339,6 @@ func (c *RowEncoder) encodeTarget(col *csvColumn) error {
 			col.Name, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
 	}
 	col.Accumulator.AddCategory(r.Index)
-	c.compare(col, r.Index)
 	return nil
 }
 

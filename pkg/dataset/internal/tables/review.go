@@ -50,18 +50,56 @@ func Typed(o CSV, t *profile.Table) *CSV {
 // Review tests the columns of t whose values hardly repeat, and gives those that predict a target the type text or a warning.
 func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table) error {
 	s := csvSource{WithDefaults(Typed(given, t)), e, train}
-	s.warnOfImageIDs(t, candidatesOf(&given, t))
-	candidates, err := s.preview(ctx, t, candidatesOf(&given, t))
+	candidates, err := s.preview(ctx, t, s.candidates(&given, t))
 	if err != nil || len(candidates) == 0 {
 		return err
 	}
-	targets, err := s.sampleResiduals(ctx, t, candidates)
-	if err != nil {
+
+	test := newIdentifierTest(s.opts, t, candidates)
+	if err := s.scanTraining(ctx, t, test.add); err != nil {
 		return err
 	}
+	return test.report(ctx, given, s, t)
+}
+
+// identifierTest holds the candidates, the inputs and the targets in a sample of the training rows.
+type identifierTest struct {
+	candidates      []*candidate
+	inputs          []*heldColumn
+	targets         []*sampledTarget
+	dates           string
+	wanted, labeled uint64 // rows
+}
+
+func newIdentifierTest(o *CSV, t *profile.Table, candidates []*candidate) *identifierTest {
+	test := &identifierTest{candidates: candidates, dates: o.Dates, labeled: uint64(labeledRows(t))}
+	test.inputs, test.targets = sampledColumns(t, o.Weight)
+	test.wanted = uint64(min(reviewRows, max(reviewCells/len(t.Columns), 200)))
+	return test
+}
+
+func (test *identifierTest) add(rows *tablefile.Rows) {
+	if len(test.candidates) == 0 || stats.FingerprintWord(uint64(rows.Number))%test.labeled >= test.wanted ||
+		!slices.ContainsFunc(test.targets, func(y *sampledTarget) bool { return !isMissing(rows, y.at, y.kind) }) {
+		return
+	}
+	for _, c := range test.inputs {
+		c.add(rows, test.dates)
+	}
+	for _, y := range test.targets {
+		y.add(rows)
+	}
+	for _, c := range test.candidates {
+		c.add(rows)
+	}
+}
+
+// report gives the candidates that predict a target the type text or a warning in t.
+func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, t *profile.Table) error {
+	targets := residualsOf(test.targets, test.inputs)
 	texts := map[string]string{}
 	var warnings []profile.Warning
-	for _, c := range candidates {
+	for _, c := range test.candidates {
 		usable := s.opts.rules().ReviewsColumns() && (given.Missing != "drop" || c.Missing == 0) // the split must stay
 		used, message := c.judge(targets, usable)
 		if used {
@@ -71,9 +109,15 @@ func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *pr
 			warnings = append(warnings, profile.Warning{Column: c.Name, Message: message})
 		}
 	}
-	err = csvSource{WithDefaults(new(Sniffing(given))), e, train}.retype(ctx, t, texts, "words that predict the target")
+	err := csvSource{WithDefaults(new(Sniffing(given))), s.env, s.Split}.retype(ctx, t, texts, "words that predict the target")
 	t.Warnings = append(t.Warnings, warnings...)
 	return err
+}
+
+// candidates is candidatesOf without the names of images, which get a warning instead.
+func (s csvSource) candidates(given *CSV, t *profile.Table) []*candidate {
+	s.warnOfImageIDs(t, candidatesOf(given, t))
+	return candidatesOf(given, t)
 }
 
 // candidatesOf returns the inferred columns that are ignored although they vary, and the categories in
@@ -86,12 +130,17 @@ func candidatesOf(given *CSV, t *profile.Table) (all []*candidate) {
 		rare := (c.Type == core.ColCategory || c.Type == core.ColID) && 2*c.Distinct > t.Rows-c.Missing
 		switch {
 		case c.Type != core.ColIgnore && !rare, c.Distinct < 2:
-		case given.Columns[c.Name] != "" || IsTarget(given, c.Name) || given.isMask(c.Name):
-		case c.Name == "" || !slices.ContainsFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == c.Name }):
+		case !isInferredInput(given, c.Name):
+		case c.Name == "" || !isWarnedOf(t, c):
 			all = append(all, &candidate{Column: c, at: at, rows: t.Rows})
 		}
 	}
 	return all
+}
+
+// isWarnedOf reports whether a column has a warning. Leaks do not count, because held-out rows have a part in them.
+func isWarnedOf(t *profile.Table, c profile.Column) bool {
+	return slices.ContainsFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == c.Name && !isLeakOf(c, w) })
 }
 
 // preview returns the candidates whose first values have something to learn from. It reads no targets.
@@ -132,32 +181,16 @@ func (s csvSource) scan(ctx context.Context, t *profile.Table, f func(*tablefile
 	return err
 }
 
-// sampleResiduals gives the candidates their values in a sample of the training rows. For each target it returns
-// what an additive model of the inputs leaves of its responses there: (target, response, row).
-func (s csvSource) sampleResiduals(ctx context.Context, t *profile.Table, candidates []*candidate) (_ [][][]float64, err error) {
-	if s, err = s.assign(ctx); err != nil {
-		return nil, err
+// scanTraining draws the split, and calls f for its rows.
+func (s csvSource) scanTraining(ctx context.Context, t *profile.Table, f func(*tablefile.Rows)) error {
+	s, err := s.assign(ctx)
+	if err != nil {
+		return err
 	}
-	inputs, targets := sampledColumns(t, s.opts.Weight)
-	labeled := uint64(labeledRows(t))
-	wanted := uint64(min(reviewRows, max(reviewCells/len(t.Columns), 200)))
-	err = s.scan(ctx, t, func(rows *tablefile.Rows) bool {
-		if stats.FingerprintWord(uint64(rows.Number))%labeled >= wanted ||
-			!slices.ContainsFunc(targets, func(y *sampledTarget) bool { return !isMissing(rows, y.at, y.kind) }) {
-			return true
-		}
-		for _, c := range inputs {
-			c.add(rows, s.opts.Dates)
-		}
-		for _, y := range targets {
-			y.add(rows)
-		}
-		for _, c := range candidates {
-			c.add(rows)
-		}
+	return s.scan(ctx, t, func(rows *tablefile.Rows) bool {
+		f(rows)
 		return true
 	})
-	return residualsOf(targets, inputs), err
 }
 
 // labeledRows returns an upper bound of the number of rows that have a target. It is at least 1.
@@ -189,7 +222,7 @@ func sampledColumns(t *profile.Table, weight string) (inputs []*heldColumn, targ
 	return inputs, targets
 }
 
-// residualsOf returns the residuals of the targets that the inputs do not determine.
+// residualsOf returns the residuals of the targets that the inputs do not determine: (target, response, row).
 func residualsOf(targets []*sampledTarget, inputs []*heldColumn) (all [][][]float64) {
 	var factors []stats.Factor
 	for _, c := range inputs {

@@ -3,6 +3,7 @@ package tables
 import (
 	"context"
 	"io"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -29,39 +30,8 @@ type heldColumn struct {
 // additive model of the other numbers, dates and categories. It holds the training rows in memory.
 // The targets must be numbers or classes.
 func Uninformative(ctx context.Context, o *CSV, e *core.Env, train core.Split, columns []string) ([]string, error) {
-	o = WithDefaults(o)
-	held, err := csvSource{o, e, train}.hold(ctx)
+	s, err := csvSource{WithDefaults(o), e, train}.assign(ctx)
 	if err != nil {
-		return nil, err
-	}
-	var others []stats.Factor
-	var targets [][]float64
-	suspects := map[string]stats.Factor{}
-	for _, c := range held {
-		switch {
-		case IsTarget(o, c.name):
-			targets = append(targets, c.responses()...)
-		case slices.Contains(columns, c.name):
-			suspects[c.name] = c.groups
-		case c.index == nil:
-			others = append(others, stats.Bins(c.numbers))
-		default:
-			others = append(others, c.groups)
-		}
-	}
-	columns = slices.Clone(columns)
-	for _, y := range targets {
-		residuals := stats.Residuals(y, others)
-		if columns = slices.DeleteFunc(columns, func(name string) bool { return suspects[name].Explains(residuals) }); len(columns) == 0 {
-			break
-		}
-	}
-	return columns, ctx.Err()
-}
-
-// hold reads the numbers, dates, categories and ids of the rows that have all targets.
-func (s csvSource) hold(ctx context.Context) (held []*heldColumn, err error) {
-	if s, err = s.assign(ctx); err != nil {
 		return nil, err
 	}
 	rows, err := s.namedRows(ctx, "screening")
@@ -69,28 +39,101 @@ func (s csvSource) hold(ctx context.Context) (held []*heldColumn, err error) {
 		return nil, err
 	}
 	defer rows.Close()
-	for at, name := range rows.Names {
-		switch kind := ColumnType(s.opts, name); {
-		case name == "" || name == s.opts.Weight:
-		case kind == core.ColNumber || kind == core.ColDate:
-			held = append(held, &heldColumn{at: at, name: name, kind: kind})
-		case kind == core.ColCategory || kind == core.ColID:
-			held = append(held, &heldColumn{at: at, name: name, kind: kind, index: map[string]int32{}})
-		}
-	}
-	targets := slices.DeleteFunc(slices.Clone(held), func(c *heldColumn) bool { return !IsTarget(s.opts, c.name) })
+
+	held := newHeldTable(s.opts, rows.Names)
 	for err = rows.Next(); err == nil; err = rows.Next() {
-		if slices.ContainsFunc(targets, func(c *heldColumn) bool { return isMissing(rows, c.at, c.kind) }) {
-			continue
-		}
-		for _, c := range held {
-			c.add(rows, s.opts.Dates)
-		}
+		held.hold(rows)
 	}
 	if err != io.EOF {
 		return nil, err
 	}
-	return held, nil
+
+	left := slices.Clone(columns)
+	for residuals := range held.residuals(columns) {
+		left = slices.DeleteFunc(left, func(name string) bool {
+			c := held.column(name)
+			return c != nil && c.index != nil && c.groups.Explains(residuals)
+		})
+		if len(left) == 0 {
+			break
+		}
+	}
+	return left, ctx.Err()
+}
+
+// heldTable holds the numbers, dates, categories and ids of the rows that have all targets.
+type heldTable struct {
+	opts            *CSV
+	inputs, targets []*heldColumn
+	rows            int
+}
+
+func newHeldTable(o *CSV, names []string) *heldTable {
+	h := &heldTable{opts: o}
+	for at, name := range names {
+		c := &heldColumn{at: at, name: name, kind: ColumnType(o, name)}
+		if c.kind == core.ColCategory || c.kind == core.ColID {
+			c.index = map[string]int32{}
+		}
+		switch {
+		case name == "" || name == o.Weight:
+		case c.index == nil && c.kind != core.ColNumber && c.kind != core.ColDate:
+		case IsTarget(o, name):
+			h.targets = append(h.targets, c)
+		default:
+			h.inputs = append(h.inputs, c)
+		}
+	}
+	return h
+}
+
+// hold adds the current row if it has all targets, and reports whether it does.
+func (h *heldTable) hold(rows *tablefile.Rows) bool {
+	if slices.ContainsFunc(h.targets, func(c *heldColumn) bool { return isMissing(rows, c.at, c.kind) }) {
+		return false
+	}
+	for _, c := range h.inputs {
+		c.add(rows, h.opts.Dates)
+	}
+	for _, c := range h.targets {
+		c.add(rows, h.opts.Dates)
+	}
+	h.rows++
+	return true
+}
+
+// column returns the input with a name, or nil.
+func (h *heldTable) column(name string) *heldColumn {
+	for _, c := range h.inputs {
+		if c.name == name {
+			return c
+		}
+	}
+	return nil
+}
+
+// residuals yields what an additive model of the inputs, without some, leaves of each response of the targets.
+func (h *heldTable) residuals(without []string) iter.Seq[[]float64] {
+	var factors []stats.Factor
+	for _, c := range h.inputs {
+		switch {
+		case slices.Contains(without, c.name):
+		case c.index == nil:
+			factors = append(factors, stats.Bins(c.numbers))
+		default:
+			factors = append(factors, c.groups)
+		}
+	}
+
+	return func(yield func([]float64) bool) {
+		for _, target := range h.targets {
+			for _, y := range target.responses() {
+				if !yield(stats.Residuals(y, factors)) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // add adds the field of the current row. Encoding reports a bad value later.

@@ -141,6 +141,9 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	}
 	c.ctx, c.Seen, c.images = ctx, s.Seen, images
 	c.changes, c.holdout = s.changesInFile(ctx, m), s.Holdout
+	if s.Seen != nil && core.NotesOf(s.Seen).Trained && !o.unlabelled {
+		c.leaks = newLeakTest(o, rows.Names)
+	}
 	kept, err := rows.Find(s.Keep)
 	if err != nil {
 		return err

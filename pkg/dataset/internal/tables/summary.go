@@ -13,27 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// compare takes note of how the inputs of a row go with its first target, of the class or -1.
-func (c *RowEncoder) compare(t *csvColumn, class int32) {
-	if c.Seen == nil || t != &c.targets[0] {
-		return
-	}
-	c.suspects = slices.DeleteFunc(c.suspects, func(col *csvColumn) bool {
-		col.Differs = col.Differs || c.Rows.Field(col.At) != c.Rows.Field(t.At)
-		if col.Type != core.ColCategory || t.Type != core.ColCategory || col.ClassOf == nil {
-			return col.Differs
-		}
-		switch {
-		case col.Current < 0:
-		case col.ClassOf[col.Current] == -1:
-			col.ClassOf[col.Current] = class
-		case col.ClassOf[col.Current] != class:
-			col.ClassOf = nil // the column alone does not tell
-		}
-		return false
-	})
-}
-
 // Describe says what was read of a split, after its last row.
 func (c *RowEncoder) Describe(p *core.Part) {
 	r := c.Rows

@@ -45,6 +45,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	for _, n := range c.Rows.Notes {
 		w.out = append(w.out, core.Warning{Field: c.Rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
 	}
+	leaking := w.warnLeaks()
 	for i := range columns {
 		col := &columns[i]
 		written := &c.Rows.Columns[col.At]
@@ -64,7 +65,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		w.warnWords(col)
 		w.warnValues(col)
 		w.warnClassNumbers(col)
-		if !IsTarget(c.Opts, col.Name) && col.Name != c.Opts.Weight && col.Present+col.Missing >= core.MinRows {
+		if !IsTarget(c.Opts, col.Name) && col.Name != c.Opts.Weight && col.Present+col.Missing >= core.MinRows && !slices.Contains(leaking, col.Name) {
 			w.warnInput(col)
 		}
 	}
@@ -165,7 +166,7 @@ func (w *warner) warnUnlisted() {
 // idName is the name of a column that tells records apart.
 var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
 
-// warnInput warns of an input that cannot help, or that helps too much.
+// warnInput warns of an input that cannot help.
 func (w *warner) warnInput(col *csvColumn) {
 	rows := col.Present + col.Missing
 	field := "columns." + col.Name
@@ -185,10 +186,6 @@ func (w *warner) warnInput(col *csvColumn) {
 	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
 		w.constant = append(w.constant, col.Name)
 	case len(w.targets) == 0:
-	case !col.Differs && !w.Opts.echo:
-		w.warn(field, "is the target %q in every row; use %s", w.Opts.Target, remedy.Column(col.Name, "ignore"))
-	case w.targets[0].Type == core.ColCategory && len(w.targets[0].Categories) > 1 && col.Type == core.ColCategory && col.ClassOf != nil && col.Present >= int64(core.MinRows*max(words, 2)):
-		w.warn(field, "tells the target %q in every row; use %s if it is not known before", w.Opts.Target, remedy.Column(col.Name, "ignore"))
 	case number && !col.Uneven && col.Present >= core.MinRows:
 		w.warn(field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
 	case number && !col.Fraction && idName.MatchString(col.Name):

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/crossval"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+)
+
+func TestCommandsWarnOnceOfAColumn(t *testing.T) {
+	t.Chdir(t.TempDir())
+	r := rand.New(rand.NewPCG(1, 2))
+	table := "spend,cancelled,title,churn\n"
+	for i := range 600 {
+		left := r.IntN(2)
+		date := []string{"", fmt.Sprintf("2024-%02d-%02d", 1+i%12, 1+i%28)}[left]
+		table += fmt.Sprintf("%.4f,%s,the w%d of w%d,%d\n", r.Float64(), date, r.IntN(900), r.IntN(900), left)
+	}
+	write(t, "t.csv", table)
+
+	for set, want := range map[string]string{"seed=1": "data.columns.cancelled=ignore", "data.columns.cancelled=ignore": "data.columns.title=text"} {
+		for _, command := range [][]string{{"data"}, {"validate"}, {"init", "--out", set + ".yaml"}} {
+			out, err := typed(t, append(command, "t.csv", "--target", "churn", "--set", set)...)
+			if err != nil || strings.Count(out, want) != 1 {
+				t.Errorf("%s with %s should recommend %s once; %v:\n%s", command[0], set, want, err, out)
+			}
+		}
+	}
+}
+
+func TestFoldsChooseColumnsWithoutTheirTestRows(t *testing.T) {
+	t.Chdir(t.TempDir())
+	r := rand.New(rand.NewPCG(1, 2))
+	table := "day,x,street,y\n"
+	for i := range 900 {
+		street, y := r.IntN(30), r.NormFloat64()
+		if i >= 300 { // the first fold trains on the rows before
+			y += float64(street - 15)
+		}
+		table += fmt.Sprintf("%d,%.3f,s%d,%.3f\n", i/3, r.Float64(), street, y)
+	}
+	write(t, "t.csv", table)
+
+	v := crossval.CrossValidation{Count: 2, File: jobfile.File{Path: "t.csv", Auto: &jobfile.Auto{Target: "y", SplitTime: "day"}}}
+	v.On.Log = io.Discard
+	spec, root, err := v.Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	folds, err := v.Plan(t.Context(), spec, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []string{"ignore", "category"} {
+		if got := folds[i].Spec.Value("data.columns.street"); got != want {
+			t.Errorf("fold %d has the type %v, want %s", i+1, got, want)
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package leak
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+)
+
+const (
+	// minEvidence is the number of rows that would contradict a leak if the column were independent of the target.
+	minEvidence = 10
+	// fewClasses is the number of classes up to which giving one of them away is a leak.
+	fewClasses = 5
+	// maxCodes is the number of values up to which numbers may be codes. More are measurements, which
+	// only seem to determine the target where a subject has several rows.
+	maxCodes = 10
+	// previewRows are enough to rule out most columns.
+	previewRows = 400
+)
+
+// pair holds the cells of an input and a target in one row.
+type pair struct{ x, y Cell }
+
+// convinces reports whether a rule with some exceptions is a leak. It must hold in 99 % of the rows, and
+// make at most a tenth of the errors that a guess without the column makes.
+func convinces(exceptions, rows, guessed int) bool {
+	return guessed >= minEvidence && 100*exceptions <= rows && 10*exceptions <= guessed
+}
+
+// leakOf returns a format that says how x gives y away, or "".
+func leakOf(pairs []pair, xType, yType string) string {
+	filled := slices.DeleteFunc(slices.Clone(pairs), func(p pair) bool { return p.x.Print == 0 })
+	gaps := len(filled) < len(pairs)
+	switch {
+	case isCopy(filled, gaps):
+		return "is a copy of the target %q"
+	case gaps && gapsTell(pairs, filled):
+		return "its missing values give the target %q away"
+	case xType == core.ColText || xType == core.ColImage || xType == core.ColVector: // equal ones should have equal targets
+		return ""
+	case xType == core.ColNumber && yType == core.ColNumber && isMonotone(filled):
+		return "is a monotone function of the target %q"
+	case xType == core.ColNumber && yType != core.ColNumber && separates(filled):
+		return "separates the classes of the target %q"
+	case determines(filled, xType), gaps && determines(pairs, xType):
+		return "determines the target %q"
+	}
+	return ""
+}
+
+// countTargets returns the rows of each value of the target, and how many do not have the most frequent one.
+func countTargets(pairs []pair) (counts map[uint64]int, others int) {
+	counts = map[uint64]int{}
+	for _, p := range pairs {
+		counts[p.y.Print]++
+	}
+
+	most := 0
+	for _, n := range counts {
+		most = max(most, n)
+	}
+	return counts, len(pairs) - most
+}
+
+func isCopy(pairs []pair, gaps bool) bool {
+	differing := 0
+	for _, p := range pairs {
+		if p.x.Print != p.y.Print {
+			differing++
+		}
+	}
+	if 100*differing > len(pairs) || len(pairs) < minEvidence {
+		return false
+	}
+
+	_, others := countTargets(pairs)
+	return convinces(differing, len(pairs), others) || differing == 0 && !gaps && others > 0
+}
+
+// gapsTell reports whether the rows of one class are the gaps of the column; or whether only that class has
+// values, in most of its rows.
+func gapsTell(pairs, filled []pair) bool {
+	n, gaps := len(pairs), len(pairs)-len(filled)
+	all, _ := countTargets(pairs)
+	withValue, _ := countTargets(filled)
+	for class, size := range all {
+		if len(all) > fewClasses && 2*size < n {
+			continue
+		}
+
+		has, lacks := withValue[class], size-withValue[class]
+		strays := len(filled) - has
+		if guessed := min(size, n-size); convinces(has+gaps-lacks, n, guessed) || convinces(strays+lacks, n, guessed) {
+			return true
+		}
+		if 2*has > size && convinces(strays, len(filled), len(filled)*(n-size)/n) {
+			return true
+		}
+	}
+	return false
+}
+
+// determines reports whether rows with equal values have equal targets. The first row of a value proves nothing.
+func determines(pairs []pair, xType string) bool {
+	maxValues := len(pairs) / 4
+	if xType == core.ColNumber {
+		maxValues = min(maxValues, maxCodes)
+	}
+
+	counts, majority := map[[2]uint64]int{}, map[uint64]int{}
+	var repeats []pair
+	exceptions := 0
+	for _, p := range pairs {
+		most := majority[p.x.Print]
+		if most > 0 {
+			repeats = append(repeats, p)
+		}
+
+		key := [2]uint64{p.x.Print, p.y.Print}
+		counts[key]++
+		if counts[key] > most {
+			majority[p.x.Print]++
+		} else {
+			exceptions++
+		}
+		if 100*exceptions > len(pairs) || len(majority) > maxValues {
+			return false
+		}
+	}
+
+	_, others := countTargets(repeats)
+	return convinces(exceptions, len(repeats), others)
+}
+
+// sortedByX returns the pairs whose input is a number, in its order.
+func sortedByX(pairs []pair) []pair {
+	sorted := slices.DeleteFunc(slices.Clone(pairs), func(p pair) bool { return math.IsNaN(p.x.Number) })
+	slices.SortFunc(sorted, func(a, b pair) int { return cmp.Compare(a.x.Number, b.x.Number) })
+	return sorted
+}
+
+func preview(pairs []pair) []pair { return pairs[:min(len(pairs), previewRows)] }
+
+func isMonotone(pairs []pair) bool {
+	if !keepsDirection(preview(pairs)) || !keepsDirection(pairs) {
+		return false
+	}
+	_, others := countTargets(pairs)
+	return others >= minEvidence
+}
+
+// keepsDirection reports whether y is a function of x that never rises or never falls.
+func keepsDirection(pairs []pair) bool {
+	pairs = sortedByX(pairs)
+	rises, falls := false, false
+	for i := 1; i < len(pairs); i++ {
+		step := pairs[i].y.Number - pairs[i-1].y.Number
+		rises, falls = rises || step > 0, falls || step < 0
+		if rises && falls || math.Abs(step) > 0 && pairs[i].x.Number == pairs[i-1].x.Number {
+			return false
+		}
+	}
+	return true
+}
+
+// separates reports whether each class has a range of x to itself.
+func separates(pairs []pair) bool {
+	if 100*outOfRange(preview(pairs)) > len(pairs) {
+		return false
+	}
+	classes, others := countTargets(pairs)
+	return 5*len(classes) <= len(pairs) && convinces(outOfRange(pairs), len(pairs), others)
+}
+
+// outOfRange counts the errors of the best thresholds on x between the classes, in the order of their medians.
+func outOfRange(pairs []pair) int {
+	pairs = sortedByX(pairs)
+	sizes, _ := countTargets(pairs)
+	seen, place := map[uint64]int{}, map[uint64]int{}
+	for _, p := range pairs {
+		if seen[p.y.Print] == sizes[p.y.Print]/2 {
+			place[p.y.Print] = len(place)
+		}
+		seen[p.y.Print]++
+	}
+
+	hits := make([]int, len(place)+1) // the most so far, if the current x is in the range of that class
+	for i, p := range pairs {
+		if i > 0 && p.x.Number != pairs[i-1].x.Number { // a threshold fits in
+			for class := 1; class < len(hits); class++ {
+				hits[class] = max(hits[class], hits[class-1])
+			}
+		}
+		hits[place[p.y.Print]]++
+	}
+	return len(pairs) - slices.Max(hits)
+}

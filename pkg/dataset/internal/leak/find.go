@@ -1,0 +1,141 @@
+package leak
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
+)
+
+const (
+	// maxPaired is the number of numeric columns up to which all pairs are tried.
+	maxPaired = 500
+	// maxTargets is the number of targets that are tested.
+	maxTargets = 16
+)
+
+// Column is an input or a target, with its place in a row and its type in data.columns.
+type Column struct {
+	At         int
+	Name, Type string
+}
+
+// Finding is a column, or a pair of them, that gives a target away.
+type Finding struct {
+	Columns []Column
+	How     string
+}
+
+// Warning returns the finding with its remedy, for the first column.
+func (f Finding) Warning() string {
+	ignore := remedy.Column(f.Columns[0].Name, core.ColIgnore)
+	if len(f.Columns) == 1 {
+		return fmt.Sprintf("%s; use %s unless it is known before the target", f.How, ignore)
+	}
+	return fmt.Sprintf("%s; use %s and %s unless they are known before the target", f.How, ignore, remedy.Column(f.Columns[1].Name, core.ColIgnore))
+}
+
+// Find tests the inputs against the targets. Each input is the first column of at most one finding.
+func (s *Sample) Find(inputs, targets []Column) (all []Finding) {
+	named := map[Column]bool{}
+	for _, y := range targets[:min(len(targets), maxTargets)] {
+		for _, f := range s.findFor(inputs, y) {
+			if !named[f.Columns[0]] {
+				named[f.Columns[0]] = true
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}
+
+func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
+	formats := make([]string, len(inputs))
+	parallel.For(len(inputs), func(i int) {
+		formats[i] = leakOf(s.pairs(inputs[i].At, y.At), inputs[i].Type, y.Type)
+	})
+
+	var numeric []Column
+	for i, x := range inputs {
+		if formats[i] != "" {
+			all = append(all, Finding{[]Column{x}, fmt.Sprintf(formats[i], y.Name)})
+		} else if x.Type == core.ColNumber && len(numeric) < maxPaired {
+			numeric = append(numeric, x)
+		}
+	}
+	if y.Type == core.ColNumber {
+		all = append(all, s.findArithmetic(numeric, y)...)
+	}
+	return all
+}
+
+// pairs returns the cells of an input and a target in the rows that have the target.
+func (s *Sample) pairs(x, y int) []pair {
+	pairs := make([]pair, 0, len(s.rows))
+	for _, r := range s.rows {
+		if r.cells[y].Print != 0 {
+			pairs = append(pairs, pair{r.cells[x], r.cells[y]})
+		}
+	}
+	return pairs
+}
+
+// findArithmetic finds two inputs whose sum, difference or product is the target.
+func (s *Sample) findArithmetic(numeric []Column, y Column) (all []Finding) {
+	operations := []struct {
+		sign string
+		f    func(a, b float64) float64
+	}{
+		{"+", func(a, b float64) float64 { return a + b }},
+		{"-", func(a, b float64) float64 { return a - b }},
+		{"*", func(a, b float64) float64 { return float64(a * b) }},
+	}
+	tolerance := s.deviation(y.At) / 1000
+	if tolerance == 0 {
+		return nil
+	}
+
+	for _, a := range numeric {
+		for _, b := range numeric {
+			for _, op := range operations {
+				if (a.At < b.At || a.At > b.At && op.sign == "-") && s.holds(a.At, b.At, y.At, op.f, tolerance) {
+					all = append(all, Finding{[]Column{a, b}, fmt.Sprintf("%s %s %s is the target %q", a.Name, op.sign, b.Name, y.Name)})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// deviation returns the standard deviation of a column's numbers.
+func (s *Sample) deviation(at int) float64 {
+	var n, mean, squares float64
+	for _, r := range s.rows {
+		if v := r.cells[at].Number; !math.IsNaN(v) {
+			n++
+			step := v - mean
+			mean += step / n
+			squares += float64(step * (v - mean))
+		}
+	}
+	return math.Sqrt(squares / max(n, 1))
+}
+
+// holds reports whether f(a, b) is the target in all but 1 % of the rows, also where that is not 0.
+func (s *Sample) holds(a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
+	hits, misses := 0, 0
+	for _, r := range s.rows {
+		y := r.cells[target].Number
+		switch d := math.Abs(f(r.cells[a].Number, r.cells[b].Number) - y); {
+		case d <= tolerance && y != 0:
+			hits++
+		case d > tolerance:
+			if misses++; 100*misses > len(s.rows) {
+				return false
+			}
+		}
+	}
+	return hits >= minEvidence && 100*misses <= hits
+}

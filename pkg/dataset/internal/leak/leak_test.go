@@ -1,0 +1,51 @@
+package leak
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+func either(condition bool, yes, no Cell) Cell {
+	if condition {
+		return yes
+	}
+	return no
+}
+
+func TestFind(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	fee := func() Cell { return Number(5 + r.Float64()) }
+	for _, c := range []struct {
+		name, kind string
+		cell       func(i int, left bool) Cell
+		want       string
+	}{
+		{"only leavers", "number", func(_ int, left bool) Cell { return either(left, fee(), Missing()) }, "missing values"},
+		{"most leavers", "date", func(i int, left bool) Cell { return either(left && i%7 > 0, fee(), Missing()) }, "missing values"},
+		{"only stayers", "text", func(_ int, left bool) Cell { return either(left, Missing(), fee()) }, "missing values"},
+		{"wrong status", "category", func(i int, left bool) Cell { return either(left != (i == 7), Word("closed"), Word("open")) }, "determines"},
+		{"wrong fee", "number", func(i int, left bool) Cell { return either(left != (i == 7), fee(), Number(0)) }, "separates"},
+		{"wrong copy", "category", func(i int, left bool) Cell { return Word(fmt.Sprint(left != (i == 7))) }, "copy"},
+		{"unrelated gaps", "number", func(int, bool) Cell { return either(r.IntN(2) == 0, fee(), Missing()) }, ""},
+		{"strong predictor", "category", func(_ int, left bool) Cell { return Word(fmt.Sprint(left != (r.IntN(20) == 0))) }, ""},
+		{"constant", "number", func(int, bool) Cell { return Number(0) }, ""},
+		{"empty", "number", func(int, bool) Cell { return Missing() }, ""},
+		{"unique", "category", func(i int, _ bool) Cell { return Word(fmt.Sprint(i)) }, ""},
+	} {
+		for _, size := range []struct{ rows, perLeaver int }{{600, 3}, {1000, 50}, {60_000, 2000}} {
+			var s Sample
+			for i := range size.rows {
+				left := i%size.perLeaver == 0
+				cells := []Cell{c.cell(i, left), Word(fmt.Sprint(left))}
+				s.Add(int64(i), cells[1], 2, func(at int) Cell { return cells[at] })
+			}
+
+			got := s.Find([]Column{{0, "x", c.kind}}, []Column{{1, "y", "category"}})
+			if len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
+				t.Errorf("%s, %+v: %v, want %q", c.name, size, got, c.want)
+			}
+		}
+	}
+}

@@ -1,0 +1,93 @@
+// Package leak finds the columns of a table that give a target away: by their values, by their gaps, or as one of two
+// whose sum, difference or product is the target.
+//
+// It tests a sample of a few thousand rows, which depends only on their numbers and targets. So all readers of the
+// same rows get the same findings.
+package leak
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+)
+
+const (
+	minSampleRows  = 100
+	maxSampleRows  = 4096
+	maxSampleCells = 1 << 21
+	// The first pinnedRows rows of pinnedClasses classes stay in the sample, which would otherwise lack a rare class.
+	pinnedRows    = 2 * minEvidence
+	pinnedClasses = 16
+)
+
+// Cell is a field of a row.
+type Cell struct {
+	Print  uint64  // equal for equal values; 0 if it is missing
+	Number float64 // NaN if it is not a number
+}
+
+// Missing returns a cell without a value.
+func Missing() Cell { return Cell{Number: math.NaN()} }
+
+// Number returns the cell of a number.
+func Number(v float64) Cell { return Cell{stats.FingerprintWord(math.Float64bits(v+0)) | 1, v} }
+
+// Word returns the cell of any other value.
+func Word(text string) Cell { return Cell{stats.Fingerprint(text) | 1, math.NaN()} }
+
+// Sample keeps the rows whose hashed number has enough leading zeros, and asks for one more when it is full.
+// The zero value is empty.
+type Sample struct {
+	rows    []row
+	zeros   int
+	classes []uint64
+	counts  [pinnedClasses]int
+	pinned  int
+}
+
+type row struct {
+	draw  uint64
+	cells []Cell
+}
+
+// Add offers a row with its number in the file and its first target. It calls cellAt only if it takes the row.
+func (s *Sample) Add(number int64, target Cell, columns int, cellAt func(column int) Cell) {
+	draw := stats.FingerprintWord(uint64(number))
+	if s.pin(target.Print) {
+		draw = 0
+	}
+	if !s.takes(draw) {
+		return
+	}
+
+	cells := make([]Cell, columns)
+	for at := range cells {
+		cells[at] = cellAt(at)
+	}
+	s.rows = append(s.rows, row{draw, cells})
+
+	limit := s.pinned + min(maxSampleRows, max(maxSampleCells/columns, minSampleRows))
+	for len(s.rows) > limit && s.zeros < 64 {
+		s.zeros++
+		s.rows = slices.DeleteFunc(s.rows, func(r row) bool { return !s.takes(r.draw) })
+	}
+}
+
+func (s *Sample) takes(draw uint64) bool { return draw>>(64-s.zeros) == 0 }
+
+// pin counts a row of a class, and reports whether it is among the first.
+func (s *Sample) pin(class uint64) bool {
+	i := slices.Index(s.classes, class)
+	if i < 0 && len(s.classes) < pinnedClasses {
+		i = len(s.classes)
+		s.classes = append(s.classes, class)
+	}
+	if i < 0 || s.counts[i] == pinnedRows {
+		return false
+	}
+
+	s.counts[i]++
+	s.pinned++
+	return true
+}

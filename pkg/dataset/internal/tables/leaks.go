@@ -1,0 +1,118 @@
+package tables
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/leak"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+)
+
+// leakTest gives the training rows of a table to package leak.
+type leakTest struct {
+	sample          leak.Sample
+	inputs, targets []leak.Column
+	types           []string // of all columns; "" for those that are not read
+}
+
+// newLeakTest returns the test for a table with these columns.
+func newLeakTest(o *CSV, names []string) *leakTest {
+	l := &leakTest{types: make([]string, len(names))}
+	for at, name := range names {
+		column := leak.Column{At: at, Name: name, Type: ColumnType(o, name)}
+		switch {
+		case name == "" || column.Type == core.ColIgnore:
+			continue
+		case IsTarget(o, name):
+			l.targets = append(l.targets, column)
+		case name == o.Weight || o.isMask(name):
+			continue
+		default:
+			l.inputs = append(l.inputs, column)
+		}
+		l.types[at] = column.Type
+	}
+	return l
+}
+
+// add offers the current row to the sample, if it has a target.
+func (l *leakTest) add(rows *tablefile.Rows) {
+	cellAt := func(at int) leak.Cell { return cellOf(rows, at, l.types[at]) }
+	for _, y := range l.targets {
+		if target := cellAt(y.At); target.Print != 0 {
+			l.sample.Add(rows.Number, target, len(l.types), cellAt)
+			return
+		}
+	}
+}
+
+// cellOf returns a field of the current row.
+func cellOf(rows *tablefile.Rows, at int, kind string) leak.Cell {
+	if kind == "" || isMissing(rows, at, kind) {
+		return leak.Missing()
+	}
+	if kind == core.ColNumber {
+		if v, ok := rows.Plain(at); ok {
+			return leak.Number(v)
+		}
+		if v, err := rows.Parse(at, rows.Field(at)); err == nil {
+			return leak.Number(v)
+		}
+	}
+
+	field := rows.Field(at)
+	if field == "" { // an empty list
+		return leak.Missing()
+	}
+	if kind == core.ColCategory {
+		field = cell.Canonical(field)
+	}
+	if field != "" && len(field) < 10 && isDigits(field) && (field[0] != '0' || field == "0") { // a number may copy a class
+		n, _ := strconv.Atoi(field)
+		return leak.Number(float64(n))
+	}
+	return leak.Word(field)
+}
+
+// report replaces the leaks that profiling has found in all rows of t. o has the final types of the columns.
+func (l *leakTest) report(t *profile.Table, o *CSV) {
+	for at := range t.Columns {
+		if c := &t.Columns[at]; c.Leak != "" {
+			t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return isLeakOf(*c, w) })
+			c.Leak = ""
+		}
+	}
+
+	for _, f := range l.sample.Find(newLeakTest(o, namesOf(t)).inputs, l.targets) {
+		for i, c := range f.Columns {
+			if i == 0 || t.Columns[c.At].Leak == "" {
+				t.Columns[c.At].Leak = f.How
+			}
+		}
+		t.Warnings = append(t.Warnings, profile.Warning{Column: f.Columns[0].Name, Message: f.Warning()})
+	}
+}
+
+func isLeakOf(c profile.Column, w profile.Warning) bool {
+	return c.Leak != "" && w.Column == c.Name && strings.HasPrefix(w.Message, c.Leak)
+}
+
+func hasLeak(t *profile.Table) bool {
+	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Leak != "" })
+}
+
+// warnLeaks warns of the inputs that give a target away, and returns their names.
+func (w *warner) warnLeaks() (names []string) {
+	if w.leaks == nil {
+		return nil
+	}
+	for _, f := range w.leaks.sample.Find(w.leaks.inputs, w.leaks.targets) {
+		names = append(names, f.Columns[0].Name)
+		w.warn("columns."+f.Columns[0].Name, "%s", f.Warning())
+	}
+	return names
+}

@@ -1,0 +1,119 @@
+package prepare
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// withRandomRows returns a data root with a table of 1,000 rows.
+func withRandomRows(t *testing.T, header string, row func(r *rand.Rand, i int) string) string {
+	t.Helper()
+	r, root := rand.New(rand.NewPCG(5, 6)), t.TempDir()
+	lines := []string{header}
+	for i := range 1000 {
+		lines = append(lines, row(r, i))
+	}
+	if err := os.WriteFile(filepath.Join(root, "t.csv"), []byte(strings.Join(lines, "\n")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return root
+}
+
+// withAddresses returns a data root with a table of addresses. effect gets -1 or 1 for the kind of street and for the plan.
+func withAddresses(t *testing.T, effect func(street, plan, x float64) float64) string {
+	return withRandomRows(t, "address,plan,x,churn", func(r *rand.Rand, _ int) string {
+		street, plan := r.IntN(2), r.IntN(2)
+		x := r.NormFloat64()
+		y := x + effect(float64(2*street-1), float64(2*plan-1), x) + r.NormFloat64()
+		return fmt.Sprintf("%d %c%cton %s,p%d,%.3f,%.3f", r.IntN(9999), 'A'+r.IntN(26), 'a'+r.IntN(12), []string{"Road", "Lane"}[street], plan, x, y)
+	})
+}
+
+func TestTextsAreIgnoredUnlessTheyHelp(t *testing.T) {
+	for name, c := range map[string]struct {
+		effect func(street, plan, x float64) float64
+		want   string
+	}{
+		"useless":         {func(_, plan, x float64) float64 { return plan * x }, "ignore"},
+		"useful":          {func(street, _, _ float64) float64 { return street }, "text"},
+		"with a category": {func(street, plan, _ float64) float64 { return street * plan }, "text"},
+		"with a number":   {func(street, _, x float64) float64 { return street * x }, "text"},
+	} {
+		table := completedTable(t, withAddresses(t, c.effect))
+		warned := strings.Contains(fmt.Sprint(table.Warnings), "data.columns.address=text")
+		if got := table.Columns[0].Type; got != c.want || warned != (got == "ignore") {
+			t.Errorf("%s: the type is %s, want %s; warnings %v", name, got, c.want, table.Warnings)
+		}
+	}
+}
+
+func TestUselessTextsStayIfTheJobSaysSo(t *testing.T) {
+	root := withAddresses(t, func(_, _, _ float64) float64 { return 0 })
+	for _, set := range []string{"data.columns.address=text", "data.columns={x: ignore, plan: ignore}", "model.auto.text_encoder=./bert"} {
+		if got := completedTable(t, root, set).Columns[0].Type; got != "text" {
+			t.Errorf("with %s the type is %s", set, got)
+		}
+	}
+
+	text := defaults.Mark{Version: defaults.Release07}.AddTo([]byte("name: auto\ndata: {train: t.csv, target: churn}\n"))
+	spec, err := job.Decode("job.yaml", text, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, table, err := Complete(t.Context(), spec, root); err != nil || table.Columns[0].Type != "text" {
+		t.Errorf("the defaults of release 0.7 give %+v, %v", table, err)
+	}
+}
+
+func TestRareCategoriesThatMatterTogetherStay(t *testing.T) {
+	table := completedTable(t, withRandomRows(t, "shop,item,clerk,x,churn", func(r *rand.Rand, _ int) string {
+		shop, item := r.IntN(24), r.IntN(24)
+		return fmt.Sprintf("s%d,i%d,c%d,%.3f,%v", shop, item, r.IntN(24), r.Float64(), shop%2 == item%2)
+	}))
+	if c := table.Columns; c[0].Type != "category" || c[1].Type != "category" || c[2].Type != "ignore" {
+		t.Errorf("the types are %s, %s and %s", c[0].Type, c[1].Type, c[2].Type)
+	}
+}
+
+func TestPathsOfFilesStayOut(t *testing.T) {
+	for format, want := range map[string]string{
+		"scans/%s/Scan %d.wav":             "ignore",
+		"My scans/%s/Scan of part %d.wav":  "ignore",
+		`C:\My scans\%s\Scan %d of a part`: "ignore",
+		"%s cannot open /data/%d.txt":      "text",
+		"%s at https://example.com/%d.htm": "text",
+	} {
+		table := completedTable(t, withStatement(t, "file,x,churn", false, func(i, kind int) string {
+			return fmt.Sprintf(format+",%d,c%d", shopOf(kind), i, i%7, kind)
+		}))
+		if got := table.Columns[0].Type; got != want {
+			t.Errorf("%s has the type %s, want %s", format, got, want)
+		}
+	}
+}
+
+func TestValidationRowsHaveTheRareClass(t *testing.T) {
+	root := withRandomRows(t, "x,shop,churn", func(r *rand.Rand, i int) string { return fmt.Sprintf("%.3f,s%d,%v", r.Float64(), i%19, i%50 == 0) })
+	for seed := range 12 {
+		j, err := autoJob(t, root, fmt.Sprint("data.validation.seed=", seed))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := j.Data.Validation.Classes; got[1].Count != 2 {
+			t.Errorf("seed %d: the classes are %v", seed, got)
+		}
+	}
+
+	for _, set := range []string{"data.validation.fraction=0.1", "data.validation.stratify=false", "data.test.group=shop", "data.test.time=x", "data.splitter=1"} {
+		if j, err := autoJob(t, root, set); err != nil || j.Spec.Data.Validation.Stratify {
+			t.Errorf("with %s the split is stratified, or fails: %v", set, err)
+		}
+	}
+}
