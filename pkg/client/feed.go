@@ -15,9 +15,6 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// batchChunk is the number of bytes in one message of a shard.
-const batchChunk = 256 << 10
-
 // PollFeed returns which batches a job with the field feed takes now. It waits a moment if there are none.
 func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
@@ -37,7 +34,7 @@ func (c *Client) AppendFeed(ctx context.Context, id string, first int64, batches
 		hash.Write(b)
 		head.File.Size += int64(len(b))
 		head.LastSha256 = b.Digest().String()
-		for chunk := range slices.Chunk(b, batchChunk) {
+		for chunk := range slices.Chunk(b, batchfile.ChunkBytes) {
 			messages = append(messages, &pb.AppendBatchesRequest{Data: chunk})
 		}
 	}

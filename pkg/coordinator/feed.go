@@ -186,15 +186,21 @@ func (s *feed) Read(r *pb.ReadBatchRequest, stream pb.Feed_ReadServer) error {
 		return err
 	}
 
-	to := bufio.NewWriterSize(batchWriter{stream}, 64<<10)
+	to := bufio.NewWriterSize(batchWriter{stream}, batchfile.ChunkBytes)
 	if err := l.c.files.ReadBatch(stream.Context(), to, j, r.Step, r.FirstRecords); err != nil {
 		return l.c.toStatus(err)
 	}
 	return to.Flush()
 }
 
+// batchWriter sends bytes without a copy: the server has no stats handler that could read a message after Send.
 type batchWriter struct{ stream pb.Feed_ReadServer }
 
 func (w batchWriter) Write(p []byte) (int, error) {
-	return len(p), w.stream.Send(&pb.ReadBatchResponse{Data: slices.Clone(p)})
+	for chunk := range slices.Chunk(p, batchfile.ChunkBytes) {
+		if err := w.stream.Send(&pb.ReadBatchResponse{Data: chunk}); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
 }

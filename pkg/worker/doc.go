@@ -29,7 +29,8 @@
 // in short local operations between the sums over the ring, so it is intact whenever
 // the generation ends. A sum that has finished here may not have finished on all ranks,
 // so ranks may then differ by one step. The agreement of the next generation repairs
-// that. A replica that a transfer has overwritten in part counts as having no state. No step involves a coordinator.
+// that. A replica that a transfer has overwritten in part counts as having no state. No step involves a coordinator,
+// unless a client feeds the batches: see feed.go.
 //
 // # The life of a step
 //

@@ -1,12 +1,11 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
@@ -29,6 +28,7 @@ type feedGate struct {
 	loader  *fedLoader
 	until   int       // the global step before which the ranks ask again
 	savedAt time.Time // the last checkpoint that the leader asked for
+	failing time.Time // since when the leader has not answered; otherwise zero
 }
 
 // await returns once the ring may take its next step, or with an error if a rank leaves.
@@ -59,7 +59,9 @@ func (g *feedGate) agreeOnSteps(ctx, softStop context.Context, step int) (save b
 
 	var answer *pb.AwaitBatchesResponse
 	if g.rank == 0 {
-		answer = g.ask(softStop, step)
+		if answer, err = g.ask(softStop, step); err != nil {
+			return false, err
+		}
 	}
 	leaves := context.Cause(softStop)
 	all, err := g.allGather(ctx, uint64(answer.GetStored()), uint64(answer.GetUntil()), bit(answer.GetCheckpoint()), bit(leaves != nil))
@@ -75,8 +77,8 @@ func (g *feedGate) agreeOnSteps(ctx, softStop context.Context, step int) (save b
 	return all[2][0] == 1, leaves
 }
 
-// ask returns the leader's answer, or nil if there is no leader or a new order is on its way.
-func (g *feedGate) ask(ctx context.Context, step int) *pb.AwaitBatchesResponse {
+// ask returns the leader's answer, or nil if there is no leader or a new order is on its way. If that lasts, the ring breaks.
+func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse, error) {
 	g.reporter.work.pause()
 	defer g.reporter.work.resume()
 
@@ -87,13 +89,17 @@ func (g *feedGate) ask(ctx context.Context, step int) *pb.AwaitBatchesResponse {
 	})
 	g.loader.waited = 0
 	if err != nil {
-		g.log.Debug("could not ask for batches", zap.Error(err))
+		g.failing = cmp.Or(g.failing, time.Now())
+		if time.Since(g.failing) > feedTimeout {
+			return nil, &brokenError{err: fmt.Errorf("ask the leader for the batch of step %d: %w", step+1, err)}
+		}
 		_ = ctxtime.Sleep(ctx, feedRetry) // the caller notices the end
-		return nil
+		return nil, nil
 	}
 
+	g.failing = time.Time{}
 	answer.Checkpoint = answer.Checkpoint && !saving
-	return answer
+	return answer, nil
 }
 
 func bit(set bool) uint64 {

@@ -27,6 +27,8 @@ const (
 	MaxBytes int64 = 16 << 30
 	// MaxSteps bounds the batches of a shard, because a reader skips them one by one.
 	MaxSteps = 64
+	// ChunkBytes is the data of one message. For a message above 32 KiB, gRPC clears a buffer of 1 MiB.
+	ChunkBytes = 32<<10 - 64
 
 	maxRecords     = 1 << 20
 	maxRecordBytes = 1 << 30

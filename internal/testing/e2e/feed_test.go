@@ -39,6 +39,7 @@ type loaderScript struct {
 
 	from, next, until int64
 	trained           float64
+	epochs            int // whose callback has run
 	result            fedResult
 }
 
@@ -92,6 +93,7 @@ func (s *loaderScript) exchange(before int64) bool {
 	case line.Progress != nil:
 		s.trained = line.Progress.Step
 	case line.Epoch != nil:
+		s.epochs++
 		fmt.Fprintln(s.in, "continue")
 	default:
 		s.result = line.fedResult
@@ -166,6 +168,30 @@ func TestFedJobHasOneHash(t *testing.T) {
 		s.batch = func(step int64) []byte { return fedjob.Batch(step + 1) }
 		if got := s.finish(); got.Batches == want.Batches || !strings.Contains(s.stderr.String(), otherBatches) {
 			t.Errorf("%+v\n%s", got, &s.stderr)
+		}
+	})
+
+	t.Run("cancelled before a checkpoint", func(t *testing.T) {
+		submit := []string{"submit", "--set=checkpoint.every=1000", "-c", newCluster(t, 1, 1).addresses[0], "--epoch-file", filepath.Join(t.TempDir(), "epoch")}
+		startLoader(t, job, submit...).interruptAt(50)
+		s := startLoader(t, job, submit...)
+		continues(t, s, 0)
+		if want := 3 - int(s.from+1)/fedjob.StepsPerEpoch; s.epochs != want {
+			t.Errorf("%d callbacks from step %d on, want %d", s.epochs, s.from, want)
+		}
+	})
+
+	t.Run("restored backup", func(t *testing.T) {
+		old, fresh := newCluster(t, 1, 1), newCluster(t, 1, 1)
+		backup := filepath.Join(t.TempDir(), "backup")
+		startLoader(t, job, "submit", "-c", old.addresses[0]).trainTo(20)
+		lockstep(t, "cluster", "backup", backup, "-c", old.addresses[0])
+		lockstep(t, "cluster", "restore", backup, "-c", fresh.addresses[0])
+
+		s := startLoader(t, job, "submit", "-c", fresh.addresses[0])
+		continues(t, s, 0)
+		if !strings.Contains(s.stderr.String(), "attached to") {
+			t.Errorf("the call has not got the restored job:\n%s", &s.stderr)
 		}
 	})
 

@@ -158,6 +158,12 @@ func TestFedJobThroughFaults(t *testing.T) {
 			r.loseLeader()
 			r.expectSeeks(1)
 		},
+		"long outage": func(r *fedRun) {
+			r.killAll("c")
+			time.Sleep(3 * time.Minute)
+			r.restartAll()
+			r.expectSeeks(1)
+		},
 		"rollback": func(r *fedRun) {
 			r.addWorkers(1)
 			r.machines["w2"].wrong.Store(1)

@@ -37,6 +37,9 @@ func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
 		printed = time.Now()
 		s := barState{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
 		s.Step = max(float64(point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
+		if s.Steps > 0 { // the cursor passes the end of a last epoch that is cut short
+			s.Step = min(s.Step, float64(s.Steps))
+		}
 		switch {
 		case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED: // it may have stopped early
 			s.Steps = runner.NewResult(j, 0, 0).Steps
