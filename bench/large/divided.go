@@ -34,7 +34,7 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 		if *editions {
 			ratio, sets = "edition 10 over 9", [2]string{"edition=9", "edition=10"}
 		}
-		fmt.Fprintf(w, "\n| network | batch | workers | speed of a worker's step, %s | share of the whole step |\n| --- | ---: | ---: | ---: | ---: |\n", ratio)
+		fmt.Fprintf(w, "\n| network | batch | workers | speed of a worker's step, %s | fraction of the whole step |\n| --- | ---: | ---: | ---: | ---: |\n", ratio)
 		for _, n := range chosen {
 			t, err := newTask(ctx, n.withBatch(*batch), n.withBatch(*batch).plan(shortJob))
 			if err == nil {
