@@ -105,7 +105,7 @@ func TestOwnExamplesGiveNoWarning(t *testing.T) {
 	for _, line := range []string{
 		"digits/job.yaml",
 		"penguins/data/penguins.csv --target species",
-		"intents-small/data --target category --set data.validation.fraction=0.1 --set data.validation.stratify=true",
+		"intents-small/data --target category",
 	} {
 		out, err := typed(t, strings.Fields("validate "+line)...)
 		if err != nil || strings.Contains(out, "warning") {

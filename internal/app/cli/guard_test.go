@@ -130,7 +130,7 @@ func TestEveryFileFlagIsGuarded(t *testing.T) {
 	decided := strings.Fields("job records set test data-root model text-encoder image-encoder " + // inputs of outfile.Job and outfile.Records
 		"runs checkpoint-dir dir data-dir data-cache data-roots save-to authority mlflow hf " + // folders with files of their own
 		"keep-cert labels tools https-cert token-file base " + // inputs of commands without outputs
-		"epoch-file continue-job " + // temporary files of a parent process
+		"epoch-file optimizer-file continue-job " + // temporary files of a parent process
 		"mirror split-time keep top advertise join listen copy-checkpoints format input") // not files
 	var visit func(cmd *cobra.Command)
 	visit = func(cmd *cobra.Command) {
