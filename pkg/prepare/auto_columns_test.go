@@ -72,6 +72,20 @@ func TestUselessTextsStayIfTheJobSaysSo(t *testing.T) {
 	}
 }
 
+func TestRelatedProseStaysBesideAStrongerColumn(t *testing.T) {
+	table := completedTable(t, withRandomRows(t, "review,filler,rating,churn", func(r *rand.Rand, _ int) string {
+		var words string
+		for range 15 {
+			words += fmt.Sprint(" w", r.IntN(1+r.IntN(900)))
+		}
+		rating := r.IntN(2)
+		return fmt.Sprintf("%s%s,the%[2]s,%d,%.3f", []string{"too small", "fits well"}[rating], words, rating, float64(3*rating)+r.NormFloat64())
+	}))
+	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "text ignore" {
+		t.Errorf("the types are %s", got)
+	}
+}
+
 func TestRareCategoriesThatMatterTogetherStay(t *testing.T) {
 	table := completedTable(t, withRandomRows(t, "shop,item,clerk,x,churn", func(r *rand.Rand, _ int) string {
 		shop, item := r.IntN(24), r.IntN(24)

@@ -19,6 +19,8 @@ const (
 	minRareValues = 20
 	maxRareRows   = 100
 	maxRareWord   = 20
+	// minProseWords is the mean number of words from which a text is prose, and not a name or a title.
+	minProseWords = 12
 	// maxHeldCells bounds the fields and words that are held in memory to test such columns.
 	maxHeldCells = 8 << 20
 	// maxInteractions bounds the tests of a suspect with a part of another column, for a wide table.
@@ -140,7 +142,7 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 		names = append(names, s.Name)
 	}
 
-	left := slices.Clone(n.suspects)
+	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedProse)
 	pairs := stats.NewInteractions(n.rows, reviewRows)
 	responses := 0
 	for residuals := range n.residuals(names) {
@@ -154,6 +156,22 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 
 	budget := maxInteractions / max(len(left)*responses, 1)
 	return slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsTogether(s, pairs, budget) })
+}
+
+// isRelatedProse reports whether a long text predicts a target by itself. A network then gains from it
+// even where the residuals show nothing, as from a review beside its rating.
+func (n *noiseTest) isRelatedProse(s *suspect) bool {
+	if s.Type != core.ColText || s.Words < minProseWords {
+		return false
+	}
+	for _, target := range n.targets {
+		for _, y := range target.responses() {
+			if n.helpsAlone(s, stats.Residuals(y, nil)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // worth returns the fraction of the residuals that a text must explain. The harm grows with its rare words.
