@@ -20,6 +20,7 @@ from torch.utils import data as D
 
 import lockstep
 import lockstep.torch
+from lockstep.torch._feed import _tape
 
 LOCAL = {"workers": 1, "threads": 1}
 
@@ -97,6 +98,34 @@ def test_a_late_long_batch_starts_the_training_again() -> None:
     with pytest.warns(UserWarning, match=r"shape \[2, 3\].*starts again.*draws=8"):
         got, _ = fit(loader, epochs=8, loss=loss, **LOCAL)
     torch.testing.assert_close(got, loop(loader, 8, loss), atol=1e-4, rtol=0)
+
+
+def surprising(kind: str) -> Iterator[tuple[Tensor, Tensor]]:
+    """The labels are slices of a large tensor, which changes."""
+    labels = torch.zeros(1 << 17, dtype=torch.int64)
+    for i in range(60):
+        labels[0] = -100 if (kind, i) == ("label", 40) else i % 2
+        yield torch.randn(4, 1 + ((kind, i) == ("shape", 40)), 3) + noise(), labels[:4]
+
+
+def first_position(scores: Tensor, y: Tensor) -> Tensor:
+    return F.cross_entropy(scores[:, 0], y)
+
+
+@pytest.mark.parametrize(("kind", "length"), [("shape", {"steps": 60}), ("label", {"epochs": 3, "steps_per_epoch": 20})])
+def test_a_generator_starts_again_with_the_same_batches(kind: str, length: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_tape, "_MAX_BYTES", 1 << 20)
+    test = iter([(X[:, None], torch.arange(22) % 2)])
+    with pytest.warns(UserWarning, match=f"{kind}.*starts again"):
+        got, model = fit(surprising(kind), loss=first_position, test=test, **length, **LOCAL)
+    torch.testing.assert_close(got, loop(surprising(kind), 1, first_position), atol=1e-4, rtol=0)
+    assert "test_loss" in model.metrics
+
+
+def test_a_generator_that_has_given_too_much_cannot_start_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_tape, "_MAX_BYTES", 2000)
+    with pytest.raises(lockstep.InvalidJob, match="label -100.*could not be kept; draws=60"):
+        fit(surprising("label"), loss=first_position, steps=60, **LOCAL)
 
 
 def test_a_constant_that_changes_late_is_refused() -> None:

@@ -16,6 +16,7 @@ from torch import Tensor, nn
 from torch.utils import data as D
 
 import lockstep
+from lockstep.torch import _upgrade
 from lockstep.torch._feed import _feeding
 from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._fitting import Fitting, Misfit
@@ -76,7 +77,10 @@ class Program:
 def fed(data: Any, supervised: bool = False, **given: Any) -> Iterator[Program]:
     seed()
     with ExitStack() as exits:
-        splits = Splits(Path(), training(data, **given), _feeding.Feeding(None, exits))
+        feeding = _feeding.Feeding(None, exits)
+        splits = Splits(Path(), training(data, **given), feeding)
+        for tape in feeding.tapes.values():
+            exits.callback(tape.close)
         yield Program(splits, supervised, by_passes=supervised or "epochs" in given)
 
 
@@ -248,5 +252,5 @@ def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
     assert order(D.DataLoader(PLAIN, 4, shuffle=True)) == {}
     for given in ({"draws": 2}, {"flags": {"machines": 2}}, {"overrides": {"local_steps": 4}}, {"flags": {"set": "data.test=0.1"}}):
         assert order(**given)["draws"] == 2
-    monkeypatch.setattr(_feeding, "releases", lambda *_: [(0, 8), (0, 7)])
+    monkeypatch.setattr(_upgrade, "releases", lambda *_: [(0, 8), (0, 7)])
     assert order()["draws"] == 2

@@ -23,6 +23,7 @@ from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._loader import Data
 from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._feed._tape import Tape
 from lockstep.torch._interruption import explained
 from lockstep.torch._job import JOB_FILE, Job
 from lockstep.torch._trainer import _loop
@@ -94,22 +95,35 @@ def fit(
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
     training = Training(module, splits, *recipe, overrides or {}, flags, progress, precision)
+    tapes: dict[str, Tape] = {}
     try:
-        return _train(copy.copy(training), on_epoch, cluster, out, feed=True)  # the job adds its precision
-    except Misfit as misfit:
-        remedy = f"draws={epochs or steps} reads all batches before the first step"
-        if any(isinstance(getattr(split, "iterable", split), Iterator) for split in splits.values()):  # also within tqdm
-            raise InvalidJob(f"{misfit}; {remedy}") from None
-        warn(f"{misfit}, so the training starts again, with epochs that are written ahead; {remedy}")
-    return _train(training, on_epoch, cluster, out, feed=False)
+        try:
+            return _train(copy.copy(training), on_epoch, cluster, out, tapes)  # the job adds its precision
+        except Misfit as misfit:
+            _start_again(training, tapes, misfit)
+        return _train(training, on_epoch, cluster, out, None)
+    finally:
+        for tape in tapes.values():
+            tape.close()
 
 
-def _train(training: Training, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None, *, feed: bool) -> Model:
+def _start_again(training: Training, tapes: Mapping[str, Tape], misfit: Misfit) -> None:
+    """Replace the iterators among the data by their tapes, or refuse."""
+    training.splits = {**training.splits, **{split: tape.rewind() for split, tape in tapes.items() if tape.is_whole()}}
+
+    remedy = f"draws={training.epochs or training.steps} reads all batches before the first step"
+    if any(isinstance(getattr(split, "iterable", split), Iterator) for split in training.splits.values()):  # also within tqdm
+        raise InvalidJob(f"{misfit}, and the earlier batches of an iterator could not be kept; {remedy}") from None
+    warn(f"{misfit}, so the training starts again, with epochs that are written ahead; {remedy}")
+
+
+def _train(training: Training, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None, tapes: dict[str, Tape] | None) -> Model:
+    """If tapes is None, the job is not fed."""
     restore, overrides = snapshot(*training.splits.values()), training.overrides
     try:
         with scratch() as folder, ExitStack() as exits:
-            job = Job(Path(folder), training, Feeding(cluster, exits) if feed else None)
-            job.write(local=cluster is None)
+            job = Job(Path(folder), training, None if tapes is None else Feeding(cluster, exits, tapes))
+            job.write(local=cluster is None, cluster=cluster)
             feeder = job.feeder(supervised=on_epoch is not None)
 
             file, flags = Path(folder, JOB_FILE), {**training.flags, **job.state.flags()}

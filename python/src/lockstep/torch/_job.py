@@ -13,6 +13,7 @@ import torch
 from torch import nn
 from torch.export import ExportedProgram
 
+from lockstep._client import Client
 from lockstep._errors import Error, InvalidJob
 from lockstep._scratch import scratch
 from lockstep._warnings import warn
@@ -38,7 +39,7 @@ from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._recipe._state import State
 from lockstep.torch._training import Training
-from lockstep.torch._upgrade import continues_old_job, has_old_job
+from lockstep.torch._upgrade import continues_old_job, has_old_job, old_release
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
@@ -77,8 +78,8 @@ class Job:
         self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm)
         self.state = State(optimizer, self._tensors, folder, training.changed())
 
-    def write(self, *, local: bool = False) -> None:
-        """local means that the job may continue a checkpoint on this machine."""
+    def write(self, *, local: bool = False, cluster: Client | str | None = None) -> None:
+        """local means that the job may continue a checkpoint on this machine. cluster must be able to train it."""
         training, data = self._training, self._data
         with self.step.plainly(), in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             program = self._capture()
@@ -90,7 +91,9 @@ class Job:
             if network.mixes_records:
                 data.permute()
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
-            precision = training.choose_precision(self.step.autocasts, is_new=self._fused)
+            if obstacle := self._obstacle(cluster):
+                self.state.start_empty(obstacle)
+            precision = training.choose_precision(self.step.autocasts, obstacle)
             self._write(self._folder, data.arrays, network, seed | length | precision | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:
@@ -99,6 +102,14 @@ class Job:
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
+
+    def _obstacle(self, cluster: Client | str | None) -> str | None:
+        """Say why the job must do without what release 0.7 lacks, if it must."""
+        if not self._fused:
+            return "an earlier release began this training"
+
+        release = None if cluster is None else old_release(cluster, self._training.flags)
+        return release and f"a machine still runs {release}"
 
     def sample_loss(self) -> float:
         """Return what the user's code now gives for the sample, after write; NaN if it fails, as on another device."""
@@ -254,7 +265,7 @@ class Job:
         fields = network.fields(random=random)
         data = {"format": "arrays"} | {split: split for split in splits} | fields.pop("data")
         job = {"name": self.name()} | job | {"data": data, "start": {"weights": "start.safetensors"}}
-        state = self.state.parts(network.parameters) if folder == self._folder and self._fused else {}  # 0.7 began without it
+        state = self.state.parts(network.parameters) if folder == self._folder else {}
         if state:
             job["start"]["optimizer"] = True
         _weights.write(folder / job["start"]["weights"], network.parts | state)

@@ -70,14 +70,17 @@ class Training:
         if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
             warn("each process that calls fit trains a whole job of its own; start one process, and add cluster= for more machines")
 
-    def choose_precision(self, autocasts: bool, is_new: bool) -> dict[str, Any]:
+    def choose_precision(self, autocasts: bool, obstacle: str | None) -> dict[str, Any]:
         """Return the fields precision and edition, where the job needs them. From now on they count as overrides.
 
-        The program takes a complete job for a resolved one, and chooses no edition. is_new is false if release 0.7 began the job.
+        The program takes a complete job for a resolved one, and chooses no edition. obstacle says why the job cannot have one.
         """
         changed = self.changed()
         precision = changed.get("precision") or self.precision or ("mixed" if autocasts else None)
-        edition = _OUTLIER_CHANNELS if is_new and precision in ("mixed", "int8") else None
+        edition = _OUTLIER_CHANNELS if precision in ("mixed", "int8") and "edition" not in changed else None
+        if edition and obstacle:
+            edition = None
+            warn(f'{obstacle}, so outlier channels are rounded to int8 too, which can harm a pretrained model; precision="float32" avoids that')
 
         fields = {name: x for name, x in {"precision": precision, "edition": edition}.items() if x and name not in changed}
         self.overrides = {**fields, **self.overrides}

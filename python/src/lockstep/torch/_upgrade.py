@@ -1,4 +1,4 @@
-"""Finds a call that was interrupted under release 0.7 or older. Its checkpoint fits only the job that the old release wrote."""
+"""Finds what ties a call to release 0.7 or older: a machine that runs it, or a checkpoint, which fits only the job that it wrote."""
 
 import json
 import os
@@ -11,9 +11,19 @@ from typing import Any
 
 from torch import Tensor
 
+from lockstep._client import Client
+from lockstep._queries import releases
 from lockstep._warnings import warn
 from lockstep.torch._feed._seeds import job_seed
 from lockstep.torch._training import Training
+
+_FIRST_RELEASE = (0, 8)  # with fed jobs, an optimizer's state and outlier channels
+
+
+def old_release(cluster: Client | str | None, flags: Mapping[str, Any]) -> str | None:
+    """Name such a release if the program or a machine of the cluster runs one."""
+    oldest = min(releases(cluster, flags), default=_FIRST_RELEASE)
+    return "lockstep {}.{}".format(*oldest) if oldest < _FIRST_RELEASE else None
 
 
 def continues_old_job(name: str, seed: int, training: Training) -> bool:

@@ -1,15 +1,17 @@
 """Decides whether a call can feed its job. Otherwise the epochs of a random loader are written ahead."""
 
 import re
+from collections.abc import Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from lockstep._client import Client
-from lockstep._queries import releases
+from lockstep.torch._feed._loader import Source
+from lockstep.torch._feed._tape import Tape
 from lockstep.torch._training import Training
+from lockstep.torch._upgrade import old_release
 
 _NEEDS_ALL_RECORDS = re.compile(r"(draws|shuffle|drop_last|augment|local_steps|scale|calibrate|data\.(train|refit))\b|data$")
-_FIRST_RELEASE = (0, 8)
 
 
 @dataclass
@@ -18,6 +20,13 @@ class Feeding:
 
     cluster: Client | str | None
     exits: ExitStack
+    tapes: dict[str, Tape] = field(default_factory=dict)  # by split; the caller closes them
+
+    def record(self, split: str, source: Source) -> None:
+        """Let a source that cannot start again keep its batches."""
+        if isinstance(source.loader, Iterator):
+            tape = self.tapes[split] = Tape(source)
+            source.draw = lambda _: tape
 
     def obstacle(self, training: Training) -> str | None:
         """Name what prevents it, if anything does."""
@@ -30,5 +39,4 @@ class Feeding:
             if is_fraction or _NEEDS_ALL_RECORDS.match(key):
                 return f"the override {key}"
 
-        oldest = min(releases(self.cluster, training.flags), default=_FIRST_RELEASE)
-        return "lockstep {}.{}".format(*oldest) if oldest < _FIRST_RELEASE else None
+        return old_release(self.cluster, training.flags)

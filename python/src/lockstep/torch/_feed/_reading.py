@@ -64,6 +64,8 @@ class Splits:
             raise InvalidJob(f"data: has {'only one record' if records else 'no whole batch'}; at least two records are needed")
         for split in list(training.splits)[1:]:
             held = self._source(split)
+            if feeding and self.preview:
+                feeding.record(split, held)
             self._write(split, held, held.any_epoch(0))
             padding = held.collation.padding | padding
         places = zip(self.layout.axes, self.train.files, strict=True)
@@ -145,6 +147,7 @@ class Splits:
         self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
 
     def _feed(self, source: Source, feeding: Feeding) -> None:
+        feeding.record("train", source)
         size = self._training.setting("global_batch")
         flatten = partial(self._flatten, "train", source)
         stream = Stream(source, flatten, None if size == source.batch_size else size, continuous=bool(self._training.steps_per_epoch))

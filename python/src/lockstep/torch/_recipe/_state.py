@@ -34,6 +34,7 @@ class State:
         self._optimizer, self._tensors = optimizer, tensors
         self._path = folder / _FILE
         self._first = dict(optimizer.state)
+        self._start = {x: state for x, state in self._first.items() if state and state.get("step", 1)}  # Adagrad has state at step 0
         self._loaded: int | None = None  # the job's steps at the last load
         self._slots = _SLOTS[type(optimizer)]
         self._offset = optimizer.param_groups[0].get("initial_accumulator_value", 0)  # a job keeps Adagrad's sum without it
@@ -48,12 +49,18 @@ class State:
         """Return the flags with which the program fetches the state."""
         return {"optimizer_file": self._path} if self._carried else {}
 
+    def start_empty(self, reason: str) -> None:
+        """Keep the present state from the job."""
+        if self._carried and self._start:
+            warn(f"{reason}, so the job starts without the optimizer's state, such as momentum; that needs release 0.8")
+        self._start = {}
+
     def parts(self, parameters: Iterable[Part]) -> dict[str, Part]:
         """Return the state of some parameters, for the start file."""
         found = []
         for part in parameters:
-            state = self._first.get(part.weight.value)
-            if not (self._carried and part.weight.trained and state and state.get("step", 1)):  # Adagrad has state at step 0
+            state = self._start.get(part.weight.value)
+            if not (self._carried and part.weight.trained and state):
                 continue
 
             steps = torch.tensor([float(state.get("step", 0))])
@@ -87,7 +94,7 @@ class State:
 
         for parameter, state in states.items():
             if type(self._optimizer) is not optim.SGD:
-                state["step"] = torch.tensor(float(self._first.get(parameter, {}).get("step", 0)) + steps)
+                state["step"] = torch.tensor(float(self._start.get(parameter, {}).get("step", 0)) + steps)
             self._optimizer.state[parameter] = state
 
     def _read(self, file: File) -> dict[Tensor, dict[str, Tensor]]:
