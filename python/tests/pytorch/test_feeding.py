@@ -222,6 +222,12 @@ def test_late_surprises(late: list[Any], error: type[Exception], message: str) -
         program.ask(50, 0)
 
 
+def test_a_late_ignored_label_of_32_bits() -> None:
+    batches = ((X[:4], Y.int() - 100 * (i == 40)) for i in count())
+    with fed(batches, steps=50) as program, pytest.raises(Misfit, match="label -100"):
+        program.ask(50, 0)
+
+
 def test_late_padding_and_changed_constants_are_checked_once() -> None:
     with fed(((X[:4, : 3 - (i >= 40)], i >= 45) for i in count()), steps=50) as program:
         assert program.ask(50, 0)[-1][0] == [*X[0, :2].tolist(), 0]

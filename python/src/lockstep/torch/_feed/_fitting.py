@@ -41,7 +41,7 @@ class Fitting:
         train = self._data.train
         arrays = {name: self._joined(i, [piece[i] for piece in step]) for i, name in enumerate(train.files)}
         for place, (name, x) in zip(self._places, arrays.items(), strict=True):
-            if x.dtype == np.int64 and IGNORED not in train.integers[name] and IGNORED in x:
+            if x.dtype in (np.int32, np.int64) and IGNORED not in train.integers[name] and IGNORED in x:
                 raise Misfit(f"data: {place} has the label {IGNORED}, unlike the first batches")
         return arrays
 
