@@ -54,6 +54,33 @@ func TestTextsAreIgnoredUnlessTheyHelp(t *testing.T) {
 	}
 }
 
+func TestTextsStayBesideAUselessColumn(t *testing.T) {
+	for name, c := range map[string]struct {
+		classes int
+		telling float64 // the fraction of the texts whose topic is their class
+	}{
+		"ten rows in each class": {100, 1},
+		"a weak signal":          {2, 0.3},
+	} {
+		table := completedTable(t, withRandomRows(t, "message,channel,churn", func(r *rand.Rand, i int) string {
+			class, topic := i%c.classes, r.IntN(c.classes)
+			if r.Float64() < c.telling {
+				topic = class
+			}
+
+			word := func(n int) string { return fmt.Sprintf("w%c%c%c", 'a'+n%26, 'a'+n/26%26, 'a'+n/676) }
+			message := word(topic)
+			for range 5 {
+				message += " " + word(r.IntN(17_000))
+			}
+			return fmt.Sprintf("%s,p%d,c%d", message, r.IntN(2), class)
+		}))
+		if got := table.Columns[0]; got.Type != "text" {
+			t.Errorf("%s: the type is %s: %s", name, got.Type, got.Reason)
+		}
+	}
+}
+
 func TestUselessTextsStayIfTheJobSaysSo(t *testing.T) {
 	root := withAddresses(t, func(_, _, _ float64) float64 { return 0 })
 	for _, set := range []string{"data.columns.address=text", "data.columns={x: ignore, plan: ignore}", "model.auto.text_encoder=./bert"} {

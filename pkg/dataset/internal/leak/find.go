@@ -3,6 +3,7 @@ package leak
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -98,9 +99,10 @@ func (s *Sample) findArithmetic(numeric []Column, y Column) (all []Finding) {
 	}
 
 	for _, a := range numeric {
+		filled := slices.DeleteFunc(slices.Clone(s.rows), func(r row) bool { return math.IsNaN(r.cells[a.At].Number) })
 		for _, b := range numeric {
 			for _, op := range operations {
-				if (a.At < b.At || a.At > b.At && op.sign == "-") && s.holds(a.At, b.At, y.At, op.f, tolerance) {
+				if (a.At < b.At || a.At > b.At && op.sign == "-") && s.holds(filled, a.At, b.At, y.At, op.f, tolerance) {
 					all = append(all, Finding{[]Column{a, b}, fmt.Sprintf("%s %s %s is the target %q", a.Name, op.sign, b.Name, y.Name)})
 				}
 			}
@@ -124,9 +126,10 @@ func (s *Sample) deviation(at int) float64 {
 }
 
 // holds reports whether f(a, b) is the target in all but 1 % of the rows, also where that is not 0.
-func (s *Sample) holds(a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
+// filled are the rows in which a is a number, which are few in a sparse table.
+func (s *Sample) holds(filled []row, a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
 	hits, misses := 0, 0
-	for _, r := range s.rows {
+	for _, r := range filled {
 		y := r.cells[target].Number
 		switch d := math.Abs(f(r.cells[a].Number, r.cells[b].Number) - y); {
 		case d <= tolerance && y != 0:

@@ -74,6 +74,15 @@ func Residuals(y []float64, factors []Factor) []float64 {
 	return r
 }
 
+// RSquared returns the fraction of the variance of y that a model with these residuals explains; 0 if y is constant.
+func RSquared(y, residuals []float64) float64 {
+	variance := meanSquare(centered(y))
+	if variance == 0 {
+		return 0
+	}
+	return 1 - meanSquare(residuals)/variance
+}
+
 // Explains reports whether residuals of one group are more alike than chance would make them. It tests
 // the sum of their pairwise products, at 2.5 standard errors, and each group's mean, at 4.5.
 func (f Factor) Explains(residuals []float64) bool {

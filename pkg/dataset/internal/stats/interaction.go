@@ -5,6 +5,8 @@ import "slices"
 const (
 	// minInteraction is the square of the standard errors that an interaction needs. It is high because many are tested.
 	minInteraction = 25
+	// minOverChance is that square for a second, more cautious estimate of the standard error.
+	minOverChance = 9
 	// maxIndicators is the number of a column's tokens that are tested as partners.
 	maxIndicators = 4
 )
@@ -105,14 +107,44 @@ func (t Tokens) Indicators() (all [][]float64) {
 // Explained returns the largest fraction of a response's product with z that the tokens predict, or 0 if chance could
 // do as well. That product estimates the slope of the response along z.
 func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
+	large := weightedSquare(z)
 	products := make([]float64, len(z))
 	for _, r := range in.residuals {
 		for i := range r {
 			products[i] = float64(r[i] * z[i])
 		}
-		fraction = max(fraction, t.explain(centered(products)))
+
+		// If a rare class happens to miss the rows where z is large, the products are a small multiple of z, which tokens
+		// may well predict. So the explained part must also stand out from the variance that chance gives such rows.
+		y := centered(products)
+		explained := t.explain(y)
+		if explained*meanSquare(y)*float64(len(y)) >= minOverChance*meanSquare(r)*large {
+			fraction = max(fraction, explained)
+		}
 	}
 	return fraction
+}
+
+// weightedSquare returns the mean of the squares, each weighted by itself.
+func weightedSquare(values []float64) float64 {
+	var squares, fourths float64
+	for _, v := range values {
+		square := float64(v * v)
+		squares += square
+		fourths += float64(square * square)
+	}
+	if squares == 0 {
+		return 0
+	}
+	return fourths / squares
+}
+
+func meanSquare(values []float64) float64 {
+	sum := 0.0
+	for _, v := range values {
+		sum += float64(v * v)
+	}
+	return sum / float64(len(values))
 }
 
 // ExplainedByBoth reports whether the combinations of two categories predict a response.

@@ -143,10 +143,14 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	}
 
 	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedProse)
+	if slices.ContainsFunc(n.targets, (*heldColumn).isTooSmall) {
+		left = slices.DeleteFunc(left, func(s *suspect) bool { return s.Type == core.ColText })
+	}
+
 	pairs := stats.NewInteractions(n.rows, reviewRows)
 	responses := 0
-	for residuals := range n.residuals(names) {
-		left = slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsAlone(s, residuals) })
+	for residuals, byOthers := range n.residuals(names) {
+		left = slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsAlone(s, residuals, byOthers) })
 		if len(left) == 0 {
 			return nil
 		}
@@ -166,12 +170,18 @@ func (n *noiseTest) isRelatedProse(s *suspect) bool {
 	}
 	for _, target := range n.targets {
 		for _, y := range target.responses() {
-			if n.helpsAlone(s, stats.Residuals(y, nil)) {
+			if s.explained(stats.Residuals(y, nil)) >= s.worth() {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// explained returns the fraction of some residuals that the words of a text predict.
+func (s *suspect) explained(residuals []float64) float64 {
+	fraction, _ := stats.Explained([][]float64{residuals}, s.words, len(s.index))
+	return fraction
 }
 
 // worth returns the fraction of the residuals that a text must explain. The harm grows with its rare words.
@@ -186,12 +196,14 @@ func (s *suspect) worth() float64 {
 	return minUsed * rare / max(all, 1)
 }
 
-func (n *noiseTest) helpsAlone(s *suspect, residuals []float64) bool {
+// helpsAlone reports whether a suspect explains enough of some residuals. Memorizing a text cannot cost more than
+// the fraction that the other columns explain.
+func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
 	if s.Type != core.ColText {
 		return n.column(s.Name).groups.Explains(residuals)
 	}
-	fraction, _ := stats.Explained([][]float64{residuals}, s.words, len(s.index))
-	return fraction >= s.worth() || n.rows < minTestedRows
+	fraction := s.explained(residuals)
+	return fraction >= s.worth() || fraction > max(byOthers, 0)
 }
 
 // helpsTogether reports whether the effect of another column depends on a suspect. It makes about budget tests of
@@ -206,7 +218,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 
 	var partners [][]float64
 	for _, other := range n.suspects {
-		if other != s && other.Type == core.ColText {
+		if other != s && other.Type == core.ColText && len(partners) <= budget {
 			partners = append(partners, pairs.Tokens(other.words, len(other.index)).Indicators()...)
 		}
 	}
@@ -220,6 +232,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups) {
 				return true
 			}
+			budget-- // also if its values are too rare for an indicator
 			partners = append(partners, groups.Indicators()...)
 		}
 	}

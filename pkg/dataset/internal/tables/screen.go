@@ -112,8 +112,9 @@ func (h *heldTable) column(name string) *heldColumn {
 	return nil
 }
 
-// residuals yields what an additive model of the inputs, without some, leaves of each response of the targets.
-func (h *heldTable) residuals(without []string) iter.Seq[[]float64] {
+// residuals yields what an additive model of the inputs, without some, leaves of each response of the targets,
+// and the fraction of its variance that the model explains.
+func (h *heldTable) residuals(without []string) iter.Seq2[[]float64, float64] {
 	var factors []stats.Factor
 	for _, c := range h.inputs {
 		switch {
@@ -125,10 +126,11 @@ func (h *heldTable) residuals(without []string) iter.Seq[[]float64] {
 		}
 	}
 
-	return func(yield func([]float64) bool) {
+	return func(yield func([]float64, float64) bool) {
 		for _, target := range h.targets {
 			for _, y := range target.responses() {
-				if !yield(stats.Residuals(y, factors)) {
+				residuals := stats.Residuals(y, factors)
+				if !yield(residuals, stats.RSquared(y, residuals)) {
 					return
 				}
 			}
@@ -160,6 +162,21 @@ func (c *heldColumn) add(rows *tablefile.Rows, dates string) {
 		v = math.NaN()
 	}
 	c.numbers = append(c.numbers, v)
+}
+
+// isTooSmall reports whether a target has too few rows, or too few in all classes but one, to test words against it.
+func (c *heldColumn) isTooSmall() bool {
+	if c.index == nil {
+		return len(c.numbers) < minTestedRows
+	}
+
+	large := 0
+	for _, rows := range stats.CountTokens([][]int32{c.groups.Of}, c.groups.Groups) {
+		if rows >= minTestedRows/2 {
+			large++
+		}
+	}
+	return large < 2
 }
 
 // responses returns the numbers that stand for a target: itself and, against outliers, its ranks; or 0

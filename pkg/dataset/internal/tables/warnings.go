@@ -100,13 +100,18 @@ var cellError = regexp.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 
 // warnWords warns of words of a column that can hardly be meant.
 func (w *warner) warnWords(col *csvColumn) {
+	kind := "a " + col.Type
+	if col.Type == core.ColID {
+		kind = "an id"
+	}
+
 	folded := map[string]string{}
 	for _, word := range col.Categories {
 		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) { // the job has removed those on purpose
-			w.warn("missing_words", "column %q: %q is a %s of its own; add it to missing_words if it means that there is no value", col.Name, word, col.Type)
+			w.warn("missing_words", "column %q: %q is %s of its own; add it to missing_words if it means that there is no value", col.Name, word, kind)
 		}
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
-			w.warn("columns."+col.Name, "%q is a %s of its own; correct it in the file", wording.Clip(word), col.Type)
+			w.warn("columns."+col.Name, "%q is %s of its own; correct it in the file", wording.Clip(word), kind)
 		}
 		fold := strings.TrimRight(strings.ToLower(strings.Join(strings.Fields(word), " ")), ".")
 		if other, again := folded[fold]; again && col.Type == core.ColCategory {
