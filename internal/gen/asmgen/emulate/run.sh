@@ -33,7 +33,7 @@ apt-get download -qq "$image" 2>/dev/null && dpkg -x "$image"_*.deb kernel
 
 mkdir -p machine disk/boot/grub
 (cd "$here" && CGO_ENABLED=0 go build -o "$work/machine/init" .)
-[ $# -gt 0 ] || set -- ./pkg/tensor 'KernelsAgree|Gemm|Conv|Int8BitsAre|Mixed' ./pkg/nn BitsAre
+[ $# -gt 0 ] || set -- ./pkg/tensor 'KernelsAgree|Gemm|Conv|Int8BitsAre|Mixed|OutlierBits' ./pkg/nn BitsAre
 while [ $# -gt 1 ]; do
 	to=machine/packages/$(basename "$1")
 	mkdir -p "$to"
