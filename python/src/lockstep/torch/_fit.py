@@ -114,7 +114,8 @@ def _start_again(training: Training, tapes: Mapping[str, Tape], misfit: Misfit) 
     remedy = f"draws={training.epochs or training.steps} reads all batches before the first step"
     if any(isinstance(getattr(split, "iterable", split), Iterator) for split in training.splits.values()):  # also within tqdm
         raise InvalidJob(f"{misfit}, and the earlier batches of an iterator could not be kept; {remedy}") from None
-    warn(f"{misfit}, so the training starts again, with epochs that are written ahead; {remedy}")
+    risk = "a loader that cannot rewind its stream loses its batches so far"
+    warn(f"{misfit}, so the training starts again, with epochs that are written ahead; {risk}; {remedy}")
 
 
 def _train(training: Training, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None, tapes: dict[str, Tape] | None) -> Model:
