@@ -49,7 +49,10 @@ func (d *Draft) setSize(s sizer) Size {
 		d.Because("workers.max", "every worker needs a lane")
 	}
 
-	d.Because("global_batch", "for %d training records: %d, or up to %d if that leaves %d steps", s.records, s.Batch, max(s.MaxBatch, s.Batch), s.EnoughSteps)
+	d.Because("global_batch", "for %d training records: %d, or up to %d if that leaves %d steps", s.records, s.Batch, s.MaxBatch, s.EnoughSteps)
+	if s.MaxBatch <= s.Batch {
+		d.Because("global_batch", "for %d training records: usually %d", s.records, s.Batch)
+	}
 	if size.Batch > size.Usual {
 		d.Because("global_batch", "%d, widened for the %d lanes", size.Usual, size.Lanes)
 	}
