@@ -250,7 +250,8 @@ func TestWhatJoinersMayCall(t *testing.T) {
 		files := g.enter("c1", g.given, "w").Security(secure.Config{})
 		for _, method := range g.callAll(g.dialWith(files, "c1"), codes.PermissionDenied) {
 			service, _, _ := strings.Cut(method, "/")
-			if !slices.Contains([]string{"Sessions", "Files", "Tunnels", "Renewal", "grpc.health.v1.Health"}, service) && method != "Storage/Commit" && method != "Storage/MakeRoom" {
+			if !slices.Contains([]string{"Sessions", "Files", "Tunnels", "Renewal", "grpc.health.v1.Health"}, service) &&
+				!slices.Contains([]string{"Storage/Commit", "Storage/MakeRoom", "Feed/Await", "Feed/Read"}, method) {
 				t.Errorf("a worker may call %s", method)
 			}
 		}
