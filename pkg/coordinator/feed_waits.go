@@ -14,7 +14,7 @@ const (
 	notableWait = 0.2
 )
 
-// liveFeed is what only the leader knows about the generation of a fed job.
+// liveFeed holds what only the leader knows about the generation of a fed job.
 type liveFeed struct {
 	step  *int64    // that the ring has asked for last; nil before
 	since time.Time // when the period began; zero before the first batch

@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
-// feedTimeout is how long calls for batches may fail or stand still before the generation ends.
+// feedTimeout limits how long calls for batches may fail or stand still before the generation ends.
 const feedTimeout = time.Minute
 
 // fedData is the training data of a fed job.

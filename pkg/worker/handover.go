@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// maxHandoverSilence is how long a job offers its optimizer's state to a client that does not poll.
+// maxHandoverSilence limits how long a job offers its optimizer's state to a client that does not poll.
 const maxHandoverSilence = 30 * time.Second
 
 // handOver offers the optimizer's state at the end of a job that is not supervised, if its client has asked for that.

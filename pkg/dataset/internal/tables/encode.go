@@ -39,7 +39,7 @@ type RowEncoder struct {
 	masked      bool           // the targets are named, and each is followed by its mask
 	Planes      [][]byte       // of one record, encoded: inputs, targets, weight
 
-	training    bool              // the rows are those of the training set
+	training    bool              // the rows are training rows
 	RowWarnings []core.Warning    // of the current row
 	dateOrders  map[int]string    // of the columns that have had an ambiguous date
 	records     iter.Seq[any]     // of a stream of values, or nil
