@@ -132,6 +132,61 @@ def test_arguments(more: dict[str, Any]) -> None:
     assert_same(ours, theirs)
 
 
+def with_loss(loss: Callable[..., torch.Tensor], folder: str = "ours", **more: Any) -> Any:
+    """loss gets logits, labels, their count and the Trainer's state. Plain SGD shows the scale of its gradient."""
+
+    class Own(transformers.Trainer):
+        def compute_loss(self, model: Any, inputs: Any, num_items_in_batch: Any = None) -> Any:
+            labels = inputs.pop("labels")
+            return loss(model(**inputs).logits, labels, num_items_in_batch, self.state)
+
+    return classifier(folder, Own, optim="sgd", max_grad_norm=0, eval_strategy="no", num_train_epochs=1, warmup_steps=0, **more)
+
+
+LOSSES = {
+    "sum": lambda x, y, *_: F.cross_entropy(x, y, reduction="sum"),
+    "needs the count": lambda x, y, count, _: F.cross_entropy(x, y, torch.tensor([1.0, 3.0]), reduction="sum") / count,
+    "partly counted": lambda x, y, count, _: F.cross_entropy(x, y, reduction="sum") / count + x.square().mean(),
+}
+
+
+@pytest.mark.parametrize("name", LOSSES)
+def test_accumulation_keeps_the_scale_of_a_loss(name: str) -> None:
+    theirs = with_loss(LOSSES[name], "theirs")
+    theirs.train()
+    ours = with_loss(LOSSES[name])
+    lockstep.torch.fit(ours, workers=1)
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+
+    records = 8 if name == "sum" else 1  # a job reports a sum per record
+    assert records * logged(ours, "loss")[3] == pytest.approx(logged(theirs, "loss")[3], rel=1e-4)
+
+
+class OwnLoader(transformers.Trainer):
+    def get_train_dataloader(self) -> Any:
+        return torch.utils.data.DataLoader(self.train_dataset, 1, collate_fn=self.data_collator)
+
+
+def test_a_lane_is_no_larger_than_a_batch_of_the_loader() -> None:
+    theirs = classifier("theirs", OwnLoader, gradient_accumulation_steps=12)
+    theirs.train()
+    ours = classifier("ours", OwnLoader, gradient_accumulation_steps=12)
+    with pytest.warns(UserWarning, match="one mean over an update"):
+        lockstep.torch.fit(ours, workers=1, runs="runs")
+    assert_same(ours, theirs)
+    assert "\nlanes: 12\n" in next(Path("runs").glob("*/job.yaml")).read_text()
+
+
+@pytest.mark.parametrize("more", [{"packing": True, "max_length": 14}, {"padding_free": True, "max_length": None}], ids=str)
+def test_joined_texts_and_a_short_update(more: dict[str, Any]) -> None:
+    more = more | {"per_device_train_batch_size": 3, "gradient_accumulation_steps": 3, "pad_to_multiple_of": 32}
+    theirs = language_model("theirs", **more)
+    theirs.train()
+    ours = language_model(**more)
+    lockstep.torch.fit(ours, workers=1)
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+
+
 class Stream(torch.utils.data.IterableDataset):
     def __init__(self, records: list[Any]) -> None:
         self.records = records
@@ -183,6 +238,13 @@ class Adversarial(transformers.Trainer):
         return super().training_step(*args) + super().training_step(*args)
 
 
+def with_two_views() -> Any:
+    trainer = classifier()
+    collate = trainer.data_collator
+    trainer.data_collator = lambda records: collate(records * 2)
+    return trainer
+
+
 @pytest.mark.parametrize(
     ("create", "message"),
     [
@@ -190,12 +252,24 @@ class Adversarial(transformers.Trainer):
         (lambda: classifier(optim="adafactor"), "Adafactor is not supported"),
         (lambda: classifier(lr_scheduler_type="reduce_lr_on_plateau"), "reads metrics"),
         (lambda: language_model(loss_type="dft"), "loss_type"),
-        (lambda: language_model(packing=True), "packing"),
+        (lambda: with_loss(lambda x, *_: -(x @ x.T).log_softmax(1).diagonal().mean()), "in-batch negatives"),
+        (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "changes with the step"),
+        (with_two_views, "one row for each record"),
     ],
 )
 def test_refusals(create: Callable[[], Any], message: str) -> None:
     with pytest.raises(lockstep.InvalidJob, match=message):
         lockstep.torch.fit(create())
+
+
+def test_a_refusal_leaves_no_noise_in_the_model() -> None:
+    trainer = classifier(optim="adafactor", neftune_noise_alpha=5, data_seed=1, dataloader_drop_last=True, gradient_accumulation_steps=4)
+    trainer.model.norm = torch.nn.BatchNorm1d(8)
+    with pytest.warns(UserWarning, match="(?s)data_seed.*batch norm.*drop_last"), pytest.raises(lockstep.InvalidJob):
+        lockstep.torch.fit(trainer)
+
+    embed, ids = trainer.model.train().get_input_embeddings(), torch.tensor([[2, 3]])
+    assert embed(ids).equal(embed(ids))
 
 
 def test_a_trainer_has_its_own_recipe() -> None:

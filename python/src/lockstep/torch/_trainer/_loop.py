@@ -5,6 +5,7 @@ So the Trainer itself creates its loader, optimizer and scheduler, resumes, eval
 
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from functools import partial
 from typing import Any
 
 from lockstep._errors import InvalidJob
@@ -12,7 +13,7 @@ from lockstep._model import Model
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callback, Epoch, check_callback
-from lockstep.torch._trainer import _review
+from lockstep.torch._trainer import _batches, _review
 from lockstep.torch._trainer._loss import Loss
 
 
@@ -30,17 +31,27 @@ def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, op
     checkpoint = options.pop("resume_from_checkpoint", None)
     if trainer.args.bf16 or trainer.args.fp16:
         options["precision"] = options.get("precision") or "mixed"
+    if not options.get("machines"):  # which chooses the lanes
+        options["overrides"] = {**_batches.lanes(trainer), **(options.get("overrides") or {})}
 
     loop = _Loop(trainer, fit, on_epoch, options)
     with ExitStack() as stack:
         for name in loop.switched_off:
             stack.enter_context(replaced(trainer.args, name, False))
         stack.enter_context(replaced(trainer, "_run_epoch", loop.run))
+        stack.enter_context(replaced(trainer, "get_train_dataloader", partial(_batches.create_loader, trainer, trainer.get_train_dataloader)))
+        stack.callback(_remove_noise, trainer)
         trainer.train(resume_from_checkpoint=checkpoint)
 
     if loop.model is None:
         raise InvalidJob(f"the checkpoint has all {trainer.state.max_steps} steps; raise num_train_epochs or max_steps to train further")
     return loop.model
+
+
+def _remove_noise(trainer: Any) -> None:
+    """After an error the Trainer leaves the hook of NEFTune in the model, and the next training would add a second."""
+    if handle := getattr(trainer, "neftune_hook_handle", None):
+        handle.remove()
 
 
 class _Loop:
@@ -50,15 +61,18 @@ class _Loop:
         self.switched_off = [name for name in _review.SWITCHED_OFF if getattr(trainer.args, name, None)]
         self.model: Model | None = None
 
-    def run(self, *, epoch: int, train_dataloader: Any, num_update_steps_per_epoch: int, start_time: float, **_: Any) -> None:
+    def run(self, *, epoch: int, train_dataloader: Any, num_update_steps_per_epoch: int, start_time: float, **more: Any) -> None:
         """Replace Trainer._run_epoch: train to the end."""
         trainer = self._trainer
         self._per_epoch, self._start_time = num_update_steps_per_epoch, start_time
         self._first_step = trainer.state.global_step
         steps = trainer.state.max_steps - self._first_step
 
-        if lines := list(_review.unhonored(trainer, self._per_epoch, self.switched_off)):
+        if lines := list(_review.unhonored(trainer, train_dataloader, self._per_epoch, self.switched_off)):
             warn("\n  ".join(["the job differs from the Trainer's own loop:", *lines]))
+
+        trainer._load_rng_state(more.get("resume_from_checkpoint"))
+        trainer.current_gradient_accumulation_steps = trainer.args.gradient_accumulation_steps  # a loss may read it
         if hasattr(train_dataloader, "set_epoch"):
             train_dataloader.set_epoch(epoch)
         if steps > 0:
@@ -76,7 +90,7 @@ class _Loop:
             scheduler=trainer.lr_scheduler,
             scheduler_step="batch",
             steps=steps,
-            batch_size=args.train_batch_size * args.gradient_accumulation_steps if args.gradient_accumulation_steps > 1 else None,
+            batch_size=_batches.update_size(trainer, loader),
             clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
             on_epoch=self._after_epoch if waits else None,
             **self._options,

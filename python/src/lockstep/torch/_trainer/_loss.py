@@ -1,60 +1,144 @@
-"""The loss of a Trainer for a whole update, which the Trainer itself adds up from several batches."""
+"""The loss of a Trainer for a whole update, which the Trainer itself adds up from several batches.
 
-from contextlib import nullcontext
+Trial calls show how the loss depends on the number of records, and on the count of labels that the Trainer passes.
+"""
+
+import copy
+import math
+from contextlib import ExitStack, nullcontext, suppress
+from dataclasses import dataclass, replace
 from typing import Any
 
 import torch
 from torch import Tensor
 
+from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._trainer._review import ancestor, overrides
+from lockstep.torch._compare._reference import _WithoutRandomness
+from lockstep.torch._private import tree_map_only
+from lockstep.torch._trainer._review import ancestor, overrides, without_accumulation
+
+_ROUNDING = 2e-5  # of a loss
+_COPIES = 3  # of the records in a trial. Two copies of two records would also double an untrained contrastive loss
+
+
+@dataclass
+class _Formula:
+    """factor * compute_loss(batch, counts * labels). With counts 0 it gets no count, so that a plain mean becomes a fused loss."""
+
+    factor: float = 1
+    counts: int = 0
 
 
 class Loss:
-    """The step of fit. It leaves out the count of labels where it can: a plain mean becomes the job's fused loss."""
+    """The step of fit."""
 
     def __init__(self, trainer: Any) -> None:
         self._trainer = trainer
-        self._factor: float | None = None
+        self._sft = ancestor(trainer, "trl", "SFTTrainer")
+        self._formula: _Formula | None = None
 
     def __call__(self, batch: Any) -> Tensor:
-        if self._factor is None:
-            self._factor = self._find_factor(batch)
+        if self._formula is None:
+            with torch.no_grad(), _WithoutRandomness(0.5):
+                self._formula = self._find_formula(batch)
 
-        loss = self._compute(batch, self._count(batch) if self._trainer.compute_loss_func else None)
-        return loss if self._factor == 1 else loss * self._factor
+        formula = self._formula or _Formula(counts=1)
+        loss = self._compute(batch, formula.counts)
+        return loss if formula.factor == 1 else loss * formula.factor
 
     def _count(self, batch: Any) -> Tensor | None:
         return self._trainer._get_num_items_in_batch([batch], self._trainer.args.device)
 
-    def _compute(self, batch: Any, count: Tensor | None) -> Tensor:
-        """Call compute_loss, without the kernel by which SFTTrainer replaces the model's own loss."""
-        trainer = self._trainer
+    def _compute(self, batch: Any, counts: int, *, original: bool = False) -> Tensor:
+        """Call compute_loss; unless original, without the kernel by which SFTTrainer replaces the model's own loss."""
+        trainer, batch = self._trainer, dict(batch)
+        count = self._count(batch) if counts else None
+        if count is not None and counts > 1:
+            count = count * counts
+
         if overrides(trainer, "_prepare_inputs"):
-            batch = trainer._prepare_inputs(dict(batch))
+            batch = trainer._prepare_inputs(batch)
+        with replaced(self._sft, "compute_loss", _without_kernel) if self._sft and not original else nullcontext():
+            return trainer.compute_loss(trainer.model, batch, num_items_in_batch=count)
 
-        plain, sft = ancestor(trainer, "transformers", "Trainer"), ancestor(trainer, "trl", "SFTTrainer")
-        with replaced(sft, "compute_loss", plain.compute_loss) if sft else nullcontext():
-            return trainer.compute_loss(trainer.model, dict(batch), num_items_in_batch=count)
+    def _trial(self, batch: Any, counts: int, *, original: bool = False, **state: Any) -> float:
+        """Like _compute, with other fields in the Trainer's state. The batch and the Trainer's logs stay as they are."""
+        trainer = self._trainer
+        with ExitStack() as stack:
+            stack.enter_context(torch.random.fork_rng(devices=[]))
+            stack.enter_context(replaced(trainer, "state", replace(trainer.state, log_history=[], **state)))
+            for name in {"_metrics", "_total_train_tokens"}.intersection(vars(trainer)):
+                stack.enter_context(replaced(trainer, name, copy.deepcopy(getattr(trainer, name))))
+            return self._compute(tree_map_only(Tensor, Tensor.clone, dict(batch)), counts, original=original).item()
 
-    def _find_factor(self, batch: Any) -> float:
-        """Return the sum of the accumulated losses, as a multiple of their mean.
+    def _find_formula(self, batch: Any) -> _Formula | None:
+        """Return None if the batch shows nothing, as without labels."""
+        trainer, count = self._trainer, self._count(batch)
+        loss = self._trial(batch, 1, original=True)
+        if not math.isfinite(loss) or count == 0:
+            return None
 
-        A Trainer that passes the count of all labels expects the loss to divide by it. Many classifiers ignore it, so their
-        gradient grows with the accumulation, and is clipped sooner.
-        """
-        trainer, batches = self._trainer, self._trainer.args.gradient_accumulation_steps
+        counts = int(count is not None and self._needs_count(batch, loss))
+        if self._sft and counts and not _same(self._trial(batch, 1), loss):
+            raise InvalidJob("SFTTrainer computes another loss than the model itself; use the Trainer of transformers, with your own compute_loss")
+        self._check_constant(batch, loss)
+
+        batches = trainer.args.gradient_accumulation_steps
         if batches == 1:
-            return 1
+            return _Formula(1, counts)
 
-        count = self._count(batch)
+        # A Trainer that passes the count expects the loss to divide by it. Many classifiers do not, so their gradient grows.
         adds = getattr(trainer, "loss_is_scaled_for_ga", None)
         if adds is None:
-            adds = count is not None or trainer.compute_loss_func is not None
+            adds = (count is not None and trainer.model_accepts_loss_kwargs) or trainer.compute_loss_func is not None
 
-        divides = False
-        if count is not None:
-            with torch.enable_grad():
-                count = count.float().requires_grad_()
-                divides = torch.autograd.grad(self._compute(batch, count), count, allow_unused=True)[0] is not None
-        return (1 if divides else batches) / (1 if adds else batches)
+        total = self._sum_of(batches, batch, loss, counts)
+        return total if adds else replace(total, factor=total.factor / batches)
+
+    def _needs_count(self, batch: Any, loss: float) -> bool:
+        with suppress(TypeError, AttributeError, RuntimeError, AssertionError, ValueError):  # the loss may not expect None
+            return self._trainer.compute_loss_func is not None or not _same(self._trial(batch, 0), loss)
+        return True
+
+    def _check_constant(self, batch: Any, loss: float) -> None:
+        """Refuse a loss that follows the progress of the training."""
+        trainer, state = self._trainer, self._trainer.state
+        if not overrides(trainer, "compute_loss") and trainer.compute_loss_func is None:
+            return
+
+        for step in (state.max_steps // 2, state.max_steps - 1):
+            epoch = min(step, state.num_train_epochs * step / state.max_steps)
+            if step > state.global_step and not _same(self._trial(batch, 1, global_step=step, epoch=epoch), loss):
+                raise InvalidJob("the Trainer's loss changes with the step or the epoch, which a job cannot follow; train each stage with a fixed loss")
+
+    def _sum_of(self, batches: int, batch: Any, loss: float, counts: int) -> _Formula:
+        """Return a formula for the sum of the losses of some batches."""
+        part = loss if self._count(batch) is None else self._trial(batch, batches)
+        if loss and _same(batches * part, loss):  # it divides by the count
+            return _Formula(1, counts)
+
+        copies = self._trial(tree_map_only(Tensor, lambda x: torch.cat([x] * _COPIES) if x.dim() else x, dict(batch)), 1)
+        if _same(copies, loss):
+            warn(
+                f"gradient_accumulation_steps={batches}: the job takes one mean over an update, and the Trainer one for each batch; "
+                "the results differ only for a short last update, and for batches with unequal numbers or weights of labels"
+            )
+            return _Formula(batches, counts if _same(part, loss) else batches)
+        if _same(copies, _COPIES * loss) and _same(part, loss):
+            return _Formula(1, counts)
+
+        raise InvalidJob(
+            "the Trainer's loss is neither a mean nor a sum over the records, as with in-batch negatives, "
+            f"and a job cannot accumulate such a loss; {without_accumulation(self._trainer)}"
+        )
+
+
+def _without_kernel(trainer: Any, model: Any, inputs: Any, *args: Any, **options: Any) -> Any:
+    """Replace SFTTrainer.compute_loss. With a cache, packed texts would attend to each other."""
+    return ancestor(trainer, "transformers", "Trainer").compute_loss(trainer, model, {**inputs, "use_cache": False}, *args, **options)
+
+
+def _same(a: float, b: float) -> bool:
+    return math.isclose(a, b, rel_tol=_ROUNDING, abs_tol=1e-6)

@@ -2,9 +2,11 @@
 
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 from lockstep._errors import InvalidJob
+from lockstep.torch._private import BatchNorm
 
 # Arguments for the speed or the memory of PyTorch's own loop. They are off while fit runs.
 SWITCHED_OFF = ("activation_checkpointing", "gradient_checkpointing", "use_liger_kernel", "auto_find_batch_size")
@@ -28,6 +30,17 @@ def ancestor(trainer: object, package: str, name: str) -> Any:
 def overrides(trainer: Any, method: str) -> bool:
     """Report whether a method is the user's own."""
     return hasattr(trainer, method) and _package(getattr(trainer, method)) not in ("transformers", "trl")
+
+
+def joins_texts(trainer: Any) -> bool:
+    """Report whether TRL's collator puts several texts into a row, and keeps them from attending to each other."""
+    args = trainer.args
+    return bool(ancestor(trainer, "trl", "SFTTrainer") and (args.padding_free or (args.packing and args.packing_strategy != "wrapped")))
+
+
+def without_accumulation(trainer: Any) -> str:
+    """Return the remedy for batches that a job cannot join."""
+    return f"set gradient_accumulation_steps=1, with batches up to {trainer.args.gradient_accumulation_steps} times as large"
 
 
 def _package(x: Any) -> str:
@@ -65,11 +78,15 @@ def _check_trl(trainer: Any) -> None:
         )
     if args.loss_type not in ("nll", "chunked_nll"):
         raise InvalidJob(f'the Trainer\'s loss_type="{args.loss_type}" is not supported; use "nll"')
-    if args.padding_free or (args.packing and args.packing_strategy != "wrapped"):
-        raise InvalidJob("the Trainer's packing and padding_free join several texts in a row; remove them, since workers skip the padding")
+    if getattr(trainer, "aux_loss_enabled", False):
+        raise InvalidJob("the Trainer's load-balancing loss is not supported; set router_aux_loss_coef=0")
+
+    layers = set(getattr(trainer.model.config.get_text_config(), "layer_types", None) or ()) - {"full_attention", "sliding_attention"}
+    if layers and args.packing and joins_texts(trainer):
+        raise InvalidJob(f"a job cannot keep packed texts apart in {min(layers)} layers; remove packing, since workers skip the padding")
 
 
-def unhonored(trainer: Any, per_epoch: int, switched_off: list[str]) -> Iterator[str]:
+def unhonored(trainer: Any, loader: Any, per_epoch: int, switched_off: list[str]) -> Iterator[str]:
     """Yield a line for each argument and callback that has no effect, or another one. The trainer has begun to train."""
     args, state = trainer.args, trainer.state
     for name in _WITHOUT_EFFECT:
@@ -83,6 +100,11 @@ def unhonored(trainer: Any, per_epoch: int, switched_off: list[str]) -> Iterator
     if state.global_step % per_epoch:
         yield "resume_from_checkpoint does not skip the batches that its epoch has had, and later epochs end at other steps"
 
+    if args.data_seed is not None:
+        yield "data_seed has no effect on fixed records, which the job shuffles by seed"
+    if args.gradient_accumulation_steps > 1:
+        yield from _of_accumulation(trainer, loader)
+
     for loss in (trainer.compute_loss, trainer.compute_loss_func):
         if hasattr(loss, "__code__") and {"global_step", "epoch"}.intersection(loss.__code__.co_names):
             yield f"{loss.__name__} reads the step or the epoch, which keep their first values in the job"
@@ -95,6 +117,16 @@ def unhonored(trainer: Any, per_epoch: int, switched_off: list[str]) -> Iterator
 
     if ancestor(trainer, "trl", "SFTTrainer"):
         yield "entropy, mean_token_accuracy and num_tokens are not measured in training"
+
+
+def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
+    """Loss adds what depends on the loss."""
+    batches = trainer.args.gradient_accumulation_steps
+    if any(isinstance(m, BatchNorm) for m in trainer.model.modules()):
+        yield f"batch norm covers the {batches} batches of gradient_accumulation_steps at once, and needs the memory for them"
+    with suppress(TypeError):  # a stream has no length
+        if trainer.args.dataloader_drop_last and len(loader) % batches:
+            yield "dataloader_drop_last also drops the short last update of fixed, shuffled records, so their epochs end a step earlier"
 
 
 def interval(trainer: Any, kind: str) -> int:
