@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
 // Workers use the cores better than the threads of one worker do if operations are small. But each must update all
@@ -41,13 +42,24 @@ func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
 	}
 	cores := machine.Threads()
-	if threads == 0 && (len(spec.Pretrained) > 0 || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)) {
+	if threads == 0 && (isPretrained(spec, root) || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)) {
 		return 1
 	}
 	if j == nil {
 		return divideCores(spec, smallStep(spec.Lanes), cores, threads, func(workers, _ int) bool { return workers <= 2 })
 	}
 	return divideCores(spec, j.Cost(), cores, threads, func(workers, threads int) bool { return workersPay(j, workers, threads, machine.Memory()) })
+}
+
+// isPretrained reports whether a job starts from a published model, or from other weights above maxSizingBytes, such as
+// a converted PyTorch module.
+func isPretrained(spec *job.Spec, root string) bool {
+	if len(spec.Pretrained) > 0 {
+		return true
+	}
+
+	files, err := weights.Files(&spec.Start, root)
+	return err == nil && !sizesWithin(files, maxSizingBytes)
 }
 
 // smallStep stands for the cost of a job whose data were not read.
@@ -76,6 +88,10 @@ func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 // filesWithin reports whether the files of a job exist, and have at most maxBytes together.
 func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int64) bool {
 	files, err := jobfile.LocalFiles(ctx, spec, root)
+	return err == nil && sizesWithin(files, maxBytes)
+}
+
+func sizesWithin(files []string, maxBytes int64) bool {
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err != nil || info.Size() > maxBytes {
@@ -83,7 +99,7 @@ func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int6
 		}
 		maxBytes -= info.Size()
 	}
-	return err == nil
+	return true
 }
 
 // workersPay reports whether every worker has enough to compute, and whether their networks

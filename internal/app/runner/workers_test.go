@@ -71,6 +71,30 @@ func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
 	}
 }
 
+func TestLargeStartWeightsGetOneWorker(t *testing.T) {
+	setCores(t, 2)
+	root := t.TempDir()
+	spec, err := job.Decode("job.yaml", []byte("name: a\ndata: {format: text, train: a.txt}\nstart: {weights: start.safetensors}\n"+
+		"model: [{embedding: 64}, dense]\nloss: cross_entropy\noptimizer: adam\nepochs: 1\nglobal_batch: 64\nlanes: 8\n"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.Create(filepath.Join(root, "start.safetensors"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+
+	for size, want := range map[int64]int{maxSizingBytes: 2, maxSizingBytes + 1: 1} {
+		if err := file.Truncate(size); err != nil {
+			t.Fatal(err)
+		}
+		if got := FastestWorkers(t.Context(), spec, root, 0, nil); got != want {
+			t.Errorf("%d bytes: %d workers, want %d", size, got, want)
+		}
+	}
+}
+
 func TestPredictedWorkersAreThoseOfTrain(t *testing.T) {
 	setCores(t, 8)
 	root := t.TempDir()
