@@ -1,6 +1,8 @@
-"""Trains ResNet-20 on JPEGs of CIFAR-10, with random crops and flips. A fifth of the images is held out.
+"""Trains ResNet-20 on JPEGs of CIFAR-10, with random crops and flips.
 
-    python cifar.py pytorch|float32|mixed FOLDER-OF-CLASSES EPOCHS
+    python cifar.py pytorch|float32|mixed FOLDER EPOCHS
+
+The images are in FOLDER/train/CLASS and FOLDER/test/CLASS.
 """
 
 import json
@@ -8,7 +10,7 @@ import sys
 
 import torch
 from torch import Tensor, nn
-from torch.utils.data import DataLoader, Subset
+from torch.utils.data import DataLoader
 from torchvision import datasets, transforms
 
 
@@ -32,9 +34,8 @@ torch.manual_seed(0)
 
 plain = transforms.Compose([transforms.ToTensor(), transforms.Normalize([0.49, 0.48, 0.45], [0.25, 0.24, 0.26])])
 augmented = transforms.Compose([transforms.RandomCrop(32, padding=4), transforms.RandomHorizontalFlip(), plain])
-images = datasets.ImageFolder(folder, augmented)
-train = DataLoader(Subset(images, [i for i in range(len(images)) if i % 5]), 128, shuffle=True)
-test = DataLoader(Subset(datasets.ImageFolder(folder, plain), range(0, len(images), 5)), 128)
+train = DataLoader(datasets.ImageFolder(f"{folder}/train", augmented), 128, shuffle=True)
+test = DataLoader(datasets.ImageFolder(f"{folder}/test", plain), 128)
 
 widths = [16] * 4 + [32] * 3 + [64] * 3
 blocks = map(Block, widths, widths[1:])

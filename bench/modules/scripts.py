@@ -4,10 +4,11 @@
     python bench/modules/scripts.py report > bench/results/modules.md
 
 Each run takes up to about ten minutes on two cores, and appends a record. Each script says what its DATA are. They need Linux,
-the packages of .ci/torch-requirements.txt, the package in python/ and the command lockstep. Download the models before timing.
+the packages of .ci/torch-requirements.txt and the command lockstep. Download the models before timing.
 
-Memory is the peak of the summed resident sizes of all processes. Disk is the peak size of all that the run writes, with temporary
-files, caches and checkpoints. Both are sampled twice a second. PyTorch measures the quality, on held-out records.
+Memory is the peak of the summed proportional set sizes (PSS) of all processes, so shared pages count once. Disk is the peak size
+of all that the run writes, with temporary files, caches and checkpoints. Both are sampled twice a second. The first step is timed
+from the call of fit to the end of that step. PyTorch measures the quality, on held-out records.
 """
 
 import argparse
@@ -36,25 +37,32 @@ class Script(NamedTuple):
 HERE = Path(__file__).resolve().parent
 MODES = ["pytorch", "float32", "mixed"]
 SCRIPTS = {
-    "cifar": Script("ResNet-20, augmented CIFAR-10", 24, "epochs"),
+    "cifar": Script("ResNet-20, augmented CIFAR-10", 4, "epochs"),
     "distilbert": Script("DistilBERT, `Trainer`, BANKING77", 220, "steps"),
     "smollm": Script("SmolLM2-135M, LoRA, `SFTTrainer`, AG News", 140, "steps"),
 }
 SAMPLE_EVERY = 0.5  # seconds
+FIRST_STEP = "first-step.txt"
 
 
-def resident_bytes(root: int) -> int:
-    """Return the memory of a process and its descendants."""
+def resident_bytes(root: int) -> dict[int, int]:
+    """Return the resident sizes of a process and its descendants, by pid."""
     parents, pages = {}, {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         with suppress(OSError):  # it has ended
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             parents[pid], pages[pid] = int(fields[1]), int(fields[21])
 
-    def total(pid: int) -> int:
-        return pages.get(pid, 0) + sum(total(child) for child, parent in parents.items() if parent == pid)
+    family = [root]
+    for pid in family:
+        family.extend(child for child, parent in parents.items() if parent == pid)
+    return {pid: pages.get(pid, 0) * resource.getpagesize() for pid in family}
 
-    return total(root) * resource.getpagesize()
+
+def proportional_bytes(pid: int) -> int:
+    with suppress(OSError, IndexError):  # it has ended
+        return 1024 * int(re.findall(r"\nPss: *(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())[0])
+    return 0
 
 
 def disk_bytes(folder: str) -> int:
@@ -71,15 +79,19 @@ def environment(folder: str) -> dict[str, str]:
     """Send everything that a run writes to a folder. Downloaded models stay where they are."""
     cache = os.getenv("XDG_CACHE_HOME") or Path.home() / ".cache"
     kept = {name: value for name, value in os.environ.items() if name == "LOCKSTEP_PROGRAM" or not name.startswith(("LOCKSTEP_", "XDG_"))}
+    kept["PYTHONPATH"] = str(HERE.parents[1] / "python/src")
     return {"HF_HOME": f"{cache}/huggingface"} | kept | {"HOME": folder, "TMPDIR": folder, "HF_HUB_DISABLE_TELEMETRY": "1"}
 
 
 def measure(command: list[str], folder: str) -> dict[str, Any]:
     output, start = Path(folder, "output.txt"), time.perf_counter()
-    memory = disk = 0
+    memory = resident = disk = 0
     with output.open("w") as file, subprocess.Popen(command, cwd=folder, env=environment(folder), stdout=file) as process:
         while process.poll() is None:
-            memory = max(memory, resident_bytes(process.pid))
+            sizes = resident_bytes(process.pid)
+            if sum(sizes.values()) > resident:  # reading the PSS stalls a process, so only new peaks get it
+                resident = sum(sizes.values())
+                memory = max(memory, sum(map(proportional_bytes, sizes)))
             disk = max(disk, disk_bytes(folder))
             with suppress(subprocess.TimeoutExpired):
                 process.wait(SAMPLE_EVERY)
@@ -90,12 +102,18 @@ def measure(command: list[str], folder: str) -> dict[str, Any]:
 
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     costs = {"seconds": seconds, "cpu_seconds": usage.ru_utime + usage.ru_stime, "memory": memory, "disk": max(disk, disk_bytes(folder))}
+    if (first_step := Path(folder, FIRST_STEP)).exists():
+        costs["first_step"] = float(first_step.read_text())
     return costs | json.loads(output.read_text().splitlines()[-1])
 
 
 def run(args: argparse.Namespace) -> None:
+    if limits := [name for name in ("OMP_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS") if os.environ.pop(name, None)]:
+        print(f"ignoring {', '.join(limits)}: both sides get all cores; use taskset for fewer", file=sys.stderr)
+
     length = args.length or SCRIPTS[args.script].length
-    command = [sys.executable, str(HERE / f"{args.script}.py"), args.mode, str(args.data.resolve()), str(length)]
+    timer = [] if args.mode == "pytorch" else [str(HERE / "first_step.py"), FIRST_STEP]
+    command = [sys.executable, *timer, str(HERE / f"{args.script}.py"), args.mode, str(args.data.resolve()), str(length)]
     cpu = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text()) or [os.uname().machine]
     machine = f"{cpu[0]}, {len(os.sched_getaffinity(0))} cores, PyTorch {metadata.version('torch')}, {date.today()}"
 
@@ -115,8 +133,9 @@ def median(runs: list[dict[str, Any]], name: str) -> float:
 def cells(runs: list[dict[str, Any]], baseline: list[dict[str, Any]]) -> list[str]:
     seconds = median(runs, "seconds")
     speedup = f"**{median(baseline, 'seconds') / seconds:.2f}**" if baseline else ""
+    first_step = f"{median(runs, 'first_step'):.0f}" if all("first_step" in record for record in runs) else ""
     sizes = [f"{median(runs, name) / 1e9:.2f}" for name in ("memory", "disk")]
-    return [str(len(runs)), f"{seconds:.0f}", speedup, *sizes, f"{median(runs, 'loss'):.3f}", f"{100 * median(runs, 'accuracy'):.1f}"]
+    return [str(len(runs)), f"{seconds:.0f}", speedup, first_step, *sizes, f"{median(runs, 'loss'):.3f}", f"{100 * median(runs, 'accuracy'):.1f}"]
 
 
 def report(args: argparse.Namespace) -> None:
@@ -130,8 +149,8 @@ def report(args: argparse.Namespace) -> None:
     print("# PyTorch scripts with lockstep.torch\n")
     print("; ".join(dict.fromkeys(record["machine"] for record in records)) + ".")
     print("Whole scripts, with imports, checks and evaluation; medians of all runs. [The driver](../modules/scripts.py) has the method.\n")
-    print("| script | mode | runs | time, s | **speedup** | memory, GB | disk, GB | test loss | accuracy, % |")
-    print("|---|---|" + "---:|" * 7)
+    print("| script | mode | runs | time, s | **speedup** | first step, s | memory, GB | disk, GB | test loss | accuracy, % |")
+    print("|---|---|" + "---:|" * 8)
     for title, group in groups.items():
         by_mode = {mode: [record for record in group if record["mode"] == mode] for mode in MODES}
         for mode, runs in by_mode.items():
