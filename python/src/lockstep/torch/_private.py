@@ -2,16 +2,19 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import lru_cache
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch._C import DisableTorchFunction
 from torch._C import _disabled_torch_function_impl as disabled_torch_function
+from torch._C import _is_alias_of as is_alias
 from torch._C import _set_grad_enabled as set_grad_enabled
 from torch._decomp import decomposition_table
 from torch._ops import HigherOrderOperator, OpOverload
 from torch._subclasses import FakeTensor
+from torch.fx import config as fx_config
 from torch.fx.experimental.symbolic_shapes import GuardOnDataDependentSymNode, free_unbacked_symbols
 from torch.nn.modules import transformer
 from torch.nn.modules.batchnorm import _BatchNorm as BatchNorm
@@ -30,6 +33,7 @@ __all__ = [  # the names that are only passed on
     "TorchDispatchMode",
     "disabled_torch_function",
     "free_unbacked_symbols",
+    "is_alias",
     "set_grad_enabled",
     "tree_flatten",
     "tree_leaves",
@@ -47,8 +51,12 @@ def at(value: Any, records: int) -> Any:
     """Return a symbolic number for a batch of some records."""
     if not isinstance(value, Symbolic):
         return value
-    expression = value.node.expr
-    return value.node.pytype(expression.subs(dict.fromkeys(expression.free_symbols, records)))
+    return value.node.pytype(_substituted(value.node.expr, records))
+
+
+@lru_cache(maxsize=1024, typed=True)  # SymPy is slow, and a graph has few distinct sizes
+def _substituted(expression: Any, records: int) -> Any:
+    return expression.subs(dict.fromkeys(expression.free_symbols, records))
 
 
 def is_variable(value: Any) -> bool:
@@ -112,6 +120,17 @@ def without_mask_detection() -> Iterator[None]:
         yield
     finally:
         transformer._detect_is_causal_mask = detect
+
+
+@contextmanager
+def without_stack_traces() -> Iterator[None]:
+    """Keep torch.export from formatting the stack for each node, which takes a fifth of its time."""
+    before = fx_config.do_not_emit_stack_traces
+    fx_config.do_not_emit_stack_traces = True
+    try:
+        yield
+    finally:
+        fx_config.do_not_emit_stack_traces = before
 
 
 def swap_persistent_workers(loader: Any, workers: Any) -> Any:

@@ -27,6 +27,7 @@ from lockstep._errors import InvalidJob
 from lockstep.torch._capture._calls import exportable, on_cpu
 from lockstep.torch._capture._fixed import Remedies, Repeat
 from lockstep.torch._capture._flow import Call, Source
+from lockstep.torch._capture._functional import functionalized
 from lockstep.torch._capture._metrics import Metrics, accumulates, readable, reads_elements
 from lockstep.torch._capture._variables import reachable, without_traces
 from lockstep.torch._capture._wrappers import bypassed
@@ -40,6 +41,7 @@ from lockstep.torch._private import (
     tree_leaves,
     tree_map_only,
     without_mask_detection,
+    without_stack_traces,
 )
 
 Loss = Callable[[Any, Tensor], Tensor]
@@ -234,10 +236,19 @@ def _overwrites(function: Callable[..., Any]) -> bool:
 
 
 def sample_for(step: Step, sample: Callable[[int], list[Tensor]], count: int, sizes: Sequence[int]) -> list[Tensor]:
-    """Return count records, or a whole batch if the step needs that. sizes are those of the batches in training."""
-    with contextlib.suppress(Exception):
-        if step(*(x.clone() for x in sample(count))).isfinite().all():
+    """Return count records, more if their loss is not finite, or a whole batch if the step needs that.
+
+    sizes are those of the batches in training.
+    """
+    try:
+        while not (finite := step(*(x.clone() for x in sample(count))).isfinite().all()) and 2 * count < max(sizes):
+            count *= 2  # as when none of the records has a label
+        if finite:
             return sample(count)
+    except Exception as error:
+        if isinstance(error, InvalidJob):  # more records would not help, and may not fit into memory
+            raise
+
     step(*sample(max(sizes)))  # a mistake gets PyTorch's own error
     try:
         for size in set(sizes) - {max(sizes)}:
@@ -270,9 +281,9 @@ def has_one_size(program: ExportedProgram) -> bool:
 
 def _export(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
     try:
-        with _quiet(), preserve_node_meta(), torch.enable_grad(), without_mask_detection():
+        with _quiet(), preserve_node_meta(), torch.enable_grad(), without_mask_detection(), without_stack_traces():
             program = torch.export.export(step, tuple(batch), dynamic_shapes=(tuple({0: Dim.DYNAMIC} for _ in batch),))
-            return program.run_decompositions({torch.ops.aten.instance_norm.default: _instance_norm})
+            return functionalized(program)
     except (InvalidJob, Repeat):
         raise
     except GuardOnDataDependentSymNode as error:
@@ -294,12 +305,6 @@ def _quiet() -> Iterator[None]:
             yield
     finally:
         logging.disable(level)
-
-
-def _instance_norm(x: Tensor, weight: Tensor | None, bias: Tensor | None, *settings: Any) -> Tensor:
-    """Keep the records apart, which PyTorch's decomposition joins into one."""
-    mean, _, _, _, epsilon, _ = settings
-    return torch.group_norm(x, x.shape[1], weight, bias, epsilon) if mean is None else NotImplemented
 
 
 def origin(node: Node) -> Origin:
