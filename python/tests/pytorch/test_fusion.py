@@ -10,7 +10,7 @@ import torch
 from cluster import run
 from decoders import WORDS, Decoder, angles, halves, layers, saved, texts
 from test_loaders import follows_the_loop
-from torch import Tensor
+from torch import Tensor, nn
 from torch.nn import functional as F
 
 import lockstep.torch
@@ -78,6 +78,32 @@ def test_spellings(name: str) -> None:
 def test_fused_job_follows_pytorch() -> None:
     follows_the_loop(Decoder(), texts(), lambda module, batch: module(**batch))
     assert_fused(Path("job/job.yaml"), kv_heads=2, rope_theta=500)
+
+
+@pytest.mark.parametrize("fused", [True, False])
+def test_onnx_export_computes_the_logits(monkeypatch: pytest.MonkeyPatch, fused: bool) -> None:
+    reference = pytest.importorskip("onnx.reference")
+    monkeypatch.setattr(_job, "continues_old_job", lambda *_: not fused)
+    module, batch = Decoder(), next(iter(texts()))
+    lockstep.torch.fit(module, texts(), optimizer=torch.optim.SGD(module.parameters(), 0.1), epochs=1, workers=1, out="model.safetensors")
+    assert (b"rms_norm" in Path("model.safetensors").read_bytes()) == fused
+
+    run("export", "model.safetensors", "--onnx", "model.onnx")
+    graph = reference.ReferenceEvaluator("model.onnx")
+    inputs = batch | {"length": batch["attention_mask"].sum(1, keepdim=True)}
+    (output,) = graph.run(None, {name: inputs[name].numpy() for name in graph.input_names})
+
+    module.parts.loss = lambda logits, _: logits
+    got, real = torch.from_numpy(output).view(4, -1, WORDS), batch["attention_mask"][:, 1:].bool()
+    torch.testing.assert_close(got[:, : real.shape[1]][real], module(**batch)[:, :-1][real], rtol=1e-4, atol=1e-4)
+
+
+def test_first_features_are_not_the_first_position() -> None:
+    module = nn.Sequential(nn.Linear(3, 8), nn.LayerNorm(8))
+    data, optimizer = [torch.arange(48.0).view(4, 4, 3).sin()], torch.optim.SGD(module.parameters())
+    module.register_forward_hook(lambda _, __, y: y[..., :2].tanh())
+    job = lockstep.torch.save("job", module, data, step=lambda x: module(x).square().mean(), optimizer=optimizer, epochs=1)
+    assert not layers(job, "sequence_pool")
 
 
 def test_lookalikes_stay_composed() -> None:

@@ -234,11 +234,44 @@ def aliased(loss: Tensor) -> Tensor:
     return loss * factors[-1]
 
 
-@pytest.mark.parametrize("change", [skipped, caught, appended, in_place, next_round, next_step, aliased, lambda x: x / x.item()])
+def enclosed(loss: Tensor) -> Tensor:
+    def damped() -> Tensor:
+        return loss / 2 if large else loss
+
+    large = bool(loss > 100)
+    return damped()
+
+
+def renamed(loss: Tensor) -> Tensor:
+    memory = SimpleNamespace(flags={})
+    flags = memory.flags
+    flags["large"] = bool(loss > 100)
+    return loss / 2 if memory.flags["large"] else loss
+
+
+@pytest.mark.parametrize("change", [enclosed, renamed, skipped, caught, appended, in_place, next_round, next_step, aliased, lambda x: x / x.item()])
 def test_a_value_that_reaches_the_loss_is_refused(change: Callable[[Tensor], Tensor]) -> None:
     module = network()
     with pytest.raises(lockstep.InvalidJob, match="the loss differs" if change is aliased else "depend on the data"):
         job(module, lambda batch: change(F.cross_entropy(module(batch[0]), batch[1])))
+
+
+@pytest.mark.parametrize("read", [int, lambda x: x[None].tolist()[0]])
+def test_an_integer_that_reaches_the_loss_unseen_is_refused(read: Callable[[Tensor], int]) -> None:
+    def step(batch: Batch) -> Tensor:
+        counts: dict[str, int] = {}
+        _ = counts.setdefault("labels", read(batch[1].sum()))
+        return module(batch[0]).sum() / counts["labels"]
+
+    module = network()
+    with pytest.raises(lockstep.InvalidJob, match="the loss differs"):
+        job(module, step)
+
+
+def test_grad_scaler() -> None:
+    module, scaler = network(), torch.amp.GradScaler("cpu")
+    assert job(module, lambda batch: scaler.scale(F.cross_entropy(module(batch[0]), batch[1]))) == job(module)
+    assert scaler.scale(torch.ones(())) == 65536
 
 
 def test_changes_that_only_pytorch_reads_are_refused() -> None:

@@ -97,6 +97,7 @@ class _Flow:
         outer = {name for node in nodes if isinstance(node, ast.Global | ast.Nonlocal) for name in node.names}
         assigned = {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
         local = (self._parameters | assigned) - outer
+        self._aliases = [(_name(target), _name(node.value)) for node in nodes if isinstance(node, ast.Assign) for target in node.targets]
 
         self._tainted = shared - local
         self.returned = False
@@ -105,6 +106,8 @@ class _Flow:
             self.returned = self._reads(function.body)
         else:
             self._run(function.body, False)
+        closures = [node for node in nodes[1:] if isinstance(node, _Function) and node.lineno < line and not self._spans(node)]
+        self.returned |= any(not self._tainted.isdisjoint(_free_variables(closure) & local) for closure in closures)
         self.shared = shared | (self._tainted - local)
         """The tainted names that outlast the call."""
 
@@ -166,6 +169,7 @@ class _Flow:
             changed.add(_name(node.target))
         if isinstance(node, ast.Expr):
             changed.update(_changed_by(node.value))
+        changed.update([original for alias, original in self._aliases if original and alias in changed])
 
         self.returned |= "" in changed or not changed.isdisjoint(self._parameters)
         self._tainted.update(changed - {""}, _targets(node))
@@ -185,6 +189,11 @@ def _name(node: ast.AST) -> str:
 
 def _targets(node: ast.AST) -> Iterator[str]:
     return filter(None, (_name(part) for part in ast.walk(node) if isinstance(getattr(part, "ctx", None), ast.Store)))
+
+
+def _free_variables(function: _Function) -> set[str]:
+    nodes = list(ast.walk(function))
+    return set(map(_name, nodes)).difference(_targets(function), (node.arg for node in nodes if isinstance(node, ast.arg)))
 
 
 def _changed_by(call: ast.expr) -> list[str]:

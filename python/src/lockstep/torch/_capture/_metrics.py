@@ -1,7 +1,7 @@
 """Lets a capture pass the metrics and assertions of a step.
 
 They read tensors into Python, but the tensors of a capture have no elements. So each ordinary call of the step records what it
-reads, and the capture gets those values again wherever the source shows that they cannot reach the loss. Floats are
+reads, and the capture gets those values again wherever the source shows that they cannot reach the loss. Numbers are
 skewed, so that one which gets there unseen, through another name of an object, fails the comparison with PyTorch.
 """
 
@@ -83,10 +83,18 @@ class Metrics:
         values = self._values[stack]
         value = values[self._replayed[stack] % len(values)]  # a loop over the records is now longer
         self._replayed[stack] += 1
-        if self._skews and isinstance(value, float):
-            self._has_skewed = True
+        return self._skewed(value) if self._skews else value
+
+    def _skewed(self, value: Any) -> Any:
+        if isinstance(value, list):
+            return list(map(self._skewed, value))
+        if type(value) not in (int, float):
+            return value
+
+        self._has_skewed = True
+        if isinstance(value, float):
             return value * _SKEW
-        return value
+        return int(value * _SKEW) if abs(value) > 1 else value + 1
 
     def stop_skewing(self) -> bool:
         """Report whether a capture may have failed for a skewed value, as in an assertion. The next gets the true ones."""

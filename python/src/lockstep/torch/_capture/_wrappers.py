@@ -1,4 +1,4 @@
-"""Switches off what a script wraps around its computation: DistributedDataParallel, torch.compile and autocast."""
+"""Switches off what a script wraps around its computation: DistributedDataParallel, torch.compile, autocast and GradScaler."""
 
 import warnings
 from collections.abc import Callable, Iterator
@@ -57,6 +57,7 @@ def bypassed(on_autocast: Callable[[], object]) -> Iterator[None]:
             stack.enter_context(torch.autocast("cpu", enabled=False))
         for name, method in {"__init__": create_for_cpu, "__enter__": enter, "__exit__": lambda *_: False}.items():
             stack.enter_context(replaced(torch.autocast, name, method))
+        stack.enter_context(replaced(torch.amp.GradScaler, "scale", lambda _, outputs: outputs))
 
         for kind in _PARALLEL:
             stack.enter_context(replaced(kind, "forward", call_inner))

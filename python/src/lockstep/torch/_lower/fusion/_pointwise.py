@@ -138,7 +138,7 @@ def frozen_padding(layer: Layer) -> Layer | None:
 def first_position(layer: Layer) -> Layer | None:
     """Match x[0] of a normalized sequence. The last block of a transformer then skips the other positions."""
     x = layer.inputs[0].unshaped
-    is_start = layer.shape[0] == 1 and layer.fields["start"] == 0
+    is_start = layer.shape[0] == 1 and layer.fields["start"] == 0 and all(n == 1 for n in layer.shape[: layer.fields["axis"]])
     if x.kind != "layer_norm" or not is_start or x.shape[1:] != (layer.size,):
         return None
     return Layer("sequence_pool", [x], [layer.size], kind="first")
