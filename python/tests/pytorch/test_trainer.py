@@ -162,6 +162,23 @@ def test_accumulation_keeps_the_scale_of_a_loss(name: str) -> None:
     assert records * logged(ours, "loss")[3] == pytest.approx(logged(theirs, "loss")[3], rel=1e-4)
 
 
+def test_one_epoch_of_a_model_whose_count_includes_the_first_labels() -> None:
+    def create(folder: str) -> Any:
+        torch.manual_seed(0)
+        config = transformers.GPT2Config(vocab_size=15, n_embd=8, n_layer=1, n_head=2, attn_pdrop=0.0, embd_pdrop=0.0, resid_pdrop=0.0)
+        model, encode = transformers.GPT2LMHeadModel(config), tokenizer()
+        more = {"optim": "sgd", "max_grad_norm": 0, "num_train_epochs": 1, "eval_strategy": "no"}
+        collate = transformers.DataCollatorForLanguageModeling(encode, mlm=False)
+        return transformers.Trainer(model, transformers.TrainingArguments(folder, **ARGUMENTS | more), collate, list(map(encode, TEXTS)))
+
+    theirs = create("theirs")
+    theirs.train()
+    ours = create("ours")
+    lockstep.torch.fit(ours, workers=1)
+    assert_same(ours, theirs)
+    assert logged(ours, "learning_rate") == logged(theirs, "learning_rate")
+
+
 class OwnLoader(transformers.Trainer):
     def get_train_dataloader(self) -> Any:
         return torch.utils.data.DataLoader(self.train_dataset, 1, collate_fn=self.data_collator)

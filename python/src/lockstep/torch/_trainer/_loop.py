@@ -13,6 +13,7 @@ from lockstep._model import Model
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callback, Epoch, check_callback
+from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._trainer import _batches, _review
 from lockstep.torch._trainer._loss import Loss
 
@@ -69,7 +70,7 @@ class _Loop:
         steps = trainer.state.max_steps - self._first_step
 
         if lines := list(_review.unhonored(trainer, train_dataloader, self._per_epoch, self.switched_off)):
-            warn("\n  ".join(["the job differs from the Trainer's own loop:", *lines]))
+            warn("\n  ".join(["the job differs from the Trainer's own loop:", *lines, "grad_norm and total_flos are not measured"]))
 
         trainer._load_rng_state(more.get("resume_from_checkpoint"))
         trainer.current_gradient_accumulation_steps = trainer.args.gradient_accumulation_steps  # a loss may read it
@@ -82,6 +83,7 @@ class _Loop:
     def _train(self, loader: Any, steps: int) -> None:
         trainer, args = self._trainer, self._trainer.args
         waits = self._on_epoch is not None or steps > self._per_epoch  # a single epoch needs no client
+        schedule = Schedule(trainer.optimizer, trainer.lr_scheduler, "batch", steps=steps)
         self.model = self._fit(
             trainer.model.train(),
             loader,
@@ -96,7 +98,7 @@ class _Loop:
             **self._options,
         )
         if trainer.state.global_step < self._first_step + self.model._steps:
-            self._report(self.model._steps, self.model.metrics, None)
+            self._report(self.model._steps, self.model.metrics, schedule.rates(self.model._steps)[0])
 
     def _after_epoch(self, epoch: Epoch) -> object:
         trainer = self._trainer
@@ -109,7 +111,7 @@ class _Loop:
             trainer.control = trainer.callback_handler.on_epoch_begin(trainer.args, trainer.state, trainer.control)
         return result
 
-    def _report(self, steps: int, metrics: Mapping[str, float], rate: float | None) -> None:
+    def _report(self, steps: int, metrics: Mapping[str, float], rate: float) -> None:
         """Tell the Trainer that an epoch has ended after some steps of the job, and let it do all that has become due."""
         trainer, state = self._trainer, self._trainer.state
         before, state.global_step = state.global_step, self._first_step + steps

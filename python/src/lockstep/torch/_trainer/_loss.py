@@ -44,7 +44,7 @@ class Loss:
             with torch.no_grad(), _WithoutRandomness(0.5):
                 self._formula = self._find_formula(batch)
 
-        formula = self._formula or _Formula(counts=1)
+        formula = self._formula or _Formula(math.nan, 1)  # fit then tries more records
         loss = self._compute(batch, formula.counts)
         return loss if formula.factor == 1 else loss * formula.factor
 
