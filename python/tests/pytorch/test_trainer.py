@@ -219,10 +219,12 @@ def test_stream() -> None:
         return trainer
 
     theirs = create("theirs")
-    theirs.train()
+    want = theirs.train()
     ours = create("ours")
-    lockstep.torch.fit(ours, workers=1)
-    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+    got: Any = lockstep.torch.fit(ours, workers=1)
+    assert_same(ours, theirs)
+    assert (got.global_step, got.training_loss) == pytest.approx(want[:2], rel=1e-4)
+    assert got.metrics.keys() >= want.metrics.keys()
 
 
 def test_random_sampler_and_a_short_update() -> None:

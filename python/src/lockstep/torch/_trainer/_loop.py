@@ -23,7 +23,7 @@ def is_trainer(value: object) -> bool:
 
 
 def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, options: Mapping[str, Any]) -> Model:
-    """Do what trainer.train does. options are for fit, except resume_from_checkpoint."""
+    """Do what trainer.train does. options are for fit, except resume_from_checkpoint. The model also has the fields of a TrainOutput."""
     _review.check(trainer)
     if on_epoch is not None:
         check_callback(on_epoch)
@@ -42,10 +42,13 @@ def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, op
         stack.enter_context(replaced(trainer, "_run_epoch", loop.run))
         stack.enter_context(replaced(trainer, "get_train_dataloader", partial(_batches.create_loader, trainer, trainer.get_train_dataloader)))
         stack.callback(_remove_noise, trainer)
-        trainer.train(resume_from_checkpoint=checkpoint)
+        output = trainer.train(resume_from_checkpoint=checkpoint)
 
     if loop.model is None:
         raise InvalidJob(f"the checkpoint has all {trainer.state.max_steps} steps; raise num_train_epochs or max_steps to train further")
+
+    loop.model.metrics |= output.metrics
+    vars(loop.model).update(global_step=output.global_step, training_loss=output.training_loss)
     return loop.model
 
 
@@ -66,7 +69,8 @@ class _Loop:
         """Replace Trainer._run_epoch: train to the end."""
         trainer = self._trainer
         self._per_epoch, self._start_time = num_update_steps_per_epoch, start_time
-        self._first_step = trainer.state.global_step
+        self._batches_per_epoch, self._is_stream = more["steps_in_epoch"], _review.length(train_dataloader) is None
+        self._first_step, self._passes = trainer.state.global_step, 0
         steps = trainer.state.max_steps - self._first_step
 
         if lines := list(_review.unhonored(trainer, train_dataloader, self._per_epoch, self.switched_off)):
@@ -82,7 +86,7 @@ class _Loop:
 
     def _train(self, loader: Any, steps: int) -> None:
         trainer, args = self._trainer, self._trainer.args
-        waits = self._on_epoch is not None or steps > self._per_epoch  # a single epoch needs no client
+        waits = self._on_epoch is not None or self._is_stream or steps > self._per_epoch  # a single epoch needs no client
         schedule = Schedule(trainer.optimizer, trainer.lr_scheduler, "batch", steps=steps)
         self.model = self._fit(
             trainer.model.train(),
@@ -111,11 +115,18 @@ class _Loop:
             trainer.control = trainer.callback_handler.on_epoch_begin(trainer.args, trainer.state, trainer.control)
         return result
 
+    def _epochs(self, last_steps: int) -> float:
+        """Count the epochs as the Trainer does. last_steps are those of the present pass."""
+        trainer = self._trainer
+        whole, steps = (self._passes, last_steps) if self._is_stream else divmod(trainer.state.global_step, self._per_epoch)
+        return whole + steps * trainer.args.gradient_accumulation_steps / self._batches_per_epoch
+
     def _report(self, steps: int, metrics: Mapping[str, float], rate: float) -> None:
         """Tell the Trainer that an epoch has ended after some steps of the job, and let it do all that has become due."""
         trainer, state = self._trainer, self._trainer.state
         before, state.global_step = state.global_step, self._first_step + steps
-        state.epoch = state.global_step // self._per_epoch + state.global_step % self._per_epoch / self._per_epoch
+        state.epoch = self._epochs(state.global_step - before)
+        self._passes += 1
         trainer._tr_loss += metrics.get("train_loss", float("nan")) * (state.global_step - before)
 
         def due(kind: str) -> bool:

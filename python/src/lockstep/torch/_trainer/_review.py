@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Any
 
 from lockstep._errors import InvalidJob
@@ -89,14 +88,15 @@ def _check_trl(trainer: Any) -> None:
 def unhonored(trainer: Any, loader: Any, per_epoch: int, switched_off: list[str]) -> Iterator[str]:
     """Yield a line for each argument and callback that has no effect, or another one. The trainer has begun to train."""
     args, state = trainer.args, trainer.state
-    for name in _WITHOUT_EFFECT:
-        if name in switched_off or getattr(args, name, None) not in (None, False, "no"):
-            yield f"{name} has no effect on the job"
+    if names := [name for name in _WITHOUT_EFFECT if name in switched_off or getattr(args, name, None) not in (None, False, "no")]:
+        yield f"setting {' or '.join(names)} has no effect on the job"
 
     for kind in ("logging", "eval", "save"):
         every = interval(trainer, kind)
         if every and every % per_epoch and every < state.max_steps:
             yield f"{kind}_steps={every} waits for the end of the epoch, which has {per_epoch} steps"
+    if length(loader) is None:
+        yield "the dataset has no length, so unless a pass is short, all steps are one epoch for logging, evaluation and saving"
     if state.global_step % per_epoch:
         yield "resume_from_checkpoint does not skip the batches that its epoch has had, and later epochs end at other steps"
 
@@ -124,9 +124,16 @@ def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
     batches = trainer.args.gradient_accumulation_steps
     if any(isinstance(m, BatchNorm) for m in trainer.model.modules()):
         yield f"batch norm covers the {batches} batches of gradient_accumulation_steps at once, and needs the memory for them"
-    with suppress(TypeError):  # a stream has no length
-        if trainer.args.dataloader_drop_last and len(loader) % batches:
-            yield "dataloader_drop_last also drops the short last update of fixed, shuffled records, so their epochs end a step earlier"
+    if trainer.args.dataloader_drop_last and (length(loader) or 0) % batches:
+        yield "dataloader_drop_last also drops the short last update of fixed, shuffled records, so their epochs end a step earlier"
+
+
+def length(loader: Any) -> int | None:
+    """Return the batches of an epoch, or None for a stream."""
+    try:
+        return len(loader)
+    except TypeError:
+        return None
 
 
 def interval(trainer: Any, kind: str) -> int:
