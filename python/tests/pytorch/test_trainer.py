@@ -99,6 +99,22 @@ def test_each_continues_the_checkpoints_of_the_other(create: Callable[..., Any])
     assert_same(resumed, theirs)
 
 
+def test_an_interrupted_call_names_the_evaluations_that_it_lacks() -> None:
+    def interrupt(epoch: lockstep.torch.Epoch) -> None:
+        if epoch.number == 2:
+            raise KeyboardInterrupt
+
+    theirs = classifier("theirs")
+    theirs.train()
+
+    ours = classifier()
+    with pytest.raises(KeyboardInterrupt):
+        lockstep.torch.fit(ours, on_epoch=interrupt, workers=1, checkpoint_dir="checkpoints")
+    with pytest.warns(UserWarning, match="lack the evaluations before step 6"):
+        lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+
+
 class Weighted(transformers.Trainer):
     def compute_loss(self, model: Any, inputs: Any, return_outputs: bool = False, **_: Any) -> Any:
         labels = inputs.pop("labels")

@@ -127,6 +127,12 @@ class _Loop:
         before, state.global_step = state.global_step, self._first_step + steps
         state.epoch = self._epochs(state.global_step - before)
         self._passes += 1
+        if state.global_step - before > self._per_epoch and trainer.args.eval_strategy != "no":
+            warn(
+                f"the job continues an earlier call, so the log, early stopping and the best model lack the evaluations before step {state.global_step}; "
+                "resume_from_checkpoint=True keeps them"
+            )
+
         trainer._tr_loss += metrics.get("train_loss", float("nan")) * (state.global_step - before)
 
         def due(kind: str) -> bool:
