@@ -57,13 +57,11 @@ func (s *Store) lacking(missing []File) (n int64) {
 }
 
 func (s *Store) makeRoomLocked(files []File) error {
-	keep := s.keep()
 	var need int64
 	for _, f := range files {
 		if f.Size > s.limit {
 			return s.full(f.Size, 0)
 		}
-		keep[f.SHA256] = true
 		delete(s.reserved, f.SHA256) // need counts it
 		if !s.HasFile(f) {
 			need += f.Size - min(s.arrived(f), f.Size)
@@ -72,7 +70,22 @@ func (s *Store) makeRoomLocked(files []File) error {
 			return s.full(need, 0)
 		}
 	}
+	if s.fitsLocked(need) {
+		return nil
+	}
+
+	keep := s.keep()
+	for _, f := range files {
+		keep[f.SHA256] = true
+	}
 	return s.evictLocked(need, keep)
+}
+
+// fitsLocked reports whether need more bytes fit without eviction. Unlike keep, it reads no lists.
+func (s *Store) fitsLocked(need int64) bool {
+	parts, err := s.partsLocked()
+	used, _, pending := s.usageLocked(parts, nil)
+	return err == nil && need <= s.unused(used, pending)
 }
 
 // maxReserve bounds the twentieth of a disk that a store leaves free for others, such as the Raft log.
@@ -173,10 +186,15 @@ func (s *Store) Room() int64 {
 	defer s.mu.Unlock()
 	parts, _ := s.partsLocked() // without the files that cannot be read
 	used, spare, pending := s.usageLocked(parts, s.keep())
+	return spare + s.unused(used, pending)
+}
+
+// unused returns how many more bytes fit into the limit and onto the disk, given the results of usageLocked.
+func (s *Store) unused(used, pending int64) int64 {
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
-		return spare + min(s.limit-used, free-pending-min(total/20, maxReserve))
+		return min(s.limit-used, free-pending-min(total/20, maxReserve))
 	}
-	return spare + s.limit - used
+	return s.limit - used
 }
 
 // reserveLocked creates the parts of missing files, to which write adds, and reserves their full size.

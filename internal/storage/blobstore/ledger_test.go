@@ -44,3 +44,32 @@ func TestLedger(t *testing.T) {
 	err = s.Unpin(model.SHA256)
 	expect("unpinning", 0, limit)
 }
+
+func TestUnpinDeletesAnIncompleteFile(t *testing.T) {
+	s := newStore(t, 0)
+	f, _ := output(t, 1)
+	if err := s.Pin(f); err != nil {
+		t.Fatal(err)
+	}
+	if s.Put(t.Context(), f, strings.NewReader(strings.Repeat("x", int(f.Size-1)))) == nil {
+		t.Fatal("a short file was accepted")
+	}
+
+	if err := s.Unpin(f.SHA256); err != nil || !gone(s.path("parts", f.SHA256)) {
+		t.Errorf("%d bytes are left: %v", s.Used(), err)
+	}
+}
+
+// The lists of datasets may have millions of entries, and a fed job stores many files in a second.
+func TestFileThatFitsReadsNoLists(t *testing.T) {
+	s := newStore(t, 0)
+	s.inUse = func() []string {
+		t.Error("the store reads the lists that are in use")
+		return nil
+	}
+
+	f := File{fmt.Sprintf("%x", sha256.Sum256([]byte("x"))), 1}
+	if err := s.Put(t.Context(), f, strings.NewReader("x")); err != nil || !s.HasFile(f) {
+		t.Errorf("the file has not arrived: %v", err)
+	}
+}

@@ -46,12 +46,29 @@ func (s *Store) Keeps(f File) bool {
 	return s.pins[f.SHA256] && s.sizes[f.SHA256] == f.Size
 }
 
-// Unpin deletes a pinned file, unless an upload in use has the same content.
-func (s *Store) Unpin(hash string) error {
+// Unpin deletes pinned files, unless an upload in use has the same content, and the parts that broken transfers
+// have left of them. Each call reads all lists in use.
+func (s *Store) Unpin(hashes ...string) (err error) {
+	if len(hashes) == 0 {
+		return nil
+	}
+
+	var files []File
 	s.mu.Lock()
-	s.unpin(hash)
+	for _, hash := range hashes {
+		s.unpin(hash)
+		files = append(files, File{SHA256: hash})
+		if s.reserved[hash] == 0 {
+			err = errors.Join(err, s.deleteLocked("parts", hash))
+		}
+	}
 	s.mu.Unlock()
-	return errors.Join(s.remove([]File{{SHA256: hash}}), os.Remove(s.path("pins", hash)))
+
+	err = errors.Join(err, s.remove(files))
+	for _, hash := range hashes {
+		err = errors.Join(err, os.Remove(s.path("pins", hash)))
+	}
+	return err
 }
 
 func (s *Store) readPins() error {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"time"
@@ -229,11 +228,8 @@ func sendFile(file io.Reader, f File, p *pb.FilePart, link *slowlink.Meter, send
 	}
 	for offset := max(p.GetHave(), 0); ; {
 		data := make([]byte, min(link.Chunk(), max(f.Size-offset, 0))) // gRPC may use it after Send
-		if _, err := io.ReadFull(file, data); err != nil {
-			if err == io.EOF {
-				err = io.ErrUnexpectedEOF
-			}
-			return fmt.Errorf("after %d of %d bytes: %w", offset, f.Size, err)
+		if err := readChunk(file, f, offset, data); err != nil {
+			return err
 		}
 		if err := send(&pb.FileChunk{Sha256: p.GetSha256(), Size: f.Size, Offset: offset, Data: data}); err != nil {
 			return err

@@ -5,10 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -108,6 +108,32 @@ func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
 	}
 	s.restart(f) // a damaged copy may have left bytes
 	defer s.sums.received(f)
-	err := sendFile(r, f, f.Part(), slowlink.NewMeter(), func(c *pb.FileChunk) error { return s.write(ctx, f, c.GetOffset(), c.GetData()) })
-	return errors.Join(err, s.syncNames())
+	defer s.release([]File{f})
+	return errors.Join(s.writeAll(ctx, f, r), s.syncNames())
+}
+
+// writeAll writes a file that the store expects, through one buffer.
+func (s *Store) writeAll(ctx context.Context, f File, r io.Reader) error {
+	buffer := make([]byte, min(f.Size, chunkBytes))
+	for offset := int64(0); ; offset += chunkBytes {
+		data := buffer[:min(f.Size-offset, chunkBytes)]
+		if err := readChunk(r, f, offset, data); err != nil {
+			return err
+		}
+		if err := s.write(ctx, f, offset, data); err != nil || offset+chunkBytes >= f.Size {
+			return err
+		}
+	}
+}
+
+// readChunk fills data with the next bytes of a file, of which r has given offset bytes.
+func readChunk(r io.Reader, f File, offset int64, data []byte) error {
+	_, err := io.ReadFull(r, data)
+	if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		return fmt.Errorf("after %d of %d bytes: %w", offset, f.Size, err)
+	}
+	return nil
 }
