@@ -159,6 +159,7 @@ func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blob
 		last := before[b]
 		switch {
 		case has(blobstore.File(b)):
+		case of != nil && o.dropped(id, b): // while the earlier files were copied
 		case !last.due():
 			retries[b] = last
 		default:
@@ -178,6 +179,12 @@ func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blob
 		}
 	}
 	return retries
+}
+
+// dropped reports whether a job no longer needs a file.
+func (o *outputs) dropped(job string, b cluster.Blob) bool {
+	j, err := o.job(job)
+	return err != nil || !slices.Contains(j.Blobs(), b)
 }
 
 // copy fetches a file that a job refers to, or a text if j is nil. The leader records it if no coordinator has the job's file.
@@ -222,7 +229,10 @@ func (o *outputs) collect() {
 	}
 	for l, files := range o.leases {
 		j, err := o.job(strings.TrimPrefix(l.job, batchLease))
-		if time.Since(files.since) > leaseTime || err == nil && (refersTo(j, files.parts) || j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash) {
+		switch {
+		case err == nil && refersTo(j, files.parts): // perhaps only since jobs was read, so the lease counts once more
+			delete(o.leases, l)
+		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash:
 			delete(o.leases, l)
 			continue
 		}
@@ -232,12 +242,9 @@ func (o *outputs) collect() {
 		}
 	}
 	o.copies.forget(func(key string) bool { return !blobstore.IsID(key) && !needed[key] })
-	for _, hash := range o.Blobs.Pinned() {
-		if needed[hash] {
-			continue
-		}
-		if err := o.Blobs.Unpin(hash); err != nil {
-			o.log.Warn("cannot delete a checkpoint or model", zap.String("sha256", hash), zap.Error(err))
-		}
+
+	unneeded := slices.DeleteFunc(o.Blobs.Pinned(), func(hash string) bool { return needed[hash] })
+	if err := o.Blobs.Unpin(unneeded...); err != nil {
+		o.log.Warn("cannot delete a checkpoint or model", zap.Error(err))
 	}
 }
