@@ -13,6 +13,7 @@ import (
 //
 // The client appends until the window is full. Once half of it is used, the ring saves a checkpoint, whatever its
 // interval. A ring that has reached Next in a full window has used all of it, so the two never wait for each other.
+// If no checkpoint becomes durable, the leader discards the used batches after a deadline, so that the job goes on.
 //
 // The ring decides where the window begins: if it needs a step outside, SeekFeed moves the window there, and the
 // client follows. That one rule covers the start, a resumed job, a rollback, a restored backup and lost files.
@@ -55,6 +56,14 @@ func (f Feed) Shard(step int64) *FeedShard {
 // Reaches reports whether the window has the batch of a step, or gets it next.
 func (f Feed) Reaches(step int64) bool { return f.Open && (step == f.Next || f.Shard(step) != nil) }
 
+// First returns the first step of the window.
+func (f Feed) First() int64 {
+	if len(f.Shards) > 0 {
+		return f.Shards[0].First
+	}
+	return f.Next
+}
+
 func (f Feed) blobs() (all []Blob) {
 	for _, s := range f.Shards {
 		all = append(all, s.Blob)
@@ -96,17 +105,14 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 	if step < 0 {
 		step = j.globalStep(j.Reached)
 	}
-	first := f.Next
-	if len(f.Shards) > 0 {
-		first = f.Shards[0].First
-	}
-	step = min(max(step, first), f.Next) // a checkpoint may be newer than the step that is known
+	step = min(max(step, f.First()), f.Next) // a checkpoint may be newer than the step that is known
 
+	room += f.bytes()
 	window := minFeedWindow
 	if k := j.stored(); k != nil {
-		window = max(window, feedPerCheckpoint*k.Bytes)
+		window = max(window, min(feedPerCheckpoint*k.Bytes, (room-k.Bytes)/2)) // the next checkpoint must fit too
 	}
-	window = max(min(window, (room+f.bytes())/4), 1)
+	window = max(min(window, room/4), 1)
 	ahead := min(max(j.StepsPerEpoch, minFeedAhead), maxFeedAhead)
 
 	p := FeedPlan{SendUntil: f.Next, TrainUntil: min(f.Next, step+ahead/2)}
@@ -137,6 +143,8 @@ type SeekFeed struct {
 	Step       int64  `json:"step"`
 	// Last is as in Feed.
 	Last string `json:"last,omitempty"`
+	// Discard drops the shards before Step, although no durable checkpoint has passed them.
+	Discard bool `json:"discard,omitempty"`
 }
 
 func (*SeekFeed) kind() string { return "seek_feed" }
@@ -155,6 +163,11 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 		if !j.Feed.Reaches(o.Step) {
 			j.Feed = Feed{Open: true, Next: o.Step, Last: o.Last}
 			j.log(c.At, c.Node, "asks its client for the batches from step %d on", o.Step+1)
+		}
+		if o.Discard {
+			j.Feed.dropBefore(o.Step)
+			j.append(Event{At: c.At, Node: c.Node, Routine: true,
+				Message: fmt.Sprintf("deletes the batches up to step %d without a durable checkpoint; if its workers are lost, the loader must repeat them", o.Step)})
 		}
 		return nil
 	})

@@ -74,3 +74,17 @@ func TestCheckpointDoesNotLetTheClientRunAhead(t *testing.T) {
 		t.Errorf("%+v, want one epoch after the checkpoint", p)
 	}
 }
+
+func TestFeedWindowLeavesRoomForTheNextCheckpoint(t *testing.T) {
+	const store, checkpoint, shard = 100 << 30, 45 << 30, 64 << 20
+	s, id := fedJob(t)
+	must(t, s, &Stored{Job: id, Key: s.jobs[id].Key, Blob: Blob{"checkpoint", checkpoint}, Cursor: &Cursor{}})
+
+	room := int64(store - checkpoint)
+	for ; !s.jobs[id].PlanFeed(0, room).Full; room -= shard {
+		must(t, s, appendOf(id, s.jobs[id].Feed.Next, 1, shard))
+	}
+	if room < checkpoint {
+		t.Errorf("a full window leaves %d GiB", room>>30)
+	}
+}

@@ -29,19 +29,11 @@ type feed struct {
 
 // ofOwner returns a fed job of the caller.
 func (s *feed) ofOwner(ctx context.Context, id string) (*leader, *cluster.Job, error) {
-	l, err := s.jobs.leader()
-	if err == nil {
-		err = s.jobs.checkOwner(ctx, id)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-
-	j, err := l.c.fsm.job(id)
+	l, j, err := s.jobs.owned(ctx, id)
 	if err == nil && !j.Fed {
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s takes no batches: its job file lacks the field feed", j.ID)
 	}
-	return l, j, l.c.toStatus(err)
+	return l, j, err
 }
 
 // ofWorker returns a job that the caller trains. It is called in every step, so it asks no quorum.
@@ -149,20 +141,22 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 	if err != nil {
 		return nil, err
 	}
-	if !j.Feed.Reaches(r.Step) {
-		if _, err := l.c.propose(&cluster.SeekFeed{Job: j.ID, Generation: r.Generation, Step: r.Step, Last: r.LastSha256}); err != nil {
-			return nil, l.c.toStatus(err)
-		}
-	}
 	if r.Generation != j.Generation {
 		return nil, l.c.toStatus(cluster.ErrStale)
+	}
+
+	wasFull := l.planFeed(j).Full
+	discard := wasFull && r.Step == j.Feed.Next && l.checkpointOverdue(j)
+	if discard || !j.Feed.Reaches(r.Step) {
+		if _, err := l.c.propose(&cluster.SeekFeed{Job: j.ID, Generation: r.Generation, Step: r.Step, Last: r.LastSha256, Discard: discard}); err != nil {
+			return nil, l.c.toStatus(err)
+		}
 	}
 
 	l.withLive(j, func(p *live) { p.feed.step = &r.Step })
 	l.c.fsm.changed.fire() // the client may send more now
 
 	began := time.Now()
-	wasFull := l.planFeed(j).Full
 	j, plan := l.awaitFeed(ctx, j, func(_ *cluster.Job, plan cluster.FeedPlan) bool {
 		return plan.TrainUntil > r.Step || plan.Checkpoint && !r.Saving
 	})

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -24,6 +25,11 @@ func testOnlyTheOwnerFeeds(t *testing.T) {
 	id, err := c.propose(op)
 	if err != nil {
 		t.Fatal(err)
+	}
+
+	outsider := peer.NewContext(g.ctx(), &peer.Peer{AuthInfo: caller{secure.Worker, "w9"}})
+	if _, _, err := (&feed{jobs: &jobs{c: c}}).ofWorker(outsider, id); status.Code(err) != codes.FailedPrecondition {
+		t.Errorf("a worker that does not train the job: %v", err)
 	}
 
 	const denied = codes.PermissionDenied

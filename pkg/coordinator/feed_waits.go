@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -12,6 +13,8 @@ const (
 	feedPeriod = 5 * time.Second
 	// notableWait is the fraction of the time from which users are told of them.
 	notableWait = 0.2
+	// checkpointPatience is how long a ring waits for a durable checkpoint, besides the time that its size needs.
+	checkpointPatience = 2 * time.Minute
 )
 
 // liveFeed holds what only the leader knows about the generation of a fed job.
@@ -20,6 +23,9 @@ type liveFeed struct {
 	since time.Time // when the period began; zero before the first batch
 	spent feedTimes // since then
 	limit string    // of the last period
+
+	blocked time.Time // when the ring began to wait for a durable checkpoint; zero before the first time
+	first   int64     // that wait is over once the window begins after this step
 }
 
 // feedTimes sums how long a ring has waited for each cause, and how long its client has uploaded.
@@ -64,6 +70,23 @@ func (l *leader) ringStep(j *cluster.Job) int64 {
 		return *p.feed.step
 	}
 	return -1
+}
+
+// checkpointOverdue reports whether a ring that has used up its full window should discard it. After the deadline it
+// discards each further window at once, until a checkpoint frees one.
+func (l *leader) checkpointOverdue(j *cluster.Job) (overdue bool) {
+	l.withLive(j, func(p *live) {
+		f := &p.feed
+		if f.blocked.IsZero() || j.Feed.First() > f.first {
+			f.blocked, f.first = time.Now(), j.Feed.First()
+		}
+
+		overdue = time.Since(f.blocked) > checkpointPatience+blobstore.ReadTime(int64(j.Cost.StateBytes))
+		if overdue {
+			f.first = j.Feed.Next
+		}
+	})
+	return overdue
 }
 
 // countFeedWait records that a ring has waited for a batch since began, and before that for some reads.

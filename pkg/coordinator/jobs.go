@@ -47,6 +47,20 @@ func (s *jobs) leader() (*leader, error) {
 	return l, nil
 }
 
+// owned returns the leader, and a job that the caller may change.
+func (s *jobs) owned(ctx context.Context, id string) (*leader, *cluster.Job, error) {
+	l, err := s.leader()
+	if err == nil {
+		err = s.checkOwner(ctx, id)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	j, err := s.c.fsm.job(id)
+	return l, j, s.c.toStatus(err)
+}
+
 // job returns a job as users see it now, but without a job file that is in the file store.
 func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 	j, err := l.c.fsm.job(id)

@@ -35,22 +35,11 @@ type supervision struct {
 
 // job returns a supervised job of the caller.
 func (s *supervision) job(ctx context.Context, id string) (*leader, *cluster.Job, error) {
-	l, err := s.jobs.leader()
-	if err == nil {
-		err = s.jobs.checkOwner(ctx, id)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-
-	j, err := l.c.fsm.job(id)
-	switch {
-	case err != nil:
-		return nil, nil, l.c.toStatus(err)
-	case !j.Supervised && !j.WithOptimizer:
+	l, j, err := s.jobs.owned(ctx, id)
+	if err == nil && !j.Supervised && !j.WithOptimizer {
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
 	}
-	return l, j, nil
+	return l, j, err
 }
 
 // firstRank returns the connection to rank 0 of a job, or nil if there is none now.

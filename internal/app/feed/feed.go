@@ -32,7 +32,7 @@ const (
 	queueBytes = 4 * shardBytes
 	// pollEvery is the time between two polls while the loader sends nothing, and between two failed uploads.
 	pollEvery = time.Second
-	// maxFailures is the number of uploads in a row that the cluster may refuse.
+	// maxFailures is the number of uploads in a row that may fail although the leader answers polls.
 	maxFailures = 30
 )
 
@@ -147,7 +147,6 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 		switch err := c.AppendFeed(ctx, id, wanted.Next, shard); {
 		case err == nil:
 			failures = 0
-		case errors.Is(err, client.ErrUnreachable):
 		case failures == maxFailures:
 			return err
 		default: // a store may be full for a moment

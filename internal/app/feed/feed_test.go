@@ -2,15 +2,20 @@ package feed
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
+	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -46,6 +51,31 @@ func TestLoaderFollowsTheJob(t *testing.T) {
 			t.Fatalf("at step %d, %d are queued: %v %s\n%s", c.next, len(f.queue), f.err, &warnings, diff)
 		}
 	}
+}
+
+// withoutQuorum is a leader that answers, but cannot replicate shards.
+type withoutQuorum struct{}
+
+func (withoutQuorum) PollFeed(context.Context, string) (*pb.PollFeedResponse, error) {
+	return &pb.PollFeedResponse{Until: 1}, nil
+}
+
+func (withoutQuorum) AppendFeed(context.Context, string, int64, []batchfile.Batch) error {
+	time.Sleep(10 * time.Second)
+	return client.ErrUnreachable
+}
+
+func TestUploadsThatKeepFailingAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+
+		var f *Feeder
+		f = New(func(Request) { f.Put(0, fedjob.Batch(0)) }, io.Discard)
+		if err := f.Run(ctx, withoutQuorum{}, "fed", &job.Spec{Steps: 20, FeedSteps: 10, GlobalBatch: 10}); !errors.Is(err, client.ErrUnreachable) {
+			t.Errorf("got %v, want the error of the uploads", err)
+		}
+	})
 }
 
 func TestBadFrames(t *testing.T) {

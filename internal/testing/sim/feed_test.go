@@ -147,6 +147,20 @@ func TestFullFeedWindow(t *testing.T) {
 	}
 }
 
+// A checkpoint is larger than the store, which has room for the model and for some of the batches.
+func TestFedJobWithoutDurableCheckpoints(t *testing.T) {
+	settings := []string{"model=[{dense: 256}, {work: 0.05}, {dense: 3}]"}
+	want := simulateFed(t, site{coordinators: 1, workers: 1}, settings, func(*fedRun) {})
+	got := simulateFed(t, site{coordinators: 1, workers: 1, store: 200 << 10}, settings, func(r *fedRun) {
+		r.says("a checkpoint to make room")
+		time.Sleep(2 * time.Minute)
+		r.expectSeeks(1)
+	})
+	if got != want {
+		t.Errorf("hash %s, want %s", got, want)
+	}
+}
+
 func TestFedJobThroughFaults(t *testing.T) {
 	tier.From(t, tier.CI)
 	want := calmFeed(t)
@@ -185,6 +199,12 @@ func TestFedJobThroughFaults(t *testing.T) {
 			r.says("not connected, to send the batch")
 			r.yieldsTo(r.submitRival(-1))
 			r.loseLeader()
+			r.says("suspended, waiting for its client")
+			r.startLoader()
+		},
+		"client that stays away": func(r *fedRun) {
+			r.killProgram()
+			time.Sleep(11 * time.Minute)
 			r.says("suspended, waiting for its client")
 			r.startLoader()
 		},
