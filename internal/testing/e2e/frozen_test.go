@@ -73,6 +73,22 @@ func TestFrozenDemoKeepsItsHash(t *testing.T) {
 	}
 }
 
+// Release 0.8 gave these hashes for the batches of package fedjob, which have all sizes.
+func TestFrozenFedJobKeepsItsHashes(t *testing.T) {
+	want := fedResult{
+		Weights: "e2c8e2fecf89f374a81c692c6bf52e13b735953b8b3b75dde5f4b3aa1987072c",
+		Batches: "c0cd951bed7ec25427fcad0f136f3956fca3709bc87377be58eb456c1ce9f118",
+	}
+
+	file := writeFedJob(t, t.TempDir())
+	noError(t, os.WriteFile(file, []byte(readFile(t, "testdata/frozen/fed.yaml")), 0o644))
+	for _, workers := range []string{"1", "3"} {
+		if got := startLoader(t, file, "train", "--workers", workers, "--runs", "none").finish(); got != want {
+			t.Errorf("on %s workers: %+v, want %+v; see Editions in CONTRIBUTING.md", workers, got, want)
+		}
+	}
+}
+
 // Package tasks has the same test for the tasks.
 func TestFrozenJobsUseEveryKind(t *testing.T) {
 	used := usedKinds{}

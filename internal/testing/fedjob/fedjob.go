@@ -1,5 +1,5 @@
 // Package fedjob has a small job with the field feed, and the batches of its loader. A batch is a pure function of its step,
-// so a test can restart the loader anywhere. The job trains in milliseconds.
+// so a test can restart the loader anywhere. The job trains in milliseconds. A frozen job uses these records: never change them.
 package fedjob
 
 import (
