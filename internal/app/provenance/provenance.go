@@ -70,6 +70,10 @@ func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
 		settings = append(settings, job.Setting{Path: open[i], Value: path})
 		open = slices.Delete(open, i, i+1)
 	}
+	if spec.Data.Format == "arrays" && from.Base == "" && slices.Contains(open, "start.weights") {
+		return nil, errors.New("the job started from a local model (start.weights): name it with --base. " +
+			"lockstep.torch.fit keeps neither that file nor its data: run the seeded script again and compare the hashes, or train a job of lockstep.torch.save")
+	}
 	if settings, err = from.addStarts(settings, open); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"math"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -38,6 +39,21 @@ func TestSavedModulesFollowPyTorch(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestErrorsAboutAModuleNameThePythonCall(t *testing.T) {
+	model := filepath.Join(t.TempDir(), "model.safetensors")
+	lockstep(t, "train", "testdata/modules/mlp/job.yaml", "--workers", "1", "--threads", "1", "--out", model)
+
+	for want, args := range map[string][]string{
+		"lockstep.torch.save": {"verify", model},
+		"lockstep.torch.load": {"export", model, "--hf", t.TempDir()},
+	} {
+		out, err := exec.Command(program("lockstep"), args...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: %v, want %q in\n%s", args[0], err, want, out)
+		}
 	}
 }
 

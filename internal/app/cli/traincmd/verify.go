@@ -33,6 +33,7 @@ It exits with 0 if the files are identical; for a model of release 0.6 or older,
 if the tensors are. Otherwise it names the records, tensors or metadata that
 differ, and exits with 1. If a known difference between releases can explain
 them, the result is undecided: it names that difference, and exits with 3.
+It exits with 2 if it lacks an input, such as the batches that a loader has fed.
 With --json, one object is printed: verified, undecided, trained, compared,
 weights_sha256, edition, files, differences, reasons.`,
 		Example: "  lockstep verify model.safetensors --data-root data\n  lockstep verify model.safetensors --set data.train='parts/*.csv'\n  lockstep verify model.safetensors --show",

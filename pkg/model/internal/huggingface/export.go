@@ -160,6 +160,8 @@ func checkFolder(dir string) error {
 func (e *export) chooseClass() error {
 	const remedy = "; export it as ONNX instead"
 	switch all := e.Job.Pretrained; {
+	case len(all) == 0 && e.Job.Data.Format == "arrays":
+		return errors.New("the model's job names no architecture of transformers; for a PyTorch module, call lockstep.torch.load and then its save_pretrained, or export it as ONNX")
 	case len(all) == 0:
 		return errors.New("the model was not made from a pretrained one, so transformers has no architecture for it" + remedy)
 	case len(all) > 1 || len(e.Job.Net.Model) != len(all[0].Network.Layers):
