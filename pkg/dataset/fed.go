@@ -59,6 +59,9 @@ func (r *FedReader) readHeader(from io.Reader) error {
 	if err := r.file.ReadHeader(from); err != nil {
 		return err
 	}
+	if r.file.IsEnd() {
+		return batchfile.ErrEnd
+	}
 	if n := r.file.Records; n > r.globalBatch {
 		return fmt.Errorf("%w: it has %d records, but global_batch is %d; use %s or more", batchfile.ErrUnfit, n, r.globalBatch, remedy.Set("global_batch", n))
 	}

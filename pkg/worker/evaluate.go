@@ -61,6 +61,9 @@ func (g *generation) endEpoch(ctx, softStop context.Context) error {
 		}
 		result.Halted = stop && result.Epoch+1 < g.task.span.Epochs
 	}
+	if r.at.Step < g.task.span.stepsIn(r.at.Epoch) { // only a loader can end an epoch early
+		result.Halted = true
+	}
 	r.endEpoch(result, g.task.span)
 	g.reporter.extend(g.span())
 	g.reporter.epoch(r.at, r.history)

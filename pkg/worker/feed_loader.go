@@ -39,12 +39,12 @@ type fedBatch struct {
 	err    error
 }
 
-// read reads some lanes of a global step, through elections. Its error is batchfile.ErrUnfit or a brokenError.
+// read reads some lanes of a global step, through elections. Its error is batchfile.ErrEnd, batchfile.ErrUnfit or a brokenError.
 func (d *fedData) read(ctx context.Context, into *dataset.FedReader, lanes []int, step int) fedBatch {
 	for began := time.Now(); ; {
 		b := d.attempt(ctx, into, lanes, step)
 		switch code := status.Code(b.err); {
-		case b.err == nil:
+		case b.err == nil, errors.Is(b.err, batchfile.ErrEnd):
 			return b
 		case code == codes.InvalidArgument:
 			return fedBatch{err: fmt.Errorf("step %d: %w: %s", step+1, batchfile.ErrUnfit, status.Convert(b.err).Message())}

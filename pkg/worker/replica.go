@@ -92,7 +92,7 @@ type epochResult struct {
 	Start *epochResult `json:"start,omitempty"`
 	// RefitSteps is the length of the refit that follows the epoch, or 0.
 	RefitSteps int `json:"refit_steps,omitempty"`
-	// Halted means that the client of a supervised job has stopped it here, before its last epoch.
+	// Halted means that the client of a supervised or fed job has stopped it here, before its last step.
 	Halted bool `json:"halted,omitempty"`
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
 	// state, and 0 if this worker did not run the whole epoch.
@@ -220,6 +220,9 @@ func (r *replica) endEpoch(result epochResult, s span) {
 	}
 	if result.Halted {
 		stop = "its callback asked for that"
+		if r.at.Step < s.stepsIn(r.at.Epoch) {
+			stop = "its loader continues in another job"
+		}
 	}
 	if stop != "" && next < s.Epochs {
 		r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, stop)

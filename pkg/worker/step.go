@@ -2,7 +2,10 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 )
 
 // train trains from the agreed position to the end of the job, or to the next step boundary
@@ -37,7 +40,12 @@ func (g *generation) trainPhase(ctx, softStop context.Context) error {
 		if err := gate.await(ctx, softStop); err != nil {
 			return err
 		}
-		return s.step()
+
+		err := s.step()
+		if errors.Is(err, batchfile.ErrEnd) {
+			return g.endEpoch(ctx, softStop)
+		}
+		return err
 	})
 }
 

@@ -82,6 +82,14 @@ func (f *Feeder) Put(step int64, file []byte) {
 	f.wake()
 }
 
+// End ends the job before a step. The job succeeds, with the weights that it has by then.
+func (f *Feeder) End(step int64) {
+	if err := f.enqueue(step, batchfile.End()); err != nil {
+		f.Fail(err)
+	}
+	f.wake()
+}
+
 // Fail makes Run return an error.
 func (f *Feeder) Fail(err error) {
 	f.mu.Lock()

@@ -11,7 +11,7 @@ import (
 )
 
 // ReadFrames reads the output of a loader's process until it ends. A batch is the line "batch STEP BYTES", followed
-// by a safetensors file of that size. Other lines go to the function other.
+// by a safetensors file of that size. The line "end STEP" calls End. Other lines go to the function other.
 func (f *Feeder) ReadFrames(from io.Reader, other func(line string)) {
 	in := bufio.NewReader(from)
 	var file bytes.Buffer
@@ -20,12 +20,17 @@ func (f *Feeder) ReadFrames(from io.Reader, other func(line string)) {
 		if err != nil {
 			return
 		}
+
+		var step, size int64
+		if _, err := fmt.Sscanf(line, "end %d\n", &step); err == nil {
+			f.End(step)
+			continue
+		}
 		if !strings.HasPrefix(line, "batch ") {
 			other(strings.TrimSpace(line))
 			continue
 		}
 
-		var step, size int64
 		if _, err := fmt.Sscanf(line, "batch %d %d\n", &step, &size); err != nil || step < 0 || size < 0 || size > batchfile.MaxBytes {
 			f.Fail(fmt.Errorf("the line %.60q does not announce a batch of at most %d GiB", line, batchfile.MaxBytes>>30))
 			_, _ = io.Copy(io.Discard, in) // the loader must not block
