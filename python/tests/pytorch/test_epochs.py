@@ -130,6 +130,7 @@ def call(change: Callable[[Script], object], step: int = 3) -> None:
         (lambda s: s.module[4].requires_grad_(False), "changed 4.weight"),
         (lambda s: s.module(s.x), r"module.eval\(\)"),
         (lambda s: s.optimizer.param_groups[1].update(lr=1), "changed the optimizer"),
+        (lambda s: s.optimizer.state[s.module[4].bias]["exp_avg"].add_(1), "changed the optimizer's state"),
         (lambda s: s.optimizer.state.clear(), "changed the optimizer's state"),
     ],
 )

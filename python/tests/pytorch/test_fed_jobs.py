@@ -20,7 +20,6 @@ from torch.utils import data as D
 
 import lockstep
 import lockstep.torch
-from lockstep.torch._feed import _tape
 
 LOCAL = {"workers": 1, "threads": 1}
 
@@ -90,13 +89,14 @@ class Growing(D.Dataset):
         return X[i].repeat(1 + (self.epoch > 6), 1), i % 2
 
 
-def test_a_late_long_batch_starts_the_training_again() -> None:
+def test_a_late_long_batch_continues_in_another_job() -> None:
     def loss(scores: Tensor, y: Tensor) -> Tensor:
         return F.cross_entropy(scores[:, 0], y)
 
     loader = D.DataLoader(Growing(), 4)
-    with pytest.warns(UserWarning, match=r"shape \[2, 3\].*starts again.*draws=8"):
-        got, _ = fit(loader, epochs=8, loss=loss, **LOCAL)
+    seen: list[int] = []
+    got, _ = fit(loader, epochs=8, loss=loss, on_epoch=lambda epoch: seen.append(epoch.number), **LOCAL)
+    assert seen == list(range(1, 9))
     torch.testing.assert_close(got, loop(loader, 8, loss), atol=1e-4, rtol=0)
 
 
@@ -113,19 +113,68 @@ def first_position(scores: Tensor, y: Tensor) -> Tensor:
 
 
 @pytest.mark.parametrize(("kind", "length"), [("shape", {"steps": 60}), ("label", {"epochs": 3, "steps_per_epoch": 20})])
-def test_a_generator_starts_again_with_the_same_batches(kind: str, length: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_tape, "_MAX_BYTES", 1 << 20)
+def test_a_generator_loses_no_batch_between_jobs(kind: str, length: dict[str, int]) -> None:
     test = iter([(X[:, None], torch.arange(22) % 2)])
-    with pytest.warns(UserWarning, match=f"{kind}.*starts again"):
-        got, model = fit(surprising(kind), loss=first_position, test=test, **length, **LOCAL)
+    got, model = fit(surprising(kind), loss=first_position, test=test, **length, **LOCAL)
     torch.testing.assert_close(got, loop(surprising(kind), 1, first_position), atol=1e-4, rtol=0)
     assert "test_loss" in model.metrics
 
 
-def test_a_generator_that_has_given_too_much_cannot_start_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_tape, "_MAX_BYTES", 2000)
-    with pytest.raises(lockstep.InvalidJob, match="label -100.*could not be kept; draws=60"):
-        fit(surprising("label"), loss=first_position, steps=60, **LOCAL)
+class Scheduled:
+    """Its long batch is within the third of four epochs."""
+
+    def __init__(self, interval: str) -> None:
+        seed()
+        self.module, self.interval = nn.Linear(3, 2), interval
+        self.optimizer = torch.optim.Adam(self.module.parameters(), 0.05)
+        self.scheduler = torch.optim.lr_scheduler.OneCycleLR(self.optimizer, 0.05, 60 if interval == "batch" else 4, cycle_momentum=False)
+
+    def fit(self, **options: Any) -> str:
+        options |= {"optimizer": self.optimizer, "scheduler": self.scheduler, "scheduler_step": None if self.interval == "batch" else "epoch"}
+        return lockstep.torch.fit(self.module, surprising("shape"), loss=first_position, epochs=4, steps_per_epoch=15, **options).weights_sha256
+
+    def loop(self) -> None:
+        for step, (x, y) in enumerate(surprising("shape"), 1):
+            self.optimizer.zero_grad()
+            first_position(self.module(x), y).backward()
+            self.optimizer.step()
+            if self.interval == "batch" or step % 15 == 0:
+                self.scheduler.step()
+
+    def state(self) -> Any:
+        return self.module.state_dict(), self.optimizer.state_dict()["state"], self.scheduler.last_epoch
+
+
+@pytest.mark.filterwarnings("error:scheduler")
+@pytest.mark.parametrize("interval", ["batch", "epoch"])
+def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(interval: str, plain_cluster: Cluster) -> None:
+    def interrupt(epoch: lockstep.torch.Epoch) -> None:
+        seen.append((epoch.number, epoch.step))
+        if len(seen) == 4:
+            raise KeyboardInterrupt
+
+    seen: list[tuple[int, int]] = []
+    where = LOCAL if interval == "batch" else {"cluster": plain_cluster.addresses["c1"]}
+    want = Scheduled(interval)
+    want.loop()
+
+    got = Scheduled(interval)
+    with pytest.raises(KeyboardInterrupt):
+        got.fit(on_epoch=interrupt, **where)
+    torch.testing.assert_close(got.state(), Scheduled(interval).state(), atol=0, rtol=0)
+
+    digest = got.fit(on_epoch=interrupt, **where)
+    assert seen == [(1, 15), (2, 30), (3, 45), (4, 60), (4, 60)]
+    torch.testing.assert_close(got.state(), want.state(), atol=1e-4, rtol=0)
+    assert not list(Path("home").rglob("*.pt"))
+    assert Scheduled(interval).fit(workers=3, threads=1) == digest
+
+
+def test_spawned_workers() -> None:
+    def loader() -> D.DataLoader:
+        return D.DataLoader(Noisy(), 4, shuffle=True, num_workers=1, multiprocessing_context="spawn", persistent_workers=True)
+
+    torch.testing.assert_close(fit(loader(), epochs=7, **LOCAL)[0], loop(loader(), 7), atol=1e-4, rtol=0)
 
 
 def test_a_constant_that_changes_late_is_refused() -> None:

@@ -17,9 +17,9 @@ from torch.utils import data as D
 
 import lockstep
 from lockstep.torch import _upgrade
-from lockstep.torch._feed import _feeding
+from lockstep.torch._feed import _feeding, _reading
 from lockstep.torch._feed._feeder import Feeder
-from lockstep.torch._feed._fitting import Fitting, Misfit
+from lockstep.torch._feed._fitting import Fitting
 from lockstep.torch._feed._reading import Splits
 from lockstep.torch._training import Training
 
@@ -62,6 +62,9 @@ class Program:
         """Return the first array of each batch that arrives."""
 
         def receive(line: str, *parts: Any) -> None:
+            if line.startswith("end"):
+                got.append(line)
+                return
             assert int(line.split()[2]) == len(b"".join(parts))
             entry = next(iter(json.loads(parts[0][8:]).values()))
             got.append(np.frombuffer(parts[1], {"F32": "f4", "I64": "i8"}[entry["dtype"]]).reshape(entry["shape"]).tolist())
@@ -79,8 +82,6 @@ def fed(data: Any, supervised: bool = False, **given: Any) -> Iterator[Program]:
     with ExitStack() as exits:
         feeding = _feeding.Feeding(None, exits)
         splits = Splits(Path(), training(data, **given), feeding)
-        for tape in feeding.tapes.values():
-            exits.callback(tape.close)
         yield Program(splits, supervised, by_passes=supervised or "epochs" in given)
 
 
@@ -171,6 +172,13 @@ def test_generators_after_an_early_stop_do_not_depend_on_the_credit() -> None:
     assert len(after) == 1
 
 
+def test_a_call_after_an_early_stop_gets_new_batches() -> None:
+    with fed((torch.rand(2, 1) for _ in count()), steps=99) as program:
+        seen = [*program.ask(50, 0), torch.rand(2, 1).tolist()]
+        program.feeder.finish(40)
+    assert torch.rand(2, 1).tolist() not in seen
+
+
 class Sharded(D.IterableDataset):
     def __len__(self) -> int:
         return len(PLAIN)
@@ -208,23 +216,31 @@ Y = torch.zeros(4, dtype=torch.int64)
 
 
 @pytest.mark.parametrize(
-    ("late", "error", "message"),
+    ("late", "message"),
     [
-        ([(X[:8], Y.repeat(2))], Misfit, "8 records"),
-        ([(X[:4].repeat(1, 2), Y)], Misfit, r"shape \[6\]"),
-        ([(X[:4], Y - 100)], Misfit, "label -100"),
-        ([(X[:4], Y.float())], lockstep.InvalidJob, "another type"),
-        ([], lockstep.InvalidJob, "ended after 40 steps"),
+        ((X[:8], Y.repeat(2)), "8 records"),
+        ((X[:4].repeat(1, 2), Y), "shape [6]"),
+        ((X[:4], Y - 100), "label -100"),
+        ((X[:4], Y.int() - 100), "label -100"),
     ],
 )
-def test_late_surprises(late: list[Any], error: type[Exception], message: str) -> None:
-    with fed(iter([(X[:4], Y)] * 40 + late), steps=50) as program, pytest.raises(error, match=message):
-        program.ask(50, 0)
+def test_a_late_misfit_is_the_first_batch_of_the_next_job(late: tuple[Tensor, Tensor], message: str, capsys: pytest.CaptureFixture[str]) -> None:
+    batches = [late if i == 40 else (X[:4], Y.to(late[1].dtype)) for i in range(50)]
+    with fed(iter(batches), steps=50) as program:
+        assert program.ask(50, 0)[40:] == program.ask(50, 40) == ["end 40"]
+        assert message in capsys.readouterr().err
+        assert program.feeder.goes_on(40) and not program.feeder.goes_on(35)
+
+    with fed(iter(batches), steps=50) as program:  # an earlier call has sent the end
+        assert program.feeder.goes_on(40)
+        program.data.continue_at(40)
+        rest = Program(program.data, False, False).ask(10, 0)
+        assert (rest[0], len(rest)) == (late[0].tolist(), 10)
 
 
-def test_a_late_ignored_label_of_32_bits() -> None:
-    batches = ((X[:4], Y.int() - 100 * (i == 40)) for i in count())
-    with fed(batches, steps=50) as program, pytest.raises(Misfit, match="label -100"):
+@pytest.mark.parametrize(("late", "message"), [([(X[:4], Y.float())], "another type"), ([], "ended after 40 steps")])
+def test_late_errors(late: list[Any], message: str) -> None:
+    with fed(iter([(X[:4], Y)] * 40 + late), steps=50) as program, pytest.raises(lockstep.InvalidJob, match=message):
         program.ask(50, 0)
 
 
@@ -245,8 +261,22 @@ class Passes:
 def test_passes_of_other_lengths() -> None:
     with fed(Passes(40, 38, 41, 40), epochs=3) as program, pytest.warns(UserWarning, match="takes 38 steps, but an epoch of the job has 40"):
         assert len(program.ask(120, 0)) == 120
-    with fed(Passes(300, 300), supervised=True, steps=500) as program, pytest.raises(Misfit, match="takes 300 steps"):
-        program.ask(500, 0)
+    with fed(Passes(256, 256), supervised=True, steps=500) as program:
+        assert program.data.steps_per_epoch() == 256
+
+
+class Promising(Passes):
+    def __len__(self) -> int:
+        return 280
+
+
+@pytest.mark.parametrize(("kind", "length", "end", "total"), [(Passes, {"steps": 500}, 299, 500), (Promising, {"epochs": 2}, 279, 600)])
+def test_the_next_job_corrects_the_length_of_an_epoch(kind: type, length: dict[str, int], end: int, total: int) -> None:
+    with fed(kind(300, 300), supervised=True, **length) as program:
+        assert program.ask(500, 0)[end:] == [f"end {end}"]
+        program.data.continue_at(end)
+        preview = program.data.preview
+        assert (preview.job_steps(), preview.steps_per_epoch(), preview.total_steps()) == (300 - end, 300, total)
 
 
 def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -256,7 +286,16 @@ def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
 
     assert order() == {"feed": {"steps_per_epoch": 6}}
     assert order(D.DataLoader(PLAIN, 4, shuffle=True)) == {}
+    assert order(D.DataLoader(PLAIN, 4, shuffle=True, drop_last=True), steps_per_epoch=5) == {"shuffle": "none", "draws": 2}
+    assert order([X] * 3, steps_per_epoch=3)["draws"] == 2
+    assert "feed" in order([X, X[:3], X], steps_per_epoch=3)
+    assert "feed" in order(overrides={"schedule": "cosine"})
+    assert order(Passes(3, 3), overrides={"schedule": "cosine"})["draws"] == 2
     for given in ({"draws": 2}, {"flags": {"machines": 2}}, {"overrides": {"local_steps": 4}}, {"flags": {"set": "data.test=0.1"}}):
         assert order(**given)["draws"] == 2
     monkeypatch.setattr(_upgrade, "releases", lambda *_: [(0, 8), (0, 7)])
     assert order()["draws"] == 2
+
+    monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1)
+    with pytest.warns(UserWarning, match="only 1 of the 2 epochs are drawn.*Without machines"):
+        order(flags={"machines": 2})

@@ -75,3 +75,9 @@ def test_randomness_that_workers_set_up(set_up: Any, persistent: bool) -> None:
 
 def test_a_worker_finds_the_padding() -> None:
     assert read(D.DataLoader(TEXTS, 4, collate_fn=masked, num_workers=1), 1).padding == [1, 0, -100]
+
+
+def test_spawned_workers_find_that_records_are_fixed() -> None:
+    got = read(D.DataLoader(D.TensorDataset(X), 4, num_workers=1, multiprocessing_context="spawn"))
+    assert got.order == {"shuffle": "none"}
+    assert np.array_equal(got.train["x"], X)

@@ -15,6 +15,7 @@ from lockstep._warnings import warn
 from lockstep.torch._capture._modes import in_modes, modes_of
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
+from lockstep.torch._feed._preview import Preview
 from lockstep.torch._recipe._schedule import Schedule, settings_of
 from lockstep.torch._recipe._state import State
 from lockstep.torch._weights import File, named_tensors
@@ -48,7 +49,8 @@ class Epochs:
     """Lends the module to a callback, which may be None. After the with block, the module has its first weights again.
     After an exception, the optimizer and the scheduler have their first states too.
 
-    probe returns the loss of some fixed records, which the callback must not change. data are the user's training data.
+    probe returns the loss of some fixed records, which the callback must not change. data are the user's training data,
+    and preview places a fed job within its training.
     """
 
     def __init__(
@@ -60,8 +62,10 @@ class Epochs:
         state: State,
         probe: Callable[[], float],
         data: object,
+        preview: Preview | None = None,
     ) -> None:
-        self._state = state
+        self._state, self._preview = state, preview
+        self.stopped = False  # by the callback
         self._probe, self._data = probe, data
         self._callback, self._module, self._loss, self._schedule = callback, module, loss, schedule
         self._tensors = named_tensors(module, loss)
@@ -85,13 +89,26 @@ class Epochs:
                 self._tensors[name].detach().copy_(value)
 
     def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path) -> bool:
-        assert self._callback is not None
-        file = File(weights)
-        self._load(file, step)
+        file, fed = File(weights), self._preview
         self._state.load(file, step)
-        self._schedule.advance(step)
+        if fed and step < min(number * fed.job_epoch(), fed.job_steps()):
+            return False  # the next job finishes this epoch
 
+        self._load(file, step)
+        self._schedule.advance(step)
         epoch = Epoch(number, step, metrics, self._schedule.rates(step))
+        if fed:
+            epoch.step += fed.job_start
+            epoch.number = math.ceil(epoch.step / fed.steps_per_epoch())
+
+        self._watch(epoch, is_last=epoch.step == (fed.total_steps() if fed else self._schedule.steps))
+        self.stopped = epoch._stopped
+        return self.stopped
+
+    def _watch(self, epoch: Epoch, *, is_last: bool) -> None:
+        """Run the callback, and name its changes."""
+        assert self._callback is not None
+        number, step = epoch.number, epoch.step
         loss, modes, recipe, attributes = self._probe(), modes_of(self._module), self._recipe(), self._attributes()
         with in_modes(modes):
             result = self._callback(epoch)
@@ -105,14 +122,19 @@ class Epochs:
             changed = "a value that the loss reads", "call fit once for each stage"
         if changed:
             message = f"on_epoch has changed {changed[0]} after epoch {number}, which the job does not follow; {changed[1]}"
-            if not epoch._stopped and step != self._schedule.steps:
+            if not epoch._stopped and not is_last:
                 raise Error(message)
             warn(message)  # the training is complete
         if name := next((name for name, value in present.items() if attributes.get(name, value) != value), None):
-            warn(f"on_epoch has changed the attribute {name}, but the job and the batches that were read ahead keep its first value")
+            warn(f"on_epoch has changed the attribute {name}, {self._effect(name, step)}; call fit once for each stage")
         if isinstance(result, bool) and not epoch._stopped:
             warn("on_epoch has returned True or False, which has no effect; epoch.stop() ends the job")
-        return epoch._stopped
+
+    def _effect(self, attribute: str, step: int) -> str:
+        """Say what follows if an attribute changes after a step."""
+        if self._preview and attribute.partition(".")[0] in {type(part).__name__ for part in parts_of(self._data)}:
+            return f"which applies from step {max(step, len(self._preview)) + 1} at the earliest, and is lost if the script starts again"
+        return "but the job keeps its first value"
 
     def _loss_differs(self, before: float) -> bool:
         if math.isnan(after := self._probe()):
@@ -142,7 +164,8 @@ class Epochs:
                 found[name, "change a copy, or call fit once for each stage"] = (tensor.requires_grad, checksum(tensor))
             elif name in self._first:
                 found[name, "call module.eval() before you evaluate"] = checksum(tensor)
-        found["the optimizer's state", "call fit once for each stage"] = sum(map(len, self._schedule.optimizer.state.values()))
+        states = [x for state in self._schedule.optimizer.state.values() for x in state.values()]
+        found["the optimizer's state", "call fit once for each stage"] = [checksum(x) if isinstance(x, Tensor) else repr(x) for x in states]
         groups = [settings_of(group) for group in self._schedule.optimizer.param_groups]
         remedy = "pass an LRScheduler as scheduler=, such as a LambdaLR with your formula, and do not step it yourself"
         return found | {("the optimizer or its scheduler", remedy): (groups, getattr(self._schedule.scheduler, "last_epoch", None))}

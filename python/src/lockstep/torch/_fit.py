@@ -2,7 +2,7 @@
 
 import copy
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import ExitStack, nullcontext
 from pathlib import Path
 from typing import Any
@@ -11,7 +11,7 @@ from torch import nn, optim
 
 from lockstep._client import Client
 from lockstep._connection import StrPath
-from lockstep._errors import Error, InvalidJob
+from lockstep._errors import Error
 from lockstep._model import Model
 from lockstep._scratch import scratch
 from lockstep._train import supervised
@@ -19,13 +19,13 @@ from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
 from lockstep.torch._epochs import Callback, Epochs
+from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._feeding import Feeding
-from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._loader import Data
 from lockstep.torch._feed._seeds import snapshot
-from lockstep.torch._feed._tape import Tape
 from lockstep.torch._interruption import explained
 from lockstep.torch._job import JOB_FILE, Job
+from lockstep.torch._relay import Relay
 from lockstep.torch._trainer import _loop
 from lockstep.torch._training import Precision, SchedulerStep, StepFunction, Training
 from lockstep.torch._weights import LOSS, File, named_tensors
@@ -85,61 +85,69 @@ def fit(
         cluster, overrides, out, progress, flags: as in lockstep.train, such as machines=8 or workers=2.
     """
     splits = {"train": data, "validation": validation, "test": test}
-    recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size, draws
+    recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):
             raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
-        options = {"precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
+        options = {"draws": draws, "precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
         return _loop.train(module, fit, on_epoch, options | flags)
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
-    training = Training(module, splits, *recipe, overrides or {}, flags, progress, precision)
-    tapes: dict[str, Tape] = {}
-    try:
-        try:
-            return _train(copy.copy(training), on_epoch, cluster, out, tapes)  # the job adds its precision
-        except Misfit as misfit:
-            _start_again(training, tapes, misfit)
-        return _train(training, on_epoch, cluster, out, None)
-    finally:
-        for tape in tapes.values():
-            tape.close()
-
-
-def _start_again(training: Training, tapes: Mapping[str, Tape], misfit: Misfit) -> None:
-    """Replace the iterators among the data by their tapes, or refuse."""
-    training.splits = {**training.splits, **{split: tape.rewind() for split, tape in tapes.items() if tape.is_whole()}}
-
-    remedy = f"draws={training.epochs or training.steps} reads all batches before the first step"
-    if any(isinstance(getattr(split, "iterable", split), Iterator) for split in training.splits.values()):  # also within tqdm
-        raise InvalidJob(f"{misfit}, and the earlier batches of an iterator could not be kept; {remedy}") from None
-    risk = "a loader that cannot rewind its stream loses its batches so far"
-    warn(f"{misfit}, so the training starts again, with epochs that are written ahead; {risk}; {remedy}")
-
-
-def _train(training: Training, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None, tapes: dict[str, Tape] | None) -> Model:
-    """If tapes is None, the job is not fed."""
-    restore, overrides = snapshot(*training.splits.values()), training.overrides
+    training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision)
+    restore = snapshot(*training.splits.values())
     try:
         with scratch() as folder, ExitStack() as exits:
-            job = Job(Path(folder), training, None if tapes is None else Feeding(cluster, exits, tapes))
-            job.write(local=cluster is None, cluster=cluster)
-            feeder = job.feeder(supervised=on_epoch is not None)
-
-            file, flags = Path(folder, JOB_FILE), {**training.flags, **job.state.flags()}
-            lent = Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, training.splits["train"])
-            with explained(job.name(), cluster, flags), lent:
-                model = supervised(lent.supervisor, file, None, cluster, overrides, out, training.progress, flags, temporary=True, feeder=feeder)
-                job.state.finish(model._steps)
-            if feeder:
-                feeder.finish(model._steps)
+            return _train(Path(folder), training, Feeding(cluster, exits), on_epoch, out)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise
-    _load(training.module, job.step.loss, model)
-    job.schedule.advance(model._steps)
+
+
+def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callback | None, out: StrPath | None) -> Model:
+    """Run the job of a training, and further ones if its loader needs them."""
+    cluster = feeding.cluster
+
+    def prepare(job: Job) -> Feeder | None:
+        job.write(local=cluster is None, cluster=cluster)
+        return job.feeder(supervised=on_epoch is not None)
+
+    first = Job(folder, copy.copy(training), feeding)  # the job adds its precision
+    feeder = prepare(first)
+    with explained(first.name(), cluster, training.flags), Relay(folder, training, first) as relay:
+        if relay.resume():
+            feeder = prepare(relay.job)
+
+        while True:
+            model, complete = _run(folder / JOB_FILE, relay.job, relay.training, feeder, on_epoch, cluster, out)
+            if complete:
+                break
+            relay.keep_start()
+            _load(training.module, first.step.loss, model)
+            relay.hand_over(model._steps)
+            feeder = prepare(relay.job)
+
+        _load(training.module, first.step.loss, model)
+        relay.job.schedule.advance(model._steps)
+        model._steps += relay.steps()
     return model
+
+
+def _run(
+    file: Path, job: Job, training: Training, feeder: Feeder | None, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None
+) -> tuple[Model, bool]:
+    """Train one job, and report whether the training ends with it."""
+    flags = {**training.flags, **job.state.flags()}
+    data = training.splits["train"]
+    with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, data, job.data.preview) as lent:
+        model = supervised(lent.supervisor, file, None, cluster, training.overrides, out, training.progress, flags, temporary=True, feeder=feeder)
+        job.state.finish(model._steps)
+
+        if feeder and not flags.get("unfinished"):
+            if not lent.stopped and feeder.goes_on(model._steps):
+                return model, False
+            feeder.finish(model._steps)
+    return model, True
 
 
 def save(

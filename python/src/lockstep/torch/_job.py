@@ -51,7 +51,7 @@ _MASKING = {"rand", "rand_like", "uniform", "bernoulli", "randint", "randint_lik
 class Job:
     """Reads the data into a folder. write adds JOB_FILE and the weights. The module stays as it is."""
 
-    def __init__(self, folder: Path, training: Training, feeding: Feeding | None = None) -> None:
+    def __init__(self, folder: Path, training: Training, feeding: Feeding | None = None, data: Splits | None = None) -> None:
         self._folder, self._training, optimizer = folder, training, plain_optimizer(training.optimizer)
         self.step = (
             FunctionStep(training.module, training.step, lambda tensors: self._data.layout.rebuild(tensors), optimizer)
@@ -63,7 +63,7 @@ class Job:
         check_optimizer(optimizer, self._tensors)
         if feeding and feeding.cluster is None and has_old_job(self.name(), self._tensors.values(), training):
             feeding = None  # its epochs were written ahead
-        self._data: Splits = Splits(folder, training, feeding)
+        self._data: Splits = data or Splits(folder, training, feeding)
         self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
         per_epoch = self._data.steps_per_epoch()
         self.schedule = Schedule(
@@ -77,6 +77,10 @@ class Job:
         scheduled = any(key.partition(".")[0] == "schedule" for key in training.changed())
         self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm)
         self.state = State(optimizer, self._tensors, folder, training.changed())
+
+    @property
+    def data(self) -> Splits:
+        return self._data
 
     def write(self, *, local: bool = False, cluster: Client | str | None = None) -> None:
         """local means that the job may continue a checkpoint on this machine. cluster must be able to train it."""

@@ -1,9 +1,11 @@
 """The arguments of fit and save."""
 
 import json
+import math
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from numbers import Integral
 from typing import Any, Literal, get_args
 
@@ -20,6 +22,8 @@ SchedulerStep = Literal["batch", "epoch"]
 Precision = Literal["float32", "mixed", "int8"]
 
 _OUTLIER_CHANNELS = 10  # the edition that keeps them in float32
+_STATEFUL = re.compile(r"(schedule|early_stop|groups)\b|optimizer(\.\w+)?$|optimizer\..*\bema$")
+_OF_FIRST_JOB = re.compile(r"(epochs|steps|start)\b")
 
 
 @dataclass
@@ -112,6 +116,20 @@ class Training:
         """Return the job's field epochs, steps or global_batch, after the overrides."""
         own = {"epochs": self.epochs, "steps": self.steps, "global_batch": self.batch_size}[name]
         return _count(name, self.changed().get(name, own))
+
+    def stateful_override(self) -> str | None:
+        """Name an override whose state one job cannot pass to the next."""
+        return next(filter(_STATEFUL.match, self.changed()), None)
+
+    def with_length(self, steps: int, per_epoch: int) -> "Training":
+        """Return the arguments for a job that continues this training."""
+        overrides = {key: value for key, value in self.overrides.items() if not _OF_FIRST_JOB.match(key)}
+        flags = dict(self.flags)
+        if flags.get("set"):
+            flags["set"] = [flag for flag in self.set_flags() if not _OF_FIRST_JOB.match(flag)] or None
+
+        epochs = self.setting("epochs") and math.ceil(steps / per_epoch)
+        return replace(self, epochs=epochs, steps=steps, overrides=overrides, flags=flags)
 
     def total_steps(self, per_epoch: int) -> int:
         return min(filter(None, [(self.setting("epochs") or 0) * per_epoch, self.setting("steps")]), default=per_epoch)

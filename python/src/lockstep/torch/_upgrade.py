@@ -46,12 +46,12 @@ def has_old_job(name: str, tensors: Iterable[Tensor], training: Training) -> boo
 
 def _interrupted(name: str, seed: int, flags: Mapping[str, Any]) -> Path | None:
     """Return the folder of the last local training of a job with this name and seed, if such a release began it."""
-    store = flags.get("checkpoint_dir") or os.environ.get("LOCKSTEP_CHECKPOINT_DIR") or _default_store()
-    if flags.get("fresh") or store == "none":
+    store = checkpoint_store(flags)
+    if flags.get("fresh") or not store:
         return None
 
     found = []
-    for file in Path(store).glob(f"{name}-*/training.json"):
+    for file in store.glob(f"{name}-*/training.json"):
         with suppress(OSError, ValueError, KeyError, TypeError):  # the program skips such a folder too
             record = json.loads(file.read_bytes())
             spec = record["job"]["spec"]
@@ -61,6 +61,12 @@ def _interrupted(name: str, seed: int, flags: Mapping[str, Any]) -> Path | None:
 
     _, is_old, folder = max(found, default=(0, False, None))
     return folder if is_old else None
+
+
+def checkpoint_store(flags: Mapping[str, Any]) -> Path | None:
+    """Return the folder of this machine's interrupted trainings, unless the user wants none."""
+    store = flags.get("checkpoint_dir") or os.environ.get("LOCKSTEP_CHECKPOINT_DIR") or _default_store()
+    return None if store == "none" else Path(store)
 
 
 def _default_store() -> Path:

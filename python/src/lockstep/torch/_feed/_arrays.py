@@ -94,10 +94,16 @@ class Arrays:
                 file.write(
                     b"\x93NUMPY\x01\x00" + struct.pack("<H", _HEADER_BYTES - 10) + header.ljust(_HEADER_BYTES - 11) + b"\n"
                 )
+        self._batches = [[torch.Size([batch[0][0], *shape]) for shape in shapes] for batch in self._batches]
         if self._inexact and self.what:
             warn(
                 f"{self.what} has float64 numbers above {MAX_INDEX}, which lose their last digits in float32; subtract an offset first"
             )
+
+    def remove_derived(self) -> None:
+        """Remove the files that a job has added."""
+        for path in set(self.folder.iterdir()) - set(self.files.values()):
+            path.unlink()
 
     def reorder(self, order: Any) -> None:
         """Rewrite the finished files with their records in another order."""

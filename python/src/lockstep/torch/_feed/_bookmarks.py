@@ -44,7 +44,8 @@ class Bookmarks:
         self._last, self._spacing = 0, 0  # in steps
 
     def open(self, job: bytes, steps: int) -> None:
-        if not self._usable or not self._first:
+        """Name the training after its first job."""
+        if not self._usable or not self._first or self._folder:
             return
 
         parent = Path(os.getenv("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "lockstep", "loaders")

@@ -14,7 +14,6 @@ from lockstep.torch._feed._arrays import stored
 from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._preview import Preview
 
-_MAX_DRIFT = 0.1  # the fraction by which a first pass may miss the length that its loader has promised
 _LONG_REPLAY = 100  # steps
 
 
@@ -23,6 +22,7 @@ class Feeder:
 
     If supervised, the loader waits at the end of an epoch until the callback has returned, as in a training loop.
     by_passes says that the script relies on epochs that are passes over the data.
+    Arguments count the steps of the job, and attributes those of the whole training.
     """
 
     def __init__(self, preview: Preview, arrays: Callable[[list[list[Any]]], dict[str, Any]], *, supervised: bool, by_passes: bool) -> None:
@@ -33,43 +33,74 @@ class Feeder:
         self._next, self._credit = 0, 0
         self._supervised = supervised
         self._pause = 0  # the first step that needs a further callback, if supervised
-        self._confirmed = bool(preview.passes)
+        self._start = preview.job_start
+        self._end: int | None = None  # the step that does not fit
         for steps in preview.passes:
             self._check_pass(steps)
 
     def request(self, message: Mapping[str, int]) -> None:
-        self._credit = message["until"]
+        self._credit = self._start + message["until"]
         if "from" in message:
-            self._next = message["from"]
-            self.passed(self._next + 1)  # the program asks for one step that it has already
+            self._next = self._start + message["from"]
+            self.passed(message["from"] + 1)  # the program asks for one step that it has already
             self._seek(max(self._next, len(self._preview)))
 
     def passed(self, step: int) -> None:
-        self._pause = max(self._pause, (step // self._per_epoch + 1) * self._per_epoch)
+        self._pause = max(self._pause, ((self._start + step) // self._per_epoch + 1) * self._per_epoch)
 
     def has_work(self) -> bool:
+        if self._end is not None and self._next > self._end:
+            return False
         return self._next < self._credit and not (self._supervised and self._next >= self._pause)
 
     def work(self, send: Callable[..., None]) -> None:
-        if self._next < len(self._preview):
-            step = self._preview[self._next]
-        elif not (pieces := self._stream.next()):
-            self._check_pass(self._stream.pass_steps)
-            return
-        elif self._stream.position <= self._next:  # the job has it from an earlier call
-            return
-        else:
-            step = [list(map(stored, piece)) for piece in pieces]
+        arrays = self._arrays(self._preview[self._next]) if self._next < len(self._preview) else self._read()
+        if arrays:
+            parts = _safetensors(arrays)
+            send(f"batch {self._next - self._start} {sum(map(len, parts))}", *parts)
+            self._next += 1
+        elif self._next == self._end:
+            send(f"end {self._next - self._start}")
+            self._next += 1
 
-        parts = _safetensors(self._arrays(step))
-        send(f"batch {self._next} {sum(map(len, parts))}", *parts)
-        self._next += 1
+    def goes_on(self, steps: int) -> bool:
+        """Report whether another job must follow this one, which has succeeded with some steps."""
+        step = self._start + steps
+        if steps == self._preview.job_steps():
+            return step < self._preview.total_steps()
+
+        if self._end is None and self._stream.position <= step:  # an earlier call may have sent the end
+            self._next = step
+            self._seek(step)
+            while self._end is None and self._stream.position <= step:
+                self._read()
+        return step == self._end
 
     def finish(self, steps: int) -> None:
-        """Clean up after a job that has succeeded with some steps."""
+        """Clean up after the last job, which has succeeded with some steps."""
         self._stream.bookmarks.remove()
-        if steps < self._preview.total_steps():  # how far the loader has run ahead depends on timing
-            self._stream.state = self._first_state
+        if self._start + steps < self._preview.total_steps():
+            self._stream.abandon(self._first_state, steps)
+
+    def _read(self) -> dict[str, Any] | None:
+        """Advance the stream, and return the arrays if it gives the next step. A step that does not fit stays in the stream."""
+        if not (pieces := self._stream.next()):
+            self._check_pass(self._stream.pass_steps)
+            return None
+        if self._stream.position <= self._next:  # the job has it from an earlier call
+            return None
+
+        try:
+            if self._by_passes and self._preview.doubts_pass(self._next + 1):
+                pieces = [[x.clone() for x in piece] for piece in pieces]
+                if self._stream.ends_pass() != (self._next + 1 == self._per_epoch):
+                    raise Misfit(f"data: a pass does not take {self._per_epoch} steps")
+            return self._arrays([list(map(stored, piece)) for piece in pieces])
+        except Misfit as misfit:
+            say(f"lockstep: {misfit}, so another job continues the training after step {self._next}")
+            self._stream.unread(pieces)
+            self._end = self._next
+            return None
 
     def _seek(self, step: int) -> None:
         self._stream.approach(step)
@@ -80,12 +111,8 @@ class Feeder:
 
     def _check_pass(self, steps: int) -> None:
         if self._by_passes and steps != self._per_epoch:
-            difference = f"data: a pass takes {steps} steps, but an epoch of the job has {self._per_epoch}"
-            if not self._confirmed and abs(steps - self._per_epoch) > _MAX_DRIFT * steps:
-                raise Misfit(difference)
-            warn(f"{difference}; each epoch goes on with the next batch")
+            warn(f"data: a pass takes {steps} steps, but an epoch of the job has {self._per_epoch}; each epoch goes on with the next batch")
             self._by_passes = False
-        self._confirmed = True
 
 
 def _safetensors(arrays: Mapping[str, Any]) -> list[Any]:

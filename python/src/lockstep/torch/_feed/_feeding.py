@@ -1,13 +1,11 @@
 """Decides whether a call can feed its job. Otherwise the epochs of a random loader are written ahead."""
 
 import re
-from collections.abc import Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from lockstep._client import Client
 from lockstep.torch._feed._loader import Source
-from lockstep.torch._feed._tape import Tape
 from lockstep.torch._training import Training
 from lockstep.torch._upgrade import old_release
 
@@ -20,15 +18,8 @@ class Feeding:
 
     cluster: Client | str | None
     exits: ExitStack
-    tapes: dict[str, Tape] = field(default_factory=dict)  # by split; the caller closes them
 
-    def record(self, split: str, source: Source) -> None:
-        """Let a source that cannot start again keep its batches."""
-        if isinstance(source.loader, Iterator):
-            tape = self.tapes[split] = Tape(source)
-            source.draw = lambda _: tape
-
-    def obstacle(self, training: Training) -> str | None:
+    def obstacle(self, training: Training, source: Source) -> str | None:
         """Name what prevents it, if anything does."""
         if training.draws:
             return "draws"
@@ -39,4 +30,7 @@ class Feeding:
             if is_fraction or _NEEDS_ALL_RECORDS.match(key):
                 return f"the override {key}"
 
+        may_grow = not source.records or source.collation.padding  # and then needs a further job
+        if may_grow and (stateful := training.stateful_override()):
+            return f"the override {stateful}"
         return old_release(self.cluster, training.flags)

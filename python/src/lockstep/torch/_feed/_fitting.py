@@ -13,8 +13,8 @@ from lockstep.torch._feed._reading import Splits
 from lockstep.torch._feed._stream import records_of
 
 
-class Misfit(Exception):
-    """The job cannot take a batch. The caller may start again, with all epochs read ahead."""
+class Misfit(InvalidJob):
+    """The job cannot take a batch. The caller ends the job before it, and continues in another."""
 
 
 class Fitting:

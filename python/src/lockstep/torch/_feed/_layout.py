@@ -62,7 +62,7 @@ class _Absent:
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise InvalidJob(
             f"the step reads {describe(self._place)}, which is not a tensor with a row for each record; "
-            "let the dataset or the collate_fn make it one"
+            "let the dataset or the collate_fn make it one, as torch.full([len(x)], value) does; a loss that it weights then needs reduction='none'"
         )
 
     def __getattr__(self, name: str) -> NoReturn:

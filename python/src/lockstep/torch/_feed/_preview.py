@@ -1,12 +1,13 @@
 """Reads the first steps of a stream, until they show what the job must know: the length of an epoch, and the largest shapes.
 
+If a later step contradicts them, the training continues in another job, for which the preview reads ahead again.
 The limits count steps and bytes, never time or free space, because the job depends on them.
 """
 
 import math
 import pickle
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import IO, Any
 
 from torch import Tensor
@@ -28,6 +29,8 @@ class Preview:
     def __init__(self, stream: Stream, training: Training, file: IO[bytes]) -> None:
         self.stream = stream
         self._training, self._file = training, file
+        self.job_start = 0  # the first step of the present job
+        self._start = 0  # the first step in the file
         self._offsets: list[int] = []  # of the steps in the file
         self._bytes = 0
         self._sizes: Counter[int] = Counter()  # of the steps
@@ -37,17 +40,34 @@ class Preview:
         self.passes: list[int] = []  # the steps of those that have ended
 
     def __len__(self) -> int:
-        return len(self._offsets)
+        """Return the step after the last that was read."""
+        return self._start + len(self._offsets)
 
     def __getitem__(self, step: int) -> list[list[Any]]:
-        self._file.seek(self._offsets[step])
+        self._file.seek(self._offsets[step - self._start])
         return pickle.load(self._file)
 
     def read(self) -> Iterator[tuple[list[Tensor], bool]]:
         """Yield the pieces of the steps, and whether each belongs to the sample: the first, and those that show something new."""
-        while not self._enough():
+        return self._read(self._enough)
+
+    def continue_at(self, step: int) -> Iterator[tuple[list[Tensor], bool]]:
+        """Like read, for a job that begins at a step."""
+        self.job_start = step
+        if step < len(self):
+            return
+
+        self.stream.skip_to(step)
+        self._start, self._offsets = step, []
+        self._bytes = self._file.seek(0)
+        self._file.truncate()
+        yield from self._read(self._enough_to_continue)
+
+    def _read(self, enough: Callable[[], bool]) -> Iterator[tuple[list[Tensor], bool]]:
+        while not enough() or (self.doubts_pass(len(self)) and self.stream.ends_pass()):
             if not (step := self.stream.next()):
-                self.passes.append(self.stream.pass_steps)
+                if not self._start or (self.doubts_pass(self._start + 1) and self.stream.pass_steps == len(self)):
+                    self.passes.append(self.stream.pass_steps)
                 continue
 
             sampled = self._is_early() or records_of(step) > max(self._sizes)
@@ -76,6 +96,22 @@ class Preview:
     def total_steps(self) -> int:
         return self._training.total_steps(self.steps_per_epoch())
 
+    def job_epoch(self) -> int:
+        """Return the steps of an epoch of the present job."""
+        return self.steps_per_epoch() - self.job_start % self.steps_per_epoch()
+
+    def job_steps(self) -> int:
+        """Return the steps of the present job. If it begins within an epoch, it ends with that."""
+        left = self.total_steps() - self.job_start
+        return min(left, self.job_epoch()) if self.job_start % self.steps_per_epoch() else left
+
+    def doubts_pass(self, steps: int) -> bool:
+        """Report whether the length of an epoch is only an estimate, which can still be corrected after some steps."""
+        source = self.stream.source
+        if self._training.steps_per_epoch or self.passes or source.records or isinstance(source.loader, Iterator):
+            return False
+        return steps <= self.steps_per_epoch() and steps != self._training.setting("steps")
+
     def sizes(self) -> list[int]:
         """Return the sizes of the steps as far as they are known, the largest first."""
         sizes, records = set(self._sizes), self.stream.source.records
@@ -89,7 +125,7 @@ class Preview:
         largest, promised = max(self._sizes), self.stream.size or self.stream.source.batch_size or 0
         if largest <= promised:
             return promised
-        is_usual = 2 * self._sizes[largest] >= len(self)
+        is_usual = 2 * self._sizes[largest] >= self._sizes.total()
         return largest if is_usual or len(self) >= self.total_steps() else 2 * largest
 
     def _note(self, piece: list[Tensor]) -> bool:
@@ -113,6 +149,14 @@ class Preview:
         if not len(self) or not self._knows_epoch():
             return False
         return len(self) >= self.total_steps() or self._knows_shapes()
+
+    def _enough_to_continue(self) -> bool:
+        """Each job looks as far ahead as the training has come, so that growing batches need only a few jobs."""
+        if self._bytes >= _LONG_BYTES or len(self) == self._training.setting("steps"):
+            return True
+        if self.doubts_pass(self._start + 1) and len(self) >= self.steps_per_epoch():
+            return False
+        return len(self) >= min(self.total_steps(), self._start + max(_LONG_STEPS, self._start))
 
     def _knows_epoch(self) -> bool:
         source = self.stream.source

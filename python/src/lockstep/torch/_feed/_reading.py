@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,7 @@ from lockstep.torch._feed._stream import Stream
 from lockstep.torch._training import Training
 
 _DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
+_WATCHED = 8  # batches that must not vary if a loader with steps_per_epoch is to count as fixed
 _CHECK_EVERY = 256  # batches, after which the space is checked again
 
 
@@ -59,17 +61,22 @@ class Splits:
             raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source, feeding)
-        self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
+        self.train, self.shuffled = self.arrays["train"], source.shuffled
+        self._seen_padding = source.collation.padding
         if (records := self._epoch_records()) < 2:
             raise InvalidJob(f"data: has {'only one record' if records else 'no whole batch'}; at least two records are needed")
         for split in list(training.splits)[1:]:
             held = self._source(split)
-            if feeding and self.preview:
-                feeding.record(split, held)
             self._write(split, held, held.any_epoch(0))
-            padding = held.collation.padding | padding
-        places = zip(self.layout.axes, self.train.files, strict=True)
-        self.padding = [padding.get(at, self._usual_padding(name)) for at, name in places]
+            self._seen_padding = held.collation.padding | self._seen_padding
+        self._finish()
+
+    def continue_at(self, step: int) -> None:
+        """Widen all splits for a further fed job, which begins at a step."""
+        assert self.preview
+        for arrays in self.arrays.values():
+            arrays.remove_derived()
+        self._sample(self.preview, self.preview.continue_at(step))
         self._finish()
 
     def sizes(self, split: str = "train") -> list[int]:
@@ -88,7 +95,7 @@ class Splits:
 
     def steps_per_epoch(self) -> int:
         if self.preview:
-            return self.preview.steps_per_epoch()
+            return self.preview.job_epoch()
         return max(1, math.ceil(self._epoch_records() / self.batch_size))
 
     def permute(self) -> None:
@@ -122,7 +129,7 @@ class Splits:
         return _loader.of_batches(data, _what(split), several=several)
 
     def _read_training(self, source: Source, feeding: Feeding | None) -> None:
-        if source.once and not self._training.steps_per_epoch:
+        if source.once and (feeding or not self._training.steps_per_epoch):
             restore = snapshot(source.loader)
             with suppress(_loader.Varies, _Uneven):
                 self._read_fixed(replace(source))
@@ -131,7 +138,7 @@ class Splits:
             self.arrays, self.narrowest = {}, {}
             self.partial = False
 
-        if feeding and (obstacle := feeding.obstacle(self._training)):
+        if feeding and (obstacle := feeding.obstacle(self._training, source)):
             self._why_drawn = f". Without {obstacle}, the loader would run beside the training, with no such limit"
         elif feeding:
             self._feed(source, feeding)
@@ -140,34 +147,48 @@ class Splits:
 
     def _read_fixed(self, source: Source) -> None:
         assert source.once
+        if self._training.steps_per_epoch:
+            self._read_periods(source)
+            return
         if self._is_partial(source):
             self._draw(source)
             return
         self._write("train", source, source.once())
         self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
 
+    def _read_periods(self, source: Source) -> None:
+        """Write fixed records in epochs of steps_per_epoch. As draws, they also keep a randomness that the first batches do not show."""
+        assert source.once
+        if (source.records or 0) % (source.batch_size or 1) and not self._is_partial(source):
+            raise _Uneven("data: its last batch is short")
+
+        for _ in islice(source.once(), _WATCHED):  # it may raise Varies
+            pass
+        self._draw(_loader.continued(source))
+
     def _feed(self, source: Source, feeding: Feeding) -> None:
-        feeding.record("train", source)
         size = self._training.setting("global_batch")
         flatten = partial(self._flatten, "train", source)
         stream = Stream(source, flatten, None if size == source.batch_size else size, continuous=bool(self._training.steps_per_epoch))
         feeding.exits.push(stream.close)
         file = feeding.exits.enter_context(tempfile.TemporaryFile(dir=self._folder))  # noqa: SIM115
         self.preview = Preview(stream, self._training, file)
+        self._sample(self.preview, self.preview.read())
+        self._check_epoch(self.preview.pass_steps())
 
+    def _sample(self, preview: Preview, pieces: Iterable[tuple[list[Tensor], bool]]) -> None:
         first = 0
         with bar(self._training.progress, "reading data", unit="batch", delay=2, leave=False) as shown:
-            for piece, sampled in self.preview.read():
+            for piece, sampled in pieces:
                 if sampled:
                     self.arrays["train"].append(piece, ragged=True)
                 first = first or len(piece[0])
-                self._note("train", source, piece, first)
+                self._note("train", preview.stream.source, piece, first)
                 shown.update()
 
         self.arrays["train"].complete = False
-        self.batch_size = self.preview.batch_size()
-        self.order = {"feed": {"steps_per_epoch": self.preview.steps_per_epoch()}}
-        self._check_epoch(self.preview.pass_steps())
+        self.batch_size = preview.batch_size()
+        self.order = {"feed": {"steps_per_epoch": preview.job_epoch()}}
 
     def _is_partial(self, source: Source) -> bool:
         needed = self._needed_batches(source)
@@ -184,7 +205,7 @@ class Splits:
         source.batches = min(filter(None, [source.batches, needed]), default=None) if source.batches else None
         records = self._write("train", source, source.any_epoch(0), length or self._training.setting("steps"))
         if length and records != length * self.batch_size:
-            raise InvalidJob(
+            raise _Uneven(
                 f"steps_per_epoch: needs {length * self.batch_size} records, but the batches of data give {records}; "
                 "give enough batches of one size that divides batch_size"
             )
@@ -203,7 +224,7 @@ class Splits:
         self._check_space((draws - 1) * size)
         for epoch in range(1, draws):
             if (drawn := self._write("train", source, source.any_epoch(epoch), length)) != records:
-                raise InvalidJob(
+                raise _Uneven(
                     f"data: epoch {epoch + 1} has {drawn} records, but the first has {records}; "
                     "give a DataLoader whose epochs are equally long, or all batches as one epoch"
                 )
@@ -298,6 +319,9 @@ class Splits:
 
     def _finish(self) -> None:
         """Pad all splits alike, and give the training data the integers of all."""
+        places = zip(self.layout.axes, self.train.files, strict=True)
+        self.padding = [self._seen_padding.get(at, self._usual_padding(name)) for at, name in places]
+
         shapes = self.train.shapes
         for split, arrays in self.arrays.items():
             if list(map(len, arrays.shapes)) != list(map(len, shapes)) or (not self.batched and arrays.shapes != shapes):

@@ -62,6 +62,14 @@ class Generators:
         for generator, own in zip(self._torch, others, strict=True):
             generator.set_state(torch.as_tensor(own, dtype=torch.uint8))
 
+    def jump(self, key: int) -> None:
+        """Move all generators to states that follow from their present ones and a key, and differ from those of branch_off."""
+        random.seed(f"{random.getrandbits(64)} {key}")
+        np.random.seed([np.random.randint(1 << 31), key % (1 << 32)])
+        for generator in self._torch:
+            reseed = reseed_quietly if generator is torch.default_generator else generator.manual_seed
+            reseed(zlib.crc32(torch.randint(1 << 62, (4,), generator=generator).numpy(), key))
+
 
 def snapshot(*loaders: object) -> Callable[[], None]:
     """Return a function that takes the global generators, and those of some DataLoaders, back to their present state."""

@@ -11,7 +11,7 @@ from torch.utils.data import DataLoader
 from lockstep._errors import InvalidJob
 from lockstep.torch._feed._bookmarks import Bookmarks
 from lockstep.torch._feed._loader import Source, parts_of
-from lockstep.torch._feed._seeds import Generators, branch_off
+from lockstep.torch._feed._seeds import Generators, State, branch_off
 from lockstep.torch._private import swap_persistent_workers
 
 Pieces = list[list[Tensor]]  # the flattened batches, or parts of them, that make up a step
@@ -36,14 +36,34 @@ class Stream:
         self.state = self._generators.get()  # of the loader's generators, which the script gets back in close
         self._workers = {part: swap_persistent_workers(part, None) for part in parts if isinstance(part, DataLoader)}
         self._steps = self._read(0)
+        self._unread: list[Pieces] = []  # the next is last
         branch_off()
 
     def next(self) -> Pieces:
         """Return the next step, or nothing once at the end of each pass."""
-        with self._turn():
-            step = next(self._steps)
+        if self._unread:
+            step = self._unread.pop()
+        else:
+            with self._turn():
+                step = next(self._steps)
         self.position += bool(step)
         return step
+
+    def unread(self, step: Pieces) -> None:
+        """Undo next."""
+        self._unread.append(step)
+        self.position -= bool(step)
+
+    def ends_pass(self) -> bool:
+        """Report whether the last step was the last of its pass. The loader may overwrite its tensors."""
+        step = self.next()
+        self.unread(step)
+        return not step
+
+    def skip_to(self, step: int) -> None:
+        self.approach(step)
+        while self.position < step:
+            self.next()
 
     def approach(self, step: int) -> None:
         """Go to the last bookmark up to a step, unless the present position is a better start."""
@@ -53,9 +73,17 @@ class Stream:
 
         with self._turn():
             self._steps.close()
+        self._unread.clear()
         self.position, self.state = mark.step, mark.state
         self._steps = self._read(mark.number)
         self.bookmarks.expect(mark)
+
+    def abandon(self, state: State, steps: int) -> None:
+        """Forget how far the loader has run ahead, which depends on timing. A further call gets new batches, derived from the arguments."""
+        self.state = state
+        with self._turn():
+            self._generators.jump(steps)
+        self._workers = dict.fromkeys(self._workers)
 
     def close(self, failure: object, *_: object) -> None:
         """Serve as __exit__. After a failure, the same call must start new workers to get the same batches."""

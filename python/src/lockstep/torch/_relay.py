@@ -1,0 +1,135 @@
+"""Carries a training from one job into the next, if a loader gives a batch that does not fit the first.
+
+    job 1: up to that batch | job 2: wider, to the end of the epoch | job 3: the further epochs
+
+Each job starts from the weights and the optimizer's state of the one before. Its checkpoints end with it, so the relay
+saves that state, and a repeated call skips the jobs that have ended.
+"""
+
+import copy
+import hashlib
+import warnings
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path
+
+import torch
+from torch import Tensor, nn
+
+from lockstep._errors import Error
+from lockstep._progress import say
+from lockstep._warnings import warn
+from lockstep.torch._job import JOB_FILE, Job
+from lockstep.torch._training import Training
+from lockstep.torch._upgrade import checkpoint_store
+from lockstep.torch._weights import named_tensors
+
+_CHUNK_BYTES = 1 << 20
+_PLACEMENT = ("workers", "checkpoint", "priority")  # fields that do not change the model
+
+
+class Relay:
+    """job is the present job, and training has its arguments. After an exception in the with block, the user's objects are as before."""
+
+    def __init__(self, folder: Path, training: Training, job: Job) -> None:
+        self.training, self.job = training, job
+        self._folder, self._first_job = folder, job
+        self._store = checkpoint_store(training.flags)
+        self._lengths: list[int] = []  # the steps of the jobs that have ended
+        self._start: dict[str, Tensor] = {}
+
+        tensors = named_tensors(job.step.module, job.step.loss)
+        self._tensors = {name: x for name, x in tensors.items() if x.requires_grad or not isinstance(x, nn.Parameter)}
+        self._states = job.schedule.optimizer.state
+
+    def __enter__(self) -> "Relay":  # noqa: PYI034 - typing.Self needs Python 3.11
+        return self
+
+    def __exit__(self, exception: object, *_: object) -> None:
+        if exception and self._start:
+            self._set(self._start)
+            self._first_job.schedule.rewind()
+            self._first_job.state.rewind()
+        elif self._lengths and self._store and not self.training.flags.get("unfinished"):
+            self._file.unlink(missing_ok=True)
+
+    def steps(self) -> int:
+        """Return the steps before the present job."""
+        return sum(self._lengths)
+
+    def resume(self) -> bool:
+        """Skip the jobs that an earlier call has finished, and report whether there are any. The first job must be written."""
+        if not (self.job.data.preview and self._store and any(self._store.glob(f"{self.job.name()}-*.pt")) and self._file.exists()):
+            return False
+        if self.training.flags.get("fresh"):
+            self._file.unlink()
+            return False
+
+        try:
+            lengths, tensors, states = torch.load(self._file, weights_only=True)
+        except Exception as error:
+            raise Error(f"cannot read the checkpoint {self._file}; fresh=True starts from the beginning") from error
+        say(f"lockstep: an earlier call has finished the first {sum(lengths)} steps; fresh=True starts from the beginning")
+
+        self.keep_start()
+        self._set(tensors)
+        self._states.update({self._tensors[name]: state for name, state in states.items()})
+        for steps in lengths:
+            self._next_job(steps)
+        return True
+
+    def keep_start(self) -> None:
+        """Copy the weights, before those of a job replace them."""
+        self._start = self._start or {name: x.detach().clone() for name, x in self._tensors.items()}
+
+    def hand_over(self, steps: int) -> None:
+        """Begin the next job. Module and optimizer have the state of the present one, which has ended after some steps."""
+        if key := self.training.stateful_override():
+            warn(f"the override {key} begins anew in the job after step {self.steps() + steps}; draws= trains in one job")
+
+        if self._store:
+            self._save([*self._lengths, steps])
+        self._next_job(steps)
+
+    def _next_job(self, steps: int) -> None:
+        data = self.job.data
+        assert data.preview
+        self.job.schedule.advance(steps)
+        self._lengths.append(steps)
+        for file in self._folder.glob("*.safetensors"):
+            file.unlink()
+
+        data.continue_at(self.steps())
+        self.training = self.training.with_length(data.preview.job_steps(), data.steps_per_epoch())
+        if self.training.scheduler is not None:  # only the whole length shows when it steps
+            self.training = replace(self.training, scheduler_step=self.training.scheduler_step or "batch")
+        with warnings.catch_warnings():
+            warnings.filterwarnings("ignore", "scheduler: it is made for")
+            self.job = Job(self._folder, copy.copy(self.training), data=data)  # the job adds its precision
+
+    def _set(self, values: dict[str, Tensor]) -> None:
+        for name, value in values.items():
+            self._tensors[name].detach().copy_(value)
+
+    def _save(self, lengths: list[int]) -> None:
+        tensors = {name: x.detach() for name, x in self._tensors.items()}
+        states = {name: self._states[x] for name, x in self._tensors.items() if x in self._states}
+        partial = self._file.with_suffix(".part")
+        try:
+            partial.parent.mkdir(parents=True, exist_ok=True)
+            torch.save((lengths, tensors, states), partial)
+            partial.replace(self._file)
+        except (OSError, RuntimeError) as error:
+            warn(f"an interrupted training will repeat steps before {sum(lengths)}: {error}; name another folder with checkpoint_dir=")
+
+    @cached_property
+    def _file(self) -> Path:
+        """It is named after the first job, which the folder has at the first use."""
+        assert self._store
+        overrides = {key: value for key, value in self.training.changed().items() if key.partition(".")[0] not in _PLACEMENT}
+        digest = hashlib.sha256(repr(overrides).encode())
+        for path in [self._folder / JOB_FILE, self._folder / "start.safetensors", *sorted(self._folder.glob("*/*.npy"))]:
+            with path.open("rb") as file:
+                while chunk := file.read(_CHUNK_BYTES):
+                    digest.update(chunk)
+        return self._store / f"{self.job.name()}-{digest.hexdigest()[:32]}.pt"
