@@ -30,6 +30,7 @@ type fedRun struct {
 	clientRun
 	delay atomic.Int64 // nanoseconds that the loader takes for a batch
 	seeks atomic.Int64 // requests with From
+	end   atomic.Int64 // the step before which the loader ends the job, or 0
 }
 
 // simulateFed calls play once the job is submitted, and returns the hash of its model.
@@ -104,7 +105,11 @@ func (r *fedRun) load(ctx context.Context, to *feed.Feeder, requests <-chan feed
 			r.seeks.Add(1)
 		}
 		for ; step < request.Until && ctxtime.Sleep(ctx, time.Duration(r.delay.Load())) == nil; step++ {
-			to.Put(step, fedjob.Batch(step))
+			if end := r.end.Load(); end == 0 || step < end {
+				to.Put(step, fedjob.Batch(step))
+			} else if step == end {
+				to.End(step)
+			}
 		}
 	}
 }
@@ -126,6 +131,29 @@ func (r *fedRun) expectSeeks(want int64) {
 	r.reach(fedjob.Steps)
 	if got := r.seeks.Load(); got != want {
 		r.t.Errorf("the loader was positioned %d times, want %d", got, want)
+	}
+}
+
+func TestLoaderEndsItsJob(t *testing.T) {
+	for _, end := range []int64{2 * fedjob.StepsPerEpoch, 2*fedjob.StepsPerEpoch + 7} {
+		want := simulateFed(t, site{coordinators: 1, workers: 1}, nil, func(r *fedRun) {
+			r.end.Store(end)
+			history := r.reach(fedjob.Steps).History
+			if got := history[len(history)-1].GlobalStep; got != end {
+				r.t.Errorf("the job has ended after %d steps, want %d", got, end)
+			}
+		})
+		got := simulateFed(t, site{coordinators: 1, workers: 3}, []string{"workers.min=3"}, func(r *fedRun) {
+			r.end.Store(end)
+			r.reach(end - 20)
+			r.killProgram()
+			r.loseWorkers()
+			r.startLoader()
+			r.restartAll()
+		})
+		if got != want {
+			t.Errorf("end %d: hash %s, want %s", end, got, want)
+		}
 	}
 }
 
