@@ -148,6 +148,8 @@ def test_warnings() -> None:
         call(lambda _: True)
     with pytest.warns(Warning, match="attribute TensorDataset.tensors"):
         call(lambda s: setattr(s.data, "tensors", (s.x, -s.y)))
+    with pytest.warns(Warning, match="attribute TensorDataset.tensors"):
+        call(lambda s: s.data.tensors[1].add_(1))
     with pytest.warns(Warning, match="in eval mode"):
         call(lambda s: s.module[1].eval())
     with pytest.warns(Warning, match="cannot be checked"):

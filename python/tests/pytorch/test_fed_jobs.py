@@ -170,6 +170,30 @@ def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(interv
     assert Scheduled(interval).fit(workers=3, threads=1) == digest
 
 
+def test_late_texts_that_are_more_and_longer_follow_the_loop() -> None:
+    def batches() -> Iterator[dict[str, Tensor]]:
+        return (masked([*TEXTS[:9], TEXTS[4].repeat(2)] if i == 35 else TEXTS[2:6]) for i in range(40))
+
+    got, _ = fit(batches(), Encoder, loss=None, steps=99, overrides={"steps": 40}, **LOCAL)
+    seed()
+    optimizer = torch.optim.SGD((module := Encoder()).parameters(), 0.05)
+    for batch in batches():
+        optimizer.zero_grad()
+        module(**batch).backward()
+        optimizer.step()
+    torch.testing.assert_close(got, nn.utils.parameters_to_vector(module.parameters()), atol=1e-3, rtol=0)
+
+
+@pytest.mark.parametrize("workers", [{}, {"num_workers": 1, "multiprocessing_context": "fork"}])
+def test_a_loader_that_calls_the_module_is_named(workers: dict[str, Any]) -> None:
+    def pseudo_labels(records: list[Tensor]) -> tuple[Tensor, Tensor]:
+        return torch.stack(records), module(torch.stack(records)).argmax(1)
+
+    module = nn.Linear(3, 2)
+    with pytest.warns(UserWarning, match="the loader calls the module"):
+        fit(D.DataLoader(X, 11, collate_fn=pseudo_labels, **workers), lambda: module, epochs=1, **LOCAL)
+
+
 def test_spawned_workers() -> None:
     def loader() -> D.DataLoader:
         return D.DataLoader(Noisy(), 4, shuffle=True, num_workers=1, multiprocessing_context="spawn", persistent_workers=True)

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from torch import Tensor, nn
+import numpy as np
+from torch import Tensor, nn, strided
 
 from lockstep._errors import Error
 from lockstep._train import Supervisor
@@ -21,6 +22,7 @@ from lockstep.torch._recipe._state import State
 from lockstep.torch._weights import File, named_tensors
 
 _ROUNDING = 2e-6  # of a loss
+_SAMPLE = 64  # items of an array or a list that are watched for changes
 
 
 @dataclass
@@ -179,9 +181,26 @@ class Epochs:
             found |= {f"{prefix}.{k}": repr(v) for k, v in getattr(owner, "__dict__", {}).items() if isinstance(v, int | float) and k != "training"}
         for part in parts_of(self._data):
             public = {k: v for k, v in getattr(part, "__dict__", {}).items() if k != "epoch" and not k.startswith("_")}
-            found |= {f"{type(part).__name__}.{k}": repr(v) if isinstance(v, int | float | str) else _Same(v) for k, v in public.items()}
+            if hasattr(part, "set_epoch"):  # the callback may call it, as the loader's passes do
+                public = {k: v for k, v in public.items() if type(v) is not int}
+            found |= {f"{type(part).__name__}.{k}": _fingerprint(v) for k, v in public.items()}
         tensors = named_tensors(self._module, self._loss).items()
         return found | {name: checksum(t) for name, t in tensors if not isinstance(t, nn.Parameter) and name not in self._first}
+
+
+def _fingerprint(value: Any, depth: int = 2) -> object:
+    """Return something that differs after a value is replaced, or after many of its items are changed in place."""
+    if isinstance(value, int | float | str):
+        return repr(value)
+
+    items: object = None
+    if type(value) in (list, tuple) and depth:
+        items = [_fingerprint(x, depth - 1) for x in value[:: 1 + len(value) // _SAMPLE]]
+    elif isinstance(value, np.ndarray):
+        items = value.flat[np.linspace(0, value.size - 1, min(value.size, _SAMPLE)).astype(int)].tobytes()
+    elif isinstance(value, Tensor) and value.dim() and value.layout == strided and not value.is_nested:
+        items = checksum(value[:: 1 + len(value) // _SAMPLE])
+    return _Same(value), items
 
 
 @dataclass(eq=False)

@@ -26,6 +26,7 @@ from lockstep.torch._compare import _heap, _overrides, _step
 from lockstep.torch._compare._reference import reference, restored, seeded_loss
 from lockstep.torch._compare._sample import Sampler
 from lockstep.torch._feed._arrays import Arrays
+from lockstep.torch._feed._feedback import noticing_feedback
 from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._fitting import Fitting
@@ -63,7 +64,8 @@ class Job:
         check_optimizer(optimizer, self._tensors)
         if feeding and feeding.cluster is None and has_old_job(self.name(), self._tensors.values(), training):
             feeding = None  # its epochs were written ahead
-        self._data: Splits = data or Splits(folder, training, feeding)
+        with noticing_feedback(training.module, optimizer):
+            self._data: Splits = data or Splits(folder, training, feeding)
         self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
         per_epoch = self._data.steps_per_epoch()
         self.schedule = Schedule(
