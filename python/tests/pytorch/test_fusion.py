@@ -204,3 +204,15 @@ def test_classifier_pools_its_first_position() -> None:
     assert layers(job, "sequence_pool")
     assert not layers(job, "unpack")
     assert len({layer["from"][-1] for layer in layers(job, ATTENTION)}) == 1  # one mask
+
+
+def test_several_texts_in_a_record() -> None:
+    transformers = pytest.importorskip("transformers")
+    config = transformers.BertConfig(vocab_size=WORDS, hidden_size=16, num_hidden_layers=1, num_attention_heads=2, intermediate_size=16)
+    data = []
+    for batch in texts():
+        ids = torch.stack([batch["input_ids"], batch["input_ids"].roll(1, 0)], 1)
+        data.append({"input_ids": ids, "attention_mask": (ids > 0).long(), "token_type_ids": ids % 2, "labels": torch.arange(4) % 2})
+
+    torch.manual_seed(0)
+    assert layers(saved(transformers.BertForMultipleChoice(config), data), ATTENTION)

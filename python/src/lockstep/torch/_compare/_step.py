@@ -136,11 +136,12 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
         if coarse > _NEGLIGIBLE and (mask := (size > _NEGLIGIBLE) & (size < coarse)).count_nonzero() >= _MAX_LOST * size.numel():
             lost[name] = mask
     other = nudged(step, batch, tensors, trained, 1).tensors if lost else {}
+    advice = "normalize the inputs" if any(x.is_floating_point() for x in batch) else "this is usual for the rows of improbable tokens"
     for name, mask in lost.items():
         if (fraction := (mask & torch.isclose(other[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
                 f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights may not learn; "
-                'normalize the inputs. With overrides={"arithmetic": "fast"} there is no such limit, but the hash depends on the workers'
+                f'{advice}. With overrides={{"arithmetic": "fast"}} there is no such limit, but the hash depends on the workers'
             )
             return
 

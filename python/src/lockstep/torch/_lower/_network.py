@@ -227,9 +227,11 @@ def _in_runs(values: torch.Tensor) -> dict[str, Any]:
 
 
 def _pruned(entries: list[Entry]) -> list[Entry]:
-    """Remove conversions of ids that nothing reads, and the names that the order of the layers makes needless."""
-    read = {name for entry in entries for fields in entry.values() for name in fields["from"]}
-    entries = [entry for entry in entries if "to_numbers" not in entry or entry["to_numbers"]["name"] in read]
+    """Remove conversions and reshapes of ids that nothing reads, and the names that the order of the layers makes needless."""
+    for kind in ("reshape", "to_numbers"):
+        read = {name for entry in entries for fields in entry.values() for name in fields["from"]}
+        entries = [entry for entry in entries if kind not in entry or entry[kind]["name"] in read or entry is entries[-1]]
+
     all_fields = [fields for entry in entries for fields in entry.values()]
     for before, fields in pairwise(all_fields):
         if fields["from"] == [before["name"]]:
