@@ -263,7 +263,7 @@ func (c wayCase) checkServe(t *testing.T, want wayResult) {
 // checkFolder reads the folder with lockstep. pkg/model/testdata/load_exports.py loads such folders in Python.
 func (c wayCase) checkFolder(t *testing.T, library string, want wayResult) {
 	said, err := typed(t, "validate", "job.yaml")
-	if err != nil || strings.Contains(said, "no export --hf: ") != (library == "no") {
+	if err != nil || strings.Contains(said, "no export --hf: ") != (library == "no" && c.kind != "plain layers") {
 		t.Errorf("export --hf is %q, but validate says %v\n%s", library, err, said)
 	}
 	if _, err := typed(t, "export", c.model, "--hf", "folder"); (err != nil) != (library == "no") {

@@ -323,8 +323,11 @@ func keptOf(c *jobfile.Checked, features int) string {
 	return fmt.Sprintf("frozen layers compute %s per record, which workers cache %s", display.Plural(features, "number"), records)
 }
 
-// printExport says, before training, what export --hf would refuse or note.
+// printExport says, before training, what export --hf would refuse or note for a pretrained model.
 func printExport(c *jobfile.Checked, out io.Writer) {
+	if len(c.Spec.Pretrained) == 0 {
+		return
+	}
 	switch note, err := model.CheckHuggingFace(model.Parts{Job: c.Spec, Data: c.Train, Plan: c.Plan}, model.HuggingFaceOptions{}); {
 	case err != nil:
 		fmt.Fprintf(out, "\nno export --hf: %v\n", err)

@@ -3,7 +3,6 @@ package jobview
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -96,8 +95,8 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 		share = min(step/float64(total), 1)
 		parts = append(parts, always(fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	if whole, part := math.Modf(step); p.long && int64(whole) < total {
-		parts = append(parts, always(fmt.Sprintf("step %d/%d at %3s", int64(whole)+1, total, display.Percent(part)))...)
+	if p.long && int64(step) < total {
+		parts = append(parts, always(fmt.Sprintf("step %.2f/%d", step, total))...)
 	}
 	if p.point != nil {
 		parts = append(parts, always("train loss "+display.Number(p.point.GetLoss()))...)

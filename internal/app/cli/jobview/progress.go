@@ -109,9 +109,9 @@ func (p *progress) changes(j *pb.Job) {
 	}
 	var ids []string
 	for _, m := range j.GetMembers() {
-		ids = append(ids, fmt.Sprintf("%s (%s)", m.GetWorkerId(), display.Plural(len(m.GetLanes()), "lane")))
+		ids = append(ids, m.GetWorkerId())
 	}
-	p.line(fmt.Sprintf("%s  running  generation %d: %s", j.GetId(), j.GetGeneration(), strings.Join(ids, ", ")))
+	p.line(fmt.Sprintf("%s  running  on %s: %s", j.GetId(), display.Plural(len(ids), "worker"), strings.Join(ids, ", ")))
 }
 
 func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNNING }

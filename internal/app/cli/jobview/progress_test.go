@@ -59,11 +59,11 @@ func scene(width int) string {
 
 func TestPlainLines(t *testing.T) {
 	want := `digits-1  queued  waiting: 1 of 2 workers alive
-digits-1  running  generation 1: w1 (2 lanes), w2 (1 lane)
+digits-1  running  on 2 workers: w1, w2
 epoch 1/10    5%  train loss 1.5000  accuracy 0.5000  12,345 records/s
 epoch  1/10  train: loss 1.2000  accuracy 0.6100  test: loss 0.2000  accuracy 0.9000  1.2 s
 epoch 3/10   25%  train loss +Inf  accuracy 0.5000  12,345 records/s  ETA 1m15s
-digits-1  running  generation 2: w1 (2 lanes)
+digits-1  running  on 1 worker: w1
 digits-1  succeeded
 `
 	if diff := cmp.Diff(want, scene(0)); diff != "" {
@@ -157,11 +157,11 @@ func TestProgressWithinLongSteps(t *testing.T) {
 		j.Cursor, j.StepFraction = &pb.Cursor{Step: c.step}, c.fraction
 		p.Update(j, c.points)
 	}
-	want := `epoch 1/1    7%  step 1/10 at 70%
-epoch 1/1    8%  step 1/10 at 80%  ETA 1h32m0s
-epoch 1/1    9%  step 1/10 at 90%  ETA 1h31m0s
-epoch 1/1   10%  step 2/10 at  0%  train loss 2.0000  ETA 1h30m0s
-epoch 1/1   11%  step 2/10 at 10%  train loss 2.0000  0.0033 records/s  ETA 1h29m0s
+	want := `epoch 1/1    7%  step 0.70/10
+epoch 1/1    8%  step 0.80/10  ETA 1h32m0s
+epoch 1/1    9%  step 0.90/10  ETA 1h31m0s
+epoch 1/1   10%  step 1.00/10  train loss 2.0000  ETA 1h30m0s
+epoch 1/1   11%  step 1.10/10  train loss 2.0000  0.0033 records/s  ETA 1h29m0s
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
