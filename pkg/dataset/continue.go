@@ -113,6 +113,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 			columns[i].Fill = c.Fill
 		}
 		columns[i].Clip, columns[i].Quantiles, columns[i].Calendar, columns[i].Channels = c.Clip, c.Quantiles, c.Calendar, c.Channels
+		columns[i].Optional = columns[i].Optional || c.Optional
 		columns[i].Indicator, columns[i].Other = c.Indicator, c.Other || columns[i].Other
 		if columns[i].Categories = joinCategories(c.Categories, columns[i].Categories); c.Other {
 			columns[i].Categories = c.Categories // new words are rare ones

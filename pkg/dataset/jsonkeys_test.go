@@ -110,8 +110,10 @@ func TestAbsentKeysOfNewRecords(t *testing.T) {
 	}{
 		{flags, `{"spend": 3}`, "[3 4 1]", "[]"},
 		{flags, `{"spend": 3, "request": 7}`, "[3 4 1]", "[]"},
-		{flags, `{"spend": 3, "cuopon": 4}`, "[3 4 1]", `did you mean "cuopon"?`},
-		{flags, `{"coupon": 4}`, "[2 4 0]", `"spend": its key is absent`},
+		{flags, `{"spend": 3, "cuopon": 4}`, "[3 4 1]", `rename "cuopon"`},
+		{flags, `{"coupon": 4}`, `has no column "spend"`, ""},
+		{with(fills, object{"rules": 6}), `{"coupon": 4}`, `has no column "spend"`, ""},
+		{with(fills, object{"rules": 6}), `{"spend": 3}`, "[3 4]", "[]"},
 		{flags, `{"amount": 3, "coupon": 4}`, `has no column "spend"`, ""},
 		{fills, `{"spend": 3}`, "[3 4]", `"coupon": its key is absent`},
 		{fills, `{"spend": 3, "cuopon": 4}`, `has no column "coupon"`, ""},
@@ -136,5 +138,32 @@ func TestAbsentKeysOfNewRecords(t *testing.T) {
 		if !strings.Contains(got[0], c.want) || !strings.Contains(warnings, c.warning) {
 			t.Errorf("the file %s with %v: %s, %s", c.record, c.job, got, warnings)
 		}
+	}
+}
+
+func TestEmptyRecordOfOptionalKeys(t *testing.T) {
+	const training = `{"spend": 1, "y": 1}` + "\n" + `{"tags": ["a"], "y": 2}`
+	spec, m, _ := encodedTable(t, training, object{"rules": 6, "missing": "mean", "normalise": "none", "columns": object{"tags": "list"}})
+	streams := []*Stream{requestOf(t, spec, m, "{}")}
+	for _, text := range []string{"{}", "[{}]", "{}\n{ }"} {
+		file, err := StreamInput(spec, strings.NewReader(text), "one", m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		streams = append(streams, file)
+	}
+
+	for i, s := range streams {
+		if got, warnings := streamedInputs(t, s); !strings.Contains(got[0], "[1 0]") || warnings != strings.Repeat("[]", len(got)) {
+			t.Errorf("stream %d: %s, %s", i, got, warnings)
+		}
+	}
+}
+
+func TestMapsShareAWarning(t *testing.T) {
+	root := writeTree(t, map[string]string{"t.jsonl": jsonLines(200, `{"a": {"k#": 1}, "b": {"k#": 1}, "c": {"k#": 1}, "y": #.5}`)})
+	got := fmt.Sprint(profileSection(t, tableSection(object{"train": "t.jsonl"}), root).Warnings)
+	if strings.Count(got, "has many keys") != 1 || !strings.Contains(got, `The same holds for "b", "c"`) {
+		t.Error(got)
 	}
 }

@@ -96,3 +96,36 @@ func TestGroupSplit(t *testing.T) {
 		}
 	}
 }
+
+func TestIgnoredNamesTellRecordsApart(t *testing.T) {
+	section := object{"format": "csv", "train": "t.csv", "test": object{"fraction": 0.2}, "target": "y", "columns": object{"who": "ignore"}}
+	for _, c := range []struct {
+		format string
+		people int
+		want   []string
+	}{
+		{"Person %d", 320, nil},
+		{"Person %d", 40, []string{"duplicates"}},
+		{"row%d", 320, []string{"duplicates"}},
+	} {
+		root := writeTree(t, map[string]string{"t.csv": lines("who,a,b,y", 320, func(i int) string {
+			p := i % 40
+			return fmt.Sprintf(c.format+",%d.5,%d.25,%d", i%c.people, p*p%41, p*7%43, i%3)
+		})})
+		wantWarnings(t, section, root, c.want...)
+	}
+}
+
+func TestLeaksOfWordsGapsAndSeries(t *testing.T) {
+	root := writeTree(t, map[string]string{"t.csv": lines("x,note,fee,status,y", 150, func(i int) string {
+		y := i * i / 7 % 3
+		return fmt.Sprintf("%d.5,%s by clerk %d,%s,s%d,c%[5]d", i*7919%1009, []string{"Closed", "Listed", "Held"}[y], i, []string{fmt.Sprint(i * i), "", ""}[y], y)
+	})})
+	columns := object{"note": "text", "status": "category", "y": "category"}
+	table := object{"format": "csv", "train": "t.csv", "target": "y", "missing": "mean", "columns": columns}
+
+	wantWarnings(t, with(table, object{"inputs": object{"a": []any{"x"}, "b": []any{"note"}}, "columns": with(columns, object{"status": "ignore"})}), root, `words such as "closed" give`)
+	wantWarnings(t, with(table, object{"columns": with(columns, object{"x": "ignore", "fee": "ignore", "status": "ignore"})}), root)
+	wantWarnings(t, with(table, object{"columns": with(columns, object{"note": "ignore", "status": "ignore"})}), root, "single out one value")
+	wantWarnings(t, with(table, object{"format": "series", "window": 2, "columns": with(columns, object{"note": "ignore", "fee": "ignore"})}), root, "status: t.csv: determines")
+}

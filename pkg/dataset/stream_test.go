@@ -159,7 +159,7 @@ func TestValues(t *testing.T) {
 		value   any
 		want    string
 	}{
-		"typo":         {csvSection, row{"area": 1, "were": "north", "age": 1}, `record 0: has no column "where"; did you mean "were"?; give null (nil in Go) for a missing value`},
+		"typo":         {csvSection, row{"area": 1, "were": "north", "age": 1}, `record 0: has no column "where"; rename "were" if it is a misspelling; give null (nil in Go) for a missing value`},
 		"a number":     {csvSection, 7, "is a int; expected a map[string]any with the columns area, where, age"},
 		"a slice":      {csvSection, row{"area": []int{1}, "where": "north", "age": 1}, `column "area" is a []int; expected a number, text, a bool or nil`},
 		"a category":   {csvSection, row{"area": 1, "where": "nort", "age": 1}, `category "nort" is not in the training set`},

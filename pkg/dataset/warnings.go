@@ -207,12 +207,15 @@ func canStratify(name string) bool {
 }
 
 // compareRecords warns of records whose inputs a network has seen in training. In a table whose
-// columns can express few different rows, some repeat by chance; the warning then needs more
-// shared records than the repeats within the training set explain.
+// columns can express few different rows, or whose ignored names tell the records apart, some repeat by chance;
+// the warning then needs more shared records than the repeats within the training set explain.
 func compareRecords(s *Summary, name string, p *Part, spec Spec) {
 	train, inputs := core.NotesOf(s.Train), &core.NotesOf(p).Inputs
 	shared := inputs.Overlap(&train.Inputs)
-	byChance := train.DistinctInputs > 0 && train.DistinctInputs < sparseInputs*float64(s.Train.Records) && !maps.Equal(inputs.Counts, train.Inputs.Counts)
+	names := &core.NotesOf(p).Names
+	namesDiffer := len(names.Counts) > 1 && len(train.Names.Counts) > 1 && names.Overlap(&train.Names) < shared/2
+	fewInputs := train.DistinctInputs > 0 && train.DistinctInputs < sparseInputs*float64(s.Train.Records)
+	byChance := (fewInputs || namesDiffer) && !maps.Equal(inputs.Counts, train.Inputs.Counts)
 	if shared < minShared || byChance && (p.Records < core.MinRows || shared <= minSharedByChance || shared <= 2*train.Inputs.Repeated()) {
 		return
 	}

@@ -158,3 +158,57 @@ func TestValidationRowsHaveTheRareClass(t *testing.T) {
 		}
 	}
 }
+
+func TestTextsAgainstARareClass(t *testing.T) {
+	table := completedTable(t, withRandomRows(t, "name,message,x,churn", func(r *rand.Rand, i int) string {
+		word := func(n int) string { return fmt.Sprintf("w%c%c", 'a'+n%26, 'a'+n/26) }
+		text := func(words int) string {
+			return word(r.IntN(words)) + " " + word(r.IntN(words)) + " " + word(r.IntN(600))
+		}
+		words, rare := 600, i%33 == 0
+		if rare {
+			words = 10
+		}
+		return fmt.Sprintf("the %s,the %s,%.3f,%v", text(600), text(words), r.Float64(), rare)
+	}))
+	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "ignore text" {
+		t.Errorf("the types are %s", got)
+	}
+}
+
+// Most hosts have one row. Five agencies have thirty, and prices of their own.
+func TestSingleValuesNeedALargerEffect(t *testing.T) {
+	for effect, ignored := range map[float64]bool{0.5: true, 2: false} {
+		table := completedTable(t, withRandomRows(t, "host,x,churn", func(r *rand.Rand, i int) string {
+			host, x := 5+r.IntN(900), r.NormFloat64()
+			y := x + r.NormFloat64()
+			if i%20 < 3 {
+				host = r.IntN(5)
+				y += effect * float64(host-2)
+			}
+			return fmt.Sprintf("h%d,%.3f,%.3f", host, x, y)
+		}))
+		if c := table.Columns[0]; strings.HasPrefix(c.Reason, "rare values") != ignored {
+			t.Errorf("with the effect %v the type is %s: %s", effect, c.Type, c.Reason)
+		}
+	}
+}
+
+func TestManyIgnoredColumnsShareAWarning(t *testing.T) {
+	table := completedTable(t, withRandomRows(t, "a,b,c,d,x,churn", func(r *rand.Rand, _ int) string {
+		return fmt.Sprintf("a%d,b%d,c%d,d%d,%.3f,%.3f", r.IntN(50), r.IntN(50), r.IntN(50), r.IntN(50), r.Float64(), r.Float64())
+	}))
+	if w := table.Warnings; len(w) != 1 || !strings.HasSuffix(w[0].Message, "The same holds for b, c, d") {
+		t.Error(w)
+	}
+}
+
+func TestAUsefulCategoryKeepsNoUselessOne(t *testing.T) {
+	table := completedTable(t, withRandomRows(t, "shop,clerk,x,churn", func(r *rand.Rand, _ int) string {
+		shop := r.IntN(24)
+		return fmt.Sprintf("s%d,c%d,%.3f,%.3f", shop, r.IntN(24), r.Float64(), float64(shop%5)+r.NormFloat64())
+	}))
+	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "category ignore" {
+		t.Errorf("the types are %s", got)
+	}
+}

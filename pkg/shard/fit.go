@@ -129,6 +129,7 @@ func (f Fit) coded() Fit {
 		for i := range columns {
 			columns[i].Decimal, columns[i].Unit, columns[i].Low, columns[i].High = "", "", 0, 0
 			columns[i].Order, columns[i].Separator = "", ""
+			columns[i].Optional = false
 		}
 		return columns
 	}

@@ -61,3 +61,19 @@ func TestFoldsChooseColumnsWithoutTheirTestRows(t *testing.T) {
 		}
 	}
 }
+
+func TestDataGivesTheWarningsOfValidate(t *testing.T) {
+	t.Chdir(t.TempDir())
+	table := "x,town,y\n"
+	for i := range 200 {
+		table += fmt.Sprintf("%d.5,%s,%d.5\n", i*7919%1009, []string{"Ulm", "Bern", "#REF!"}[i%3], i*i%37)
+	}
+	write(t, "t.csv", table)
+
+	for _, command := range []string{"data", "validate"} {
+		out, err := typed(t, command, "t.csv", "--target", "y")
+		if err != nil || strings.Count(out, `"#REF!" is a category`) != 1 || strings.Contains(out, "--hf") {
+			t.Errorf("%s: %v\n%s", command, err, out)
+		}
+	}
+}

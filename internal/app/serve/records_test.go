@@ -106,6 +106,18 @@ func TestRecordsOfJSONGetOnePredictionEverywhere(t *testing.T) {
 		byColumn[key] = jsonObject(cells)
 	}
 
+	keys := slices.Sorted(maps.Keys(byColumn))
+	var complete, lists []string // the records of a frame have all keys
+	for _, row := range rows {
+		var values []string
+		for _, key := range keys {
+			row[key] = cmp.Or(row[key], "null")
+			values = append(values, row[key])
+		}
+		complete = append(complete, jsonObject(row))
+		lists = append(lists, "["+strings.Join(values, ", ")+"]")
+	}
+
 	dir := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, "parts"), 0o700))
 	list := "[" + strings.Join(records, ",\n") + "]"
@@ -115,6 +127,7 @@ func TestRecordsOfJSONGetOnePredictionEverywhere(t *testing.T) {
 		"wrapped.json":  `{"rows": ` + list + "}",
 		"ids.json":      jsonObject(byID),
 		"columns.json":  jsonObject(byColumn),
+		"split.json":    fmt.Sprintf(`{"columns": ["%s"], "data": [%s]}`, strings.Join(keys, `", "`), strings.Join(lists, ", ")),
 		"parts/1.json":  "[" + records[0] + "]",
 		"parts/2.jsonl": strings.Join(records[1:58], "\n"),
 		"parts/3.jsonl": strings.Join(records[58:], "\n"),
@@ -123,8 +136,11 @@ func TestRecordsOfJSONGetOnePredictionEverywhere(t *testing.T) {
 	}
 
 	const fields = "target: y, columns: {review: text, tags: list, place: vector, items: list}"
-	for _, name := range []string{"lines.jsonl", "list.json", "wrapped.json", "ids.json", "columns.json", "parts"} {
+	for _, name := range []string{"lines.jsonl", "list.json", "wrapped.json", "ids.json", "parts"} {
 		t.Run(name, func(t *testing.T) { checkRecords(t, dir, name, fields, records) })
+	}
+	for _, name := range []string{"columns.json", "split.json"} {
+		t.Run(name, func(t *testing.T) { checkRecords(t, dir, name, fields, complete) })
 	}
 }
 

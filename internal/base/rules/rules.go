@@ -123,3 +123,6 @@ func (v Version) ReviewsColumns() bool { return v.since(5) }
 // KeysOfWholeTable reports whether the keys of all JSON files of a table decide its columns, whether the keys at all depths of an object
 // decide if it is a map, and whether the columns have a limit. Otherwise the first file decides, and each level of an object by itself.
 func (v Version) KeysOfWholeTable() bool { return v.since(6) }
+
+// RecordsGaps reports whether a fit marks every column that has gaps as optional. Otherwise only an indicator shows them.
+func (v Version) RecordsGaps() bool { return v.since(6) }

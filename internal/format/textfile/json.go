@@ -28,6 +28,7 @@ var ErrJSON = errors.New("is not valid JSON")
 //	a list       of records
 //	an object    with such a list, such as {"train": [...], "test": [...]}
 //	an object    of records by their ids, or of columns that each map ids to values
+//	an object    with the lists "columns" and "data"
 type JSONRows struct {
 	// Null stands for null, and for a name that the object lacks.
 	Null string
@@ -53,6 +54,8 @@ type JSONOptions struct {
 	Single bool
 	// Keyed allows an object of objects to be a table.
 	Keyed bool
+	// Header allows a list "columns" to name the values in the rows of "data".
+	Header bool
 	// Limited ends the reading with ErrTooWide as soon as the records have too many keys for any table.
 	Limited bool
 }

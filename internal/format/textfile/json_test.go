@@ -140,6 +140,7 @@ func FuzzJSONRows(f *testing.F) {
 	f.Add(`{"x": [[1, 2]], "y": {"z": []}}`)
 	f.Add(`{"a": {"b": [{"c": "\u00e9"}], "d": {}}, "a.b": 1}`)
 	f.Add(`{"a": {"0": NaN, "1": "NaN"}, "b": {"0": {"c": 1}, "1": -Infinity}}`)
+	f.Add(`{"columns": ["a", 1], "data": [[1, null], [{}, "x"]]}`)
 	f.Add(`{"u1": {"a": 1, "A": 2}, "u2": {}}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if got := string(StandardJSON([]byte(text))); got != text && json.Valid([]byte(text)) {
@@ -148,7 +149,7 @@ func FuzzJSONRows(f *testing.F) {
 		if got := Canonical(text); got != text && !json.Valid([]byte(got)) {
 			t.Fatalf("Canonical gives %q", got)
 		}
-		s, err := NewJSONRows(opener(text), JSONOptions{List: "x", Columns: []string{"a", "b.c"}, Keyed: true, Single: len(text)%2 == 0})
+		s, err := NewJSONRows(opener(text), JSONOptions{List: "x", Columns: []string{"a", "b.c"}, Keyed: true, Header: true, Single: len(text)%2 == 0})
 		if err != nil {
 			return
 		}
@@ -177,4 +178,24 @@ func FuzzJSONRows(f *testing.F) {
 		}
 		t.Fatal("has no end")
 	})
+}
+
+func TestSplitFrames(t *testing.T) {
+	const frame = `{"columns": ["a", 7], "index": [5, 6], "data": [["x", null], ["y", 2]]}`
+	for _, c := range []struct {
+		text string
+		o    JSONOptions
+		want string
+	}{
+		{frame, JSONOptions{Header: true}, "a|7\n0 x|-\n0 y|2"},
+		{frame, JSONOptions{Header: true, Columns: []string{"typo"}}, "a|7\n0 x|-\n0 y|2"},
+		{frame, JSONOptions{Header: true, Columns: []string{"x"}}, "\n0 x|-\n0 y|2"},
+		{frame, JSONOptions{}, "\n0 x|-\n0 y|2"},
+		{`{"columns": ["a"], "data": [[1, 2]]}`, JSONOptions{Header: true}, `record 0 has 2 values, but "columns" names 1; correct it`},
+		{`{"columns": ["a", "a"], "data": [[1, 2]]}`, JSONOptions{Header: true}, `column "a" is there twice, or its name is too long; rename it`},
+	} {
+		if got := jsonRowsOf(t, c.text, c.o); got != c.want {
+			t.Errorf("%s with %+v gives %q, want %q", c.text, c.o, got, c.want)
+		}
+	}
 }

@@ -33,6 +33,9 @@ func parseDocument(text []byte, o JSONOptions) (document, error) {
 		if o.Keyed && hasOnlyObjects(text) {
 			return keyedRecords(text, o.Columns), nil
 		}
+		if frame := parseSplitFrame(text); frame != nil && o.Header && (!o.Single || !hasColumns(text, o.Columns)) {
+			return frame.records(o.Columns)
+		}
 		return recordsOfObject(text, o)
 	}
 

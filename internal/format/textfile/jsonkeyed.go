@@ -129,13 +129,20 @@ func (k *keyed) isFrame() bool {
 // transposed returns a record for each inner key of a frame.
 func (k *keyed) transposed() document {
 	rows := len(k.inner)
-	names := make([][]byte, len(k.outer))
-	cells := make([][]byte, 0, len(names)*rows) // (columns, rows)
-	for i, object := range k.objects {
-		names[i] = append(marshal(k.outer[i]), ':')
+	cells := make([][]byte, 0, len(k.outer)*rows) // (columns, rows)
+	for _, object := range k.objects {
 		for _, value := range members(object) {
 			cells = append(cells, value)
 		}
+	}
+	return framed(k.outer, rows, func(row, column int) []byte { return cells[column*rows+row] })
+}
+
+// framed returns an object for each row of a table.
+func framed(columns []string, rows int, cell func(row, column int) []byte) document {
+	names := make([][]byte, len(columns))
+	for i, name := range columns {
+		names[i] = append(marshal(name), ':')
 	}
 
 	var record []byte
@@ -143,7 +150,7 @@ func (k *keyed) transposed() document {
 		record = append(record[:0], '{')
 		for i, name := range names {
 			record = append(record, name...)
-			record = append(record, cells[i*rows+row]...)
+			record = append(record, cell(row, i)...)
 			record = append(record, ',')
 		}
 		record[len(record)-1] = '}'

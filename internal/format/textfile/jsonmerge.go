@@ -19,6 +19,7 @@ func (k *Key) merge(other *Key, top bool) {
 	k.Objects += other.Objects
 	k.Values += other.Values
 	k.Plain = k.Plain || other.Plain
+	k.Empty = k.Empty || other.Empty
 	if k.Map || other.Map {
 		k.makeMap()
 		return

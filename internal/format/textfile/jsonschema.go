@@ -31,7 +31,7 @@ var ErrTooWide = fmt.Errorf("has too many keys: a JSON table may have %d columns
 type Schema struct {
 	// Root has their keys as its Members; none if they are lists.
 	Root Key
-	// Layout says how an object of objects is read, which depends on JSONOptions.Columns. Other documents have "".
+	// Layout says how an object of objects, or one with "columns" and "data", is read, which depends on JSONOptions.Columns. Other documents have "".
 	Layout string `json:",omitempty"`
 }
 
@@ -43,6 +43,8 @@ type Key struct {
 	Members []*Key `json:",omitempty"`
 	// Plain means that some value is neither an object nor blank.
 	Plain bool `json:",omitempty"`
+	// Empty means that some record is {}. Only a root has it.
+	Empty bool `json:",omitempty"`
 	// Map means that the keys of its objects are data, such as ids. It has no Members then.
 	Map bool `json:",omitempty"`
 	// Point means that some value is a JSON number, or may have a decimal point. Comma means that some string is a
@@ -70,14 +72,19 @@ func Paths(keys []*Key) (paths []string) {
 // learn adds the keys of a record, if it is a valid object. Next reports a bad one.
 func (s *Schema) learn(record []byte) error {
 	k := &s.Root
+	objects := k.Objects
 	if isObject(record) && !k.learn(record, true, false) && json.Valid(record) { // few records bring anything new
 		k.learn(record, true, true)
 	}
+	k.Empty = k.Empty || k.Objects == objects && isObject(record) && json.Valid(record)
 	if k.isFull() {
 		return ErrTooWide
 	}
 	return nil
 }
+
+// HasOptionalKeys reports whether some record lacks a key that another has. k is a root.
+func (k *Key) HasOptionalKeys() bool { return k.Empty || k.Values < k.Objects*int64(len(k.Members)) }
 
 func (k *Key) isFull() bool { return k.limited && len(k.Members) > maxColumns }
 

@@ -45,7 +45,7 @@ func (q Request) Frame(l Layout) Layout {
 		before[2].In |= Table
 	}
 	if q.Place == Line {
-		before = append(before, Field{Name: "line", In: Table, Value: func(r Row) any { return r.Line }})
+		before = append(before, Field{Name: "line", In: Table, Value: lineOf})
 	}
 	if len(q.Keep) > 0 {
 		before = append(before, Field{In: Table, Columns: slices.Clone(q.Keep), Value: func(r Row) any { return r.Kept }})
@@ -74,6 +74,14 @@ func (q Request) kept(r Row) any {
 		byName[q.Keep[i]] = field
 	}
 	return byName
+}
+
+// lineOf returns the line of a record, or its position from 1 if its file has no line for each.
+func lineOf(r Row) any {
+	if r.Line == 0 {
+		return int(r.Record) + 1
+	}
+	return r.Line
 }
 
 func errorOf(r Row) any {

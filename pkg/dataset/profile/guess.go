@@ -3,6 +3,7 @@ package profile
 import (
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
@@ -82,7 +83,7 @@ var objectsShape = regexp.MustCompile(`^\[\s*\{\s*["']`)
 func (c *column) seeVector(field string, row int64) {
 	length := c.vectors.Length
 	if c.vectors.See(field); length >= 0 && c.vectors.Length < 0 {
-		if c.notVector = fmt.Sprintf("record %d has %q", row+1, wording.Clip(field)); length > 0 {
+		if c.notVector = fmt.Sprintf("record %d has %q", row+1, wording.Clip(strings.Join(strings.Fields(field), " "))); length > 0 {
 			c.notVector += " after lists of " + wording.Plural(length, "number")
 		}
 	}
@@ -111,8 +112,11 @@ func (c *column) warnGuess(t *Table, out Column) bool {
 		t.warn(c.name, "is not read as vectors, as %s; write all like [0.5, 1.25] and with one length, or use %s",
 			c.notVector, remedy.Column(c.name, "ignore"))
 	case (out.Type == Text || out.Type == Ignore) && out.Distinct > 1 && !c.target && c.fraction(objectsShape.MatchString) >= 0.5:
-		t.warn(c.name, "has lists of objects, whose members are not read as numbers or categories; give those that matter columns of their own, or use %s to read them as words",
-			remedy.Column(c.name, "text"))
+		advice := "give those that matter columns of their own"
+		if out.Type == Ignore {
+			advice += ", or use " + remedy.Column(c.name, "text") + " to read them as words"
+		}
+		t.warn(c.name, "has lists of objects, whose members are not read as numbers or categories; %s", advice)
 	case c.mayBeAmounts(out):
 		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else use %s",
 			c.notNumbers.examples[0], remedy.Column(c.name, out.Type))

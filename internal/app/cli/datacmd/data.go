@@ -22,8 +22,8 @@ import (
 const dataHelp = `Describe a table, or the data of a job file.
 
 For a table, it infers the type of each column, and shows the reason, the missing values,
-and the range or the most frequent values. With --target it also names the task, and warns
-of columns that give the target away. --set changes how the table is read, as in
+and the range or the most frequent values. With --target it also names the task, and gives
+the warnings of train about the data. --set changes how the table is read, as in
 --set data.encoding=windows-1250. With --json, it prints one object with file, rows,
 columns and warnings.
 

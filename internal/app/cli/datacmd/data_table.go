@@ -38,6 +38,9 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, spec *job.Spec, asJSON b
 	out := cmd.OutOrStdout()
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 	t, err := profileTable(ctx, f, spec)
+	if err == nil && slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
+		err = addTrainingWarnings(ctx, *f, t)
+	}
 	end()
 	switch {
 	case err != nil && cmd.Context().Err() != nil:
@@ -68,6 +71,33 @@ func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profil
 		return t, nil
 	}
 	return t, draft.Review(ctx, spec, f.DataRoot, t)
+}
+
+// addTrainingWarnings adds to t the warnings that validate and train give once they have read the splits.
+func addTrainingWarnings(ctx context.Context, f jobfile.File, t *profile.Table) error {
+	f.Log = io.Discard
+	spec, request, err := f.Read(ctx)
+	if err != nil {
+		return ctx.Err() // a table that cannot be trained still has a profile
+	}
+	_, seen, err := dataset.Inspect(ctx, spec.Data, request.GetDataRoot())
+	if err != nil {
+		return ctx.Err()
+	}
+
+	known := t.Warnings
+	for _, w := range seen.Warnings {
+		if slices.ContainsFunc(known, func(k profile.Warning) bool { return strings.HasSuffix(k.Message, w.Message) }) {
+			continue
+		}
+
+		added := profile.Warning{Message: w.String()}
+		if column, ok := strings.CutPrefix(w.Field, "data.columns."); ok {
+			added = profile.Warning{Column: column, Message: strings.TrimPrefix(w.Message, fmt.Sprintf("column %q: ", column))}
+		}
+		t.Warnings = append(t.Warnings, added)
+	}
+	return nil
 }
 
 // printProfile describes a table within profileWidth columns.

@@ -41,6 +41,7 @@ type partNotes struct {
 	Sample   []Piece
 	Naive    map[string]float64 // of a series, as in its manifest
 	Inputs   stats.Sketch
+	Names    stats.Sketch       // of the names and titles that a table ignores
 	Labels   map[string][]Count // of each multi-label target, in the order of the fit
 	// Of a table: the rows that were dropped, by the column without a value and by their class, and
 	// an estimate of how many different rows its columns can express (0 for other data).

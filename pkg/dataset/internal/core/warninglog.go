@@ -24,7 +24,7 @@ type WarningLog struct {
 // Add adds the warnings of a record.
 func (l *WarningLog) Add(warnings ...Warning) {
 	for _, w := range warnings {
-		if len(l.kept) == maxWarnings || l.perField[w.Field] == maxWarningsPerField {
+		if len(l.kept) == maxWarnings || l.perField[w.Field] == maxWarningsPerField || slices.Contains(l.kept, w) {
 			l.omitted++
 			continue
 		}

@@ -37,6 +37,9 @@ func leakOf(pairs []pair, xType, yType string) string {
 	case isCopy(filled, gaps):
 		return "is a copy of the target %q"
 	case gaps && gapsTell(pairs, filled):
+		if values, _ := countTargets(pairs); len(values) > 2 {
+			return "its missing values single out one value of the target %q"
+		}
 		return "its missing values give the target %q away"
 	case xType == core.ColText || xType == core.ColImage || xType == core.ColVector: // equal ones should have equal targets
 		return ""

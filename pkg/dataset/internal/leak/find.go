@@ -54,8 +54,17 @@ func (s *Sample) Find(inputs, targets []Column) (all []Finding) {
 
 func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
 	formats := make([]string, len(inputs))
+	// Where texts are all that a model reads, their words are meant to predict the target.
+	testWords := slices.ContainsFunc(inputs, func(c Column) bool { return c.Type != core.ColText })
 	parallel.For(len(inputs), func(i int) {
-		formats[i] = leakOf(s.pairs(inputs[i].At, y.At), inputs[i].Type, y.Type)
+		pairs := s.pairs(inputs[i].At, y.At)
+		formats[i] = leakOf(pairs, inputs[i].Type, y.Type)
+		if formats[i] != "" || inputs[i].Type != core.ColText || !testWords {
+			return
+		}
+		if word := tellingWord(pairs); word != "" {
+			formats[i] = fmt.Sprintf("words such as %q give the target %%q away", word)
+		}
 	})
 
 	var numeric []Column

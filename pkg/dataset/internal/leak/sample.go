@@ -1,4 +1,4 @@
-// Package leak finds the columns of a table that give a target away: by their values, by their gaps, or as one of two
+// Package leak finds the columns of a table that give a target away: by their values, gaps or words, or as one of two
 // whose sum, difference or product is the target.
 //
 // It tests a sample of a few thousand rows, which depends only on their numbers and targets. So all readers of the
@@ -8,6 +8,7 @@ package leak
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 )
@@ -16,6 +17,7 @@ const (
 	minSampleRows  = 100
 	maxSampleRows  = 4096
 	maxSampleCells = 1 << 21
+	maxTextBytes   = 256
 	// The first pinnedRows rows of pinnedClasses classes stay in the sample, which would otherwise lack a rare class.
 	pinnedRows    = 2 * minEvidence
 	pinnedClasses = 16
@@ -25,16 +27,26 @@ const (
 type Cell struct {
 	Print  uint64  // equal for equal values; 0 if it is missing
 	Number float64 // NaN if it is not a number
+	text   *string // the beginning of a text, or nil
 }
 
 // Missing returns a cell without a value.
 func Missing() Cell { return Cell{Number: math.NaN()} }
 
 // Number returns the cell of a number.
-func Number(v float64) Cell { return Cell{stats.FingerprintWord(math.Float64bits(v+0)) | 1, v} }
+func Number(v float64) Cell {
+	return Cell{Print: stats.FingerprintWord(math.Float64bits(v+0)) | 1, Number: v}
+}
 
 // Word returns the cell of any other value.
-func Word(text string) Cell { return Cell{stats.Fingerprint(text) | 1, math.NaN()} }
+func Word(text string) Cell { return Cell{Print: stats.Fingerprint(text) | 1, Number: math.NaN()} }
+
+// Text returns the cell of a text, whose words are tested too.
+func Text(text string) Cell {
+	c := Word(text)
+	c.text = new(strings.Clone(text[:min(len(text), maxTextBytes)]))
+	return c
+}
 
 // Sample keeps the rows whose hashed number has enough leading zeros, and asks for one more when it is full.
 // The zero value is empty.

@@ -141,7 +141,7 @@ func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *s
 	if p.encoder, err = tables.NewRowEncoder(table, rows, m); err != nil {
 		return nil, err
 	}
-	p.encoder.Seen = s.Seen
+	p.encoder.Observe(s.Seen)
 	r := pointReader{points: p, opts: o,
 		context: order.Rows(func(p *timeaxis.Point) bool { return p.Context }), future: order.Rows(func(p *timeaxis.Point) bool { return p.Future })}
 	if r.other, err = tables.NewRowEncoder(table, rows, m); err != nil {

@@ -147,8 +147,8 @@ func meanSquare(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// ExplainedByBoth reports whether the combinations of two categories predict a response.
-func (in *Interactions) ExplainedByBoth(a, b Tokens) bool {
+// ExplainedByBoth reports whether the combinations of two categories predict a fraction more of a response than either does alone.
+func (in *Interactions) ExplainedByBoth(a, b Tokens, fraction float64) bool {
 	var both Tokens
 	index := map[[2]int32][]int32{}
 	for i := range in.rows {
@@ -159,7 +159,10 @@ func (in *Interactions) ExplainedByBoth(a, b Tokens) bool {
 		}
 		both.rows = append(both.rows, index[key])
 	}
-	return slices.ContainsFunc(in.residuals, func(r []float64) bool { return both.explain(r) > 0 })
+	return slices.ContainsFunc(in.residuals, func(r []float64) bool {
+		spare := both.explain(r) - fraction
+		return spare > 0 && spare > max(a.explain(r), b.explain(r))
+	})
 }
 
 func (t Tokens) explain(y []float64) float64 {

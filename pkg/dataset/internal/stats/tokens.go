@@ -5,12 +5,29 @@ import (
 	"slices"
 )
 
+// minErrors is the number of standard errors by which tokens must beat chance.
+const minErrors = 3
+
+// MinExplained returns the smallest fraction that Explained can find in some rows.
+func MinExplained(rows int) float64 { return minErrors * minErrors / float64(rows) }
+
 // Explained returns the fraction of the variance of residuals (response, row) that the tokens of the rows predict, or 0 if
 // chance could do as well. It also returns the token that predicts most. Tokens are numbers below size.
 //
 // It uses progressive validation: an additive model of the tokens sees the rows in a fixed random order, and predicts each
 // before it learns from it. So a token that occurs once explains nothing.
 func Explained(residuals [][]float64, tokens [][]int32, size int) (fraction float64, best int32) {
+	return explained(residuals, tokens, size, minErrors)
+}
+
+// MayExplain is a lenient test for classes whose few rows cannot convince Explained.
+func MayExplain(residuals [][]float64, tokens [][]int32, size int) bool {
+	fraction, _ := explained(residuals, tokens, size, minErrors/2.0)
+	return fraction > 0
+}
+
+// explained estimates the standard error twice. errors applies to the first estimate; the second holds for rare classes too.
+func explained(residuals [][]float64, tokens [][]int32, size int, errors float64) (fraction float64, best int32) {
 	order := make([]uint64, len(tokens))
 	for i := range order {
 		order[i] = uint64(i)
@@ -24,9 +41,8 @@ func Explained(residuals [][]float64, tokens [][]int32, size int) (fraction floa
 	for _, p := range v.products {
 		sum, squares = sum+p, squares+float64(p*p)
 	}
-	const minErrors = 3 // standard errors. The second estimate of them holds for rare classes too.
 	fraction = sum * sum / (v.predicted * v.actual)
-	if sum <= 0 || min(sum*sum/squares, fraction*float64(len(tokens))) < minErrors*minErrors {
+	if sum <= 0 || sum*sum/squares < errors*errors || fraction*float64(len(tokens)) < minErrors*minErrors {
 		return 0, 0
 	}
 	return fraction, int32(slices.Index(v.credits, slices.Max(v.credits)))

@@ -2,6 +2,7 @@ package tablefile
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -11,7 +12,7 @@ import (
 // jsonColumns returns the paths of the columns of a file, given the root of its schema; nil if its records are lists.
 func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string, err error) {
 	o := f.Options
-	if len(own.Members) == 0 {
+	if len(own.Members) == 0 && !own.Empty {
 		return nil, nil
 	}
 
@@ -45,15 +46,29 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 		c.add(path)
 	}
 
+	if len(own.Members) == 0 && len(c.columns) < max(len(wanted), 1) {
+		return nil, f.Source.Errorf("has only empty records; give each a key for every column, with null for a missing value")
+	}
 	if root != own {
 		f.respell(c.columns, own)
 	}
 	return c.columns, nil
 }
 
+// noteObject warns of a column. Columns with the same message share a note.
 func (f *file) noteObject(path, message string) {
-	if f.fitted {
-		f.note("object "+path, 0, "column %q %s", path, message)
+	if !f.fitted {
+		return
+	}
+	f.note(message, 0, "column %q %s", path, message)
+
+	n := &(*f.notes)[slices.IndexFunc(*f.notes, func(n Note) bool { return n.kind == message })]
+	switch name := strconv.Quote(path); {
+	case strings.Contains(n.Message, name):
+	case strings.HasSuffix(n.Message, message):
+		n.Message += ". The same holds for " + name
+	default:
+		n.Message += ", " + name
 	}
 }
 

@@ -22,13 +22,14 @@ func (f *file) jsonOptions(wanted []shard.Column) textfile.JSONOptions {
 		Columns: columnNames(wanted),
 		Single:  o.readsMembers() && o.Unlabeled,
 		Keyed:   o.readsMembers(),
+		Header:  o.Header,
 		Limited: f.fitted && o.Rules.KeysOfWholeTable(),
 	}
 }
 
 // documentSettings returns the settings that decide the records of the file, apart from the layout of its schema.
 func (f *file) documentSettings(o textfile.JSONOptions) []any {
-	settings := []any{"json", f.encodingSettings(), o.List, o.Keyed}
+	settings := []any{"json", f.encodingSettings(), o.List, o.Keyed, o.Header}
 	if o.Single {
 		settings = append(settings, o.Columns)
 	}
@@ -121,13 +122,15 @@ func (f *file) tableKeys(own *textfile.Key) (*textfile.Key, error) {
 	return merged, nil
 }
 
-// NeededRules returns the default rules, unless the newest give a training table other columns or refuse it as too wide.
+// NeededRules returns the default rules, unless a training table has optional keys, or the newest give it other columns or
+// refuse it as too wide.
 func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wanted []shard.Column) rules.Version {
 	list, err := dir.TableFiles(ctx, s.Field, s.Name)
 	if err != nil {
 		return rules.Default // reading the table reports it
 	}
 
+	optional := false
 	columns := func(v rules.Version) ([]string, error) {
 		o.Rules = v
 		f := &files{File: s, list: list, options: &o, given: wanted, dir: dir, ctx: ctx}
@@ -138,11 +141,17 @@ func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wante
 		if root == nil {
 			return nil, err
 		}
+
+		table, err := first.tableKeys(root)
+		if err != nil {
+			return nil, err
+		}
+		optional = table.HasOptionalKeys()
 		return first.jsonColumns(root, wanted)
 	}
 
 	newest, err := columns(rules.Newest)
-	if errors.Is(err, textfile.ErrTooWide) {
+	if optional || errors.Is(err, textfile.ErrTooWide) {
 		return rules.Newest
 	}
 	if newest == nil {

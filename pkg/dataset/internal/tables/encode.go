@@ -49,6 +49,7 @@ type RowEncoder struct {
 	durations   []string          // the columns that WarnOfDurations has seen
 
 	Seen           *core.Part // what is read is described there at the end, or nil
+	ignored        []int      // the columns in which seeNames looks
 	read           core.PartText
 	holdout        *core.Holdout  // that has split the rows, or nil
 	splitTimes     cell.Lookalike // has seen its column of time
@@ -111,9 +112,7 @@ func (c *RowEncoder) next() (keep bool, err error) {
 	if keep, err = c.EncodeRow(); keep && err == nil {
 		c.WarnOfDurations()
 		c.seeSplitTime()
-		if c.leaks != nil {
-			c.leaks.add(c.Rows)
-		}
+		c.seeNames()
 	}
 	return keep, err
 }
@@ -148,6 +147,9 @@ func (c *RowEncoder) EncodeRow() (keep bool, err error) {
 		if err := c.encodeTarget(&c.targets[i]); err != nil {
 			return false, err
 		}
+	}
+	if c.leaks != nil {
+		c.leaks.add(c.Rows)
 	}
 	return true, nil
 }

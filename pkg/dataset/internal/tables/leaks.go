@@ -31,6 +31,8 @@ func newLeakTest(o *CSV, names []string) *leakTest {
 			l.targets = append(l.targets, column)
 		case name == o.Weight || o.isMask(name):
 			continue
+		case o.echo && (column.Type != core.ColCategory || ColumnType(o, o.Target) != core.ColCategory):
+			continue // the numbers of a series often follow from each other, and a window has only their past
 		default:
 			l.inputs = append(l.inputs, column)
 		}
@@ -74,6 +76,9 @@ func cellOf(rows *tablefile.Rows, at int, kind string) leak.Cell {
 	if field != "" && len(field) < 10 && isDigits(field) && (field[0] != '0' || field == "0") { // a number may copy a class
 		n, _ := strconv.Atoi(field)
 		return leak.Number(float64(n))
+	}
+	if kind == core.ColText {
+		return leak.Text(field)
 	}
 	return leak.Word(field)
 }

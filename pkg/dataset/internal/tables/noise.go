@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
@@ -34,7 +35,7 @@ func spareCells(t *profile.Table) int64 { return maxHeldCells - t.Rows*int64(len
 type suspect struct {
 	profile.Column
 	at    int
-	words [][]int32 // of a text, by row
+	words [][]int32 // by row; a category has one in each
 	index map[string]int32
 }
 
@@ -82,6 +83,11 @@ func (s *suspect) addText(text string, o *CSV) {
 	s.words = append(s.words, slices.Compact(row))
 }
 
+// setValues makes the values of a category its words.
+func (s *suspect) setValues(c *heldColumn) {
+	s.words, s.index = slices.Collect(slices.Chunk(c.groups.Of, 1)), c.index
+}
+
 // noiseTest finds the suspects that tell too little about the targets to make up for being memorized.
 type noiseTest struct {
 	*heldTable
@@ -116,20 +122,43 @@ func (n *noiseTest) report(ctx context.Context, t *profile.Table) {
 		return
 	}
 
+	var warnings []profile.Warning
 	for _, s := range useless {
-		c := &t.Columns[s.at]
-		c.Type, c.HighCardinality = core.ColIgnore, false
-		c.Reason = "rare values, unrelated to the target"
-		finding := fmt.Sprintf("its %d values are rare, and tell nothing", s.Distinct)
-		if s.Type == core.ColText {
-			c.Reason = "rare words that tell too little"
-			finding = "a model would memorize its rare words, which tell too little"
-		} else if s.HighCardinality && s.Distinct <= maxIDs {
-			s.Type = core.ColID
-		}
-		t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name, Message: fmt.Sprintf(
-			"is ignored: %s about the target beyond the other columns; use %s to use it", finding, remedy.Column(c.Name, s.Type))})
+		warnings = append(warnings, s.ignore(t))
 	}
+	t.Warnings = append(t.Warnings, grouped(warnings)...)
+}
+
+// ignore ignores a suspect in t, and returns the warning. Advice on how to read a text no longer applies.
+func (s *suspect) ignore(t *profile.Table) profile.Warning {
+	t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name && s.Type == core.ColText })
+
+	rare, kind := "values", s.Type
+	if s.Type == core.ColText {
+		rare = "words"
+	} else if s.HighCardinality && s.Distinct <= maxIDs {
+		kind = core.ColID
+	}
+
+	c := &t.Columns[s.at]
+	c.Type, c.HighCardinality = core.ColIgnore, false
+	c.Reason = "rare " + rare + " that tell too little"
+	return profile.Warning{Column: s.Name, Message: fmt.Sprintf("is ignored: a model would memorize its rare %s, "+
+		"which tell too little about the target beyond the other columns; use %s to use it", rare, remedy.Column(s.Name, kind))}
+}
+
+// grouped makes one warning of many that differ only in their column.
+func grouped(warnings []profile.Warning) []profile.Warning {
+	if len(warnings) <= 3 {
+		return warnings
+	}
+
+	var others []string
+	for _, w := range warnings[1:] {
+		others = append(others, w.Column)
+	}
+	warnings[0].Message += ". The same holds for " + wording.ClipList(others)
+	return warnings[:1]
 }
 
 // useless returns the suspects that help neither alone nor together with another column.
@@ -140,13 +169,12 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	var names []string
 	for _, s := range n.suspects {
 		names = append(names, s.Name)
+		if s.Type != core.ColText {
+			s.setValues(n.column(s.Name))
+		}
 	}
 
-	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedProse)
-	if slices.ContainsFunc(n.targets, (*heldColumn).isTooSmall) {
-		left = slices.DeleteFunc(left, func(s *suspect) bool { return s.Type == core.ColText })
-	}
-
+	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedText)
 	pairs := stats.NewInteractions(n.rows, reviewRows)
 	responses := 0
 	for residuals, byOthers := range n.residuals(names) {
@@ -162,59 +190,67 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	return slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsTogether(s, pairs, budget) })
 }
 
-// isRelatedProse reports whether a long text predicts a target by itself. A network then gains from it
-// even where the residuals show nothing, as from a review beside its rating.
-func (n *noiseTest) isRelatedProse(s *suspect) bool {
-	if s.Type != core.ColText || s.Words < minProseWords {
+// isRelatedText reports whether a text stays whatever the residuals show. A network gains from prose that predicts a target by
+// itself, as from a review beside its rating. Small classes can show no more than that, and only together.
+func (n *noiseTest) isRelatedText(s *suspect) bool {
+	if s.Type != core.ColText {
 		return false
 	}
-	for _, target := range n.targets {
-		for _, y := range target.responses() {
-			if s.explained(stats.Residuals(y, nil)) >= s.worth() {
-				return true
-			}
+
+	prose := s.Words >= minProseWords
+	return n.rows < minTestedRows || slices.ContainsFunc(n.targets, func(target *heldColumn) bool {
+		small := target.hasSmallClasses()
+		if !small && !prose {
+			return false
 		}
-	}
-	return false
+
+		var centered [][]float64
+		for _, y := range target.responses() {
+			centered = append(centered, stats.Residuals(y, nil))
+		}
+		if small {
+			return prose || stats.MayExplain(centered, s.words, len(s.index))
+		}
+		return slices.ContainsFunc(centered, func(y []float64) bool { return s.explained(y) >= s.worth() })
+	})
 }
 
-// explained returns the fraction of some residuals that the words of a text predict.
+// explained returns the fraction of some residuals that the words of a suspect predict.
 func (s *suspect) explained(residuals []float64) float64 {
 	fraction, _ := stats.Explained([][]float64{residuals}, s.words, len(s.index))
 	return fraction
 }
 
-// worth returns the fraction of the residuals that a text must explain. The harm grows with its rare words.
+// worth returns the fraction of the residuals that a suspect must explain. The harm grows with the rare words of a text,
+// and with the values of a category that occur once: as many new rows have an unknown one.
 func (s *suspect) worth() float64 {
 	var rare, all float64
 	for _, count := range stats.CountTokens(s.words, len(s.index)) {
 		all += float64(count)
-		if count < maxRareWord {
+		if count == 1 || count < maxRareWord && s.Type == core.ColText {
 			rare += float64(count)
 		}
 	}
 	return minUsed * rare / max(all, 1)
 }
 
-// helpsAlone reports whether a suspect explains enough of some residuals. Memorizing a text cannot cost more than
+// helpsAlone reports whether a suspect explains enough of some residuals. Memorizing it cannot cost more than
 // the fraction that the other columns explain.
 func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
-	if s.Type != core.ColText {
-		return n.column(s.Name).groups.Explains(residuals)
-	}
 	fraction := s.explained(residuals)
+	if s.Type != core.ColText {
+		if !n.column(s.Name).groups.Explains(residuals) {
+			return false
+		}
+		fraction = max(fraction, stats.MinExplained(n.rows)) // that test is the more sensitive one
+	}
 	return fraction >= s.worth() || fraction > max(byOthers, 0)
 }
 
 // helpsTogether reports whether the effect of another column depends on a suspect. It makes about budget tests of
 // each response, on a sample of the rows.
 func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget int) bool {
-	var own stats.Tokens
-	if s.Type == core.ColText {
-		own = pairs.Tokens(s.words, len(s.index))
-	} else {
-		own = pairs.Groups(n.column(s.Name).groups)
-	}
+	own, worth := pairs.Tokens(s.words, len(s.index)), s.worth()
 
 	var partners [][]float64
 	for _, other := range n.suspects {
@@ -229,7 +265,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 			partners = append(partners, pairs.Ranks(c.numbers))
 		default:
 			groups := pairs.Groups(c.groups)
-			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups) {
+			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, worth) {
 				return true
 			}
 			budget-- // also if its values are too rare for an indicator
@@ -237,6 +273,5 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 		}
 	}
 
-	worth := s.worth()
 	return slices.ContainsFunc(partners, func(z []float64) bool { return pairs.Explained(own, z) > worth })
 }

@@ -1,11 +1,11 @@
 package tables
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -13,9 +13,8 @@ import (
 const maxUnknownKeys = 100
 
 // optionalKeys decides which inputs a JSON record or a map may leave out, for files and requests alike. An absent
-// key is a null in training, so it is one in a new record too. It gets a warning unless the fit shows, by an indicator,
-// that the input had gaps. The lack of an indicator is no reason to refuse it, since a refit or a continued job trains on
-// rows that the fit has not seen. It is refused if it seems to be misspelled or renamed.
+// key is a null in training, so it is one in a new record too. An input is optional if the fit shows that it had gaps, and
+// otherwise required. If a job fills gaps without recording them, an absent key gets a warning.
 type optionalKeys struct {
 	opts    *CSV
 	inputs  map[string]*shard.Column
@@ -43,11 +42,11 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 	o := k.opts
 	unknown := k.unknown(keys)
 	hasInput := len(absent) < len(k.inputs)
-	if o.echo || len(keys) == 0 || !hasInput && len(unknown) > 0 { // the last is a record of another table
+	if o.echo || !hasInput && len(unknown) > 0 { // the last is a record of another table
 		return nil
 	}
 
-	fills := o.Missing != "error" && o.Missing != "drop"
+	unrecorded := o.Missing != "error" && o.Missing != "drop" && !o.MissingIndicator && !o.rules().RecordsGaps()
 	accepted := map[string]string{}
 	for _, name := range absent {
 		c := k.inputs[name]
@@ -55,22 +54,28 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 			continue
 		}
 
-		hint := suggest.DidYouMean(name, unknown)
+		hint := misspelling(name, unknown)
 		warning := "its key is absent, so it counts as missing" + hint
-		hadGaps := c.Indicator && !o.isScored()
-		mayBeEmpty := c.Type == core.ColList || c.Type == core.ColText && len(o.Inputs) > 0
+		hadGaps := c.Optional || c.Indicator && !o.isScored()
 		switch {
 		case hadGaps && hint == "":
 			accepted[name] = ""
 		case hadGaps:
 			accepted[name] = warning
-		case hint != "", k.wasComplete(c) && len(unknown) > 0:
 		case hasParent(keys, name): // the caller knows whether that is an object
-		case fills, mayBeEmpty && hasInput && len(unknown) == 0:
+		case unrecorded && hint == "" && len(keys) > 0:
 			accepted[name] = warning
 		}
 	}
 	return accepted
+}
+
+// misspelling returns the end of a message that names the key which resembles an absent column, or "".
+func misspelling(column string, keys []string) string {
+	if key := suggest.Word(column, keys); key != "" {
+		return fmt.Sprintf("; rename %q if it is a misspelling", key)
+	}
+	return ""
 }
 
 // hasParent reports whether a member lies within one of the keys.
@@ -81,12 +86,6 @@ func hasParent(keys []string, member string) bool {
 		}
 	}
 	return false
-}
-
-// wasComplete reports whether an input lacks the indicator that a null in a training row would have given it.
-func (k *optionalKeys) wasComplete(c *shard.Column) bool {
-	nullIsGap := len(k.opts.MissingWords) > 0 && c.Type != core.ColList
-	return k.opts.MissingIndicator && nullIsGap && isDense(c.Type) && !c.Token && !c.Indicator
 }
 
 // unknown returns the first keys that neither are columns, nor hold any, nor lie within one.

@@ -198,7 +198,7 @@ func (c *RowEncoder) encodeNegative(col *csvColumn) error {
 
 // noteList warns of a list in a text column.
 func (c *RowEncoder) noteList(col *csvColumn, text string) {
-	if !cell.IsList(text) {
+	if !cell.IsList(text) || len(c.pretrained) == 0 && !hasPlainItems(text) {
 		return
 	}
 	if c.Opts.unlabelled {
@@ -206,6 +206,11 @@ func (c *RowEncoder) noteList(col *csvColumn, text string) {
 	} else if !slices.Contains(c.listColumns, col.Name) {
 		c.listColumns = append(c.listColumns, col.Name)
 	}
+}
+
+// hasPlainItems reports whether a list begins with anything but an object. Lists of objects are read as words on purpose.
+func hasPlainItems(list string) bool {
+	return strings.IndexAny(strings.TrimLeft(list, "[ \t\r\n"), "{]") != 0
 }
 
 func (w *warner) warnLists() {

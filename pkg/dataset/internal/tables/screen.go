@@ -164,19 +164,15 @@ func (c *heldColumn) add(rows *tablefile.Rows, dates string) {
 	c.numbers = append(c.numbers, v)
 }
 
-// isTooSmall reports whether a target has too few rows, or too few in all classes but one, to test words against it.
-func (c *heldColumn) isTooSmall() bool {
-	if c.index == nil {
-		return len(c.numbers) < minTestedRows
-	}
-
+// hasSmallClasses reports whether a target has too few rows in all classes but one for a strict test of words.
+func (c *heldColumn) hasSmallClasses() bool {
 	large := 0
 	for _, rows := range stats.CountTokens([][]int32{c.groups.Of}, c.groups.Groups) {
 		if rows >= minTestedRows/2 {
 			large++
 		}
 	}
-	return large < 2
+	return c.index != nil && large < 2
 }
 
 // responses returns the numbers that stand for a target: itself and, against outliers, its ranks; or 0

@@ -139,11 +139,9 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	if err != nil {
 		return err
 	}
-	c.ctx, c.Seen, c.images = ctx, s.Seen, images
+	c.ctx, c.images = ctx, images
 	c.changes, c.holdout = s.changesInFile(ctx, m), s.Holdout
-	if s.Seen != nil && core.NotesOf(s.Seen).Trained && !o.unlabelled {
-		c.leaks = newLeakTest(o, rows.Names)
-	}
+	c.Observe(s.Seen)
 	kept, err := rows.Find(s.Keep)
 	if err != nil {
 		return err

@@ -5,13 +5,57 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
+
+// Names are sought in the first maxNameColumns ignored columns.
+const maxNameColumns = 32
+
+// Observe makes c collect what Describe needs for p, which may be nil.
+func (c *RowEncoder) Observe(p *core.Part) {
+	c.Seen = p
+	if p == nil || c.Opts.unlabelled {
+		return
+	}
+	if core.NotesOf(p).Trained {
+		c.leaks = newLeakTest(c.Opts, c.Rows.Names)
+	}
+
+	for at, name := range c.Rows.Names {
+		if ColumnType(c.Opts, name) == core.ColIgnore && len(c.ignored) < maxNameColumns {
+			c.ignored = append(c.ignored, at)
+		}
+	}
+}
+
+// seeNames notes the ignored names and titles of the current row: words with a space. Ids and times do not count, because a
+// duplicate often has its own.
+func (c *RowEncoder) seeNames() {
+	if c.ignored == nil {
+		return
+	}
+
+	var print uint64
+	for _, at := range c.ignored {
+		if c.Rows.Decimal(at) != 0 {
+			continue
+		}
+		field := c.Rows.Field(at)
+		first, _ := utf8.DecodeRuneInString(field)
+		if len(field) <= maxReviewedBytes && unicode.IsLetter(first) && strings.Contains(field, " ") {
+			print += stats.Fingerprint(field)
+		}
+	}
+	core.NotesOf(c.Seen).Names.Add(print)
+}
 
 // Describe says what was read of a split, after its last row.
 func (c *RowEncoder) Describe(p *core.Part) {

@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -107,7 +106,8 @@ func (c *RowEncoder) findAbsent(row map[string]any) error {
 		case isOptional:
 			c.absent[name] = warning
 		default:
-			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, keys))
+			others := slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(c.Rows.Names, key) })
+			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, misspelling(name, others))
 		}
 	}
 	return nil

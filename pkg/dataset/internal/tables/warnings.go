@@ -198,7 +198,7 @@ func (w *warner) warnInput(col *csvColumn) {
 	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
 		w.warn(field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
 	}
-	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator {
+	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator && (isDense(col.Type) || !col.Optional) {
 		w.warn(field, "has no value in %d of %d rows; use %s if it tells little", col.Missing, rows, remedy.Column(col.Name, "ignore"))
 	}
 }

@@ -1,0 +1,52 @@
+package leak
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// tellingWord returns one of the words that give the target away, or "". They do if all classes, or all but one, have a
+// word that occurs in their rows and in no others.
+func tellingWord(pairs []pair) string {
+	sizes, _ := countTargets(pairs)
+	if len(sizes) > fewClasses {
+		return ""
+	}
+
+	type use struct {
+		word  string
+		class uint64
+	}
+	inAll, inClass := map[string]int{}, map[use]int{}
+	for _, p := range pairs {
+		for _, word := range p.x.words() {
+			inAll[word]++
+			inClass[use{word, p.y.Print}]++
+		}
+	}
+
+	var words []string
+	told := map[uint64]bool{}
+	for u, rows := range inClass {
+		size := sizes[u.class]
+		if convinces(size-rows+inAll[u.word]-rows, len(pairs), min(size, len(pairs)-size)) {
+			words = append(words, u.word)
+			told[u.class] = true
+		}
+	}
+	if len(told) < max(len(sizes)-1, 1) {
+		return ""
+	}
+	return slices.Min(words)
+}
+
+// words returns the different words of a text, in lower case.
+func (c Cell) words() []string {
+	if c.text == nil {
+		return nil
+	}
+	words := strings.FieldsFunc(strings.ToLower(*c.text), func(r rune) bool { return !unicode.In(r, unicode.L, unicode.M, unicode.N) })
+	slices.Sort(words)
+	return slices.Compact(words)
+}
