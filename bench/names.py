@@ -38,11 +38,16 @@ TABLES = {
     "ISLR/College": Table("rownames", "Grad.Rate", True),
     "openintro/fastfood": Table("item", "sugar", True),
     "ISLR/Auto": Table("name", "mpg", True),
-    "ggplot2movies/movies": Table("title", "rating", False, tuple(f"r{i}" for i in range(1, 11))),
-    "nycflights13/airports": Table("name", "alt", False),
-    "AER/CASchools": Table("school", "math", False, ("read",)),
-    "AER/Journals": Table("title", "subs", False),
-    "ISLR/Hitters": Table("rownames", "Salary", False),
+    "ggplot2movies/movies": Table("title", "rating", True, tuple(f"r{i}" for i in range(1, 11))),
+    "nycflights13/airports": Table("name", "alt", True),
+    "AER/CASchools": Table("school", "math", True, ("read",)),
+    "AER/Journals": Table("title", "subs", True),
+    "ISLR/Hitters": Table("rownames", "Salary", True),
+    "openintro/mlb_players_18": Table("name", "HR", False),
+    "openintro/nba_players_19": Table("last_name", "height", False),
+    "AER/MASchools": Table("municipality", "score4", False, ("score8",)),
+    "HSAUR/Forbes2000": Table("name", "marketvalue", False, ("rank",)),
+    "ggplot2/midwest": Table("county", "percollege", False, ("percprof",)),
 }
 
 
