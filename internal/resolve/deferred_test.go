@@ -67,7 +67,7 @@ func TestOverridesCountTheLayersOfTheFinalModel(t *testing.T) {
 	noError(t, os.WriteFile(filepath.Join(root, "t.csv"), table, 0o600))
 
 	j := resolved(t, root, "data: {train: t.csv, target: y}\n", "model[2].dense.units=4")
-	if j.Spec.Value("model[2].dense") != int64(4) || !strings.Contains(fmt.Sprint(j.Warnings()), "values are rare") {
+	if j.Spec.Value("model[2].dense") != int64(4) || !strings.Contains(fmt.Sprint(j.Warnings()), "its rare values") {
 		t.Errorf("got the warnings %v, and\n%s", j.Warnings(), j.Spec.Canonical())
 	}
 }

@@ -28,7 +28,8 @@ func TestOnlyJobsWhoseDataNeedThemGetRules6(t *testing.T) {
 		rules, edition   int
 	}{
 		{"a key in a later file", auto, "", 6, 10},
-		{"all keys in the first file", auto, "data.train='[23].jsonl'", 5, 9},
+		{"an optional key", auto, "data.train='[23].jsonl'", 6, 10},
+		{"the same keys in all files", auto, "data.train='[13].jsonl'", 5, 9},
 		{"one file", auto, "data.train=2.jsonl", 5, 9},
 		{"named rules", auto, "data.rules=5", 5, 9},
 		{"a named edition", auto, "edition=9", 5, 9},

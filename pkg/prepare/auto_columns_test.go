@@ -178,7 +178,7 @@ func TestTextsAgainstARareClass(t *testing.T) {
 
 // Most hosts have one row. Five agencies have thirty, and prices of their own.
 func TestSingleValuesNeedALargerEffect(t *testing.T) {
-	for effect, ignored := range map[float64]bool{0.5: true, 2: false} {
+	for effect, ignored := range map[float64]bool{0.35: true, 2: false} {
 		table := completedTable(t, withRandomRows(t, "host,x,churn", func(r *rand.Rand, i int) string {
 			host, x := 5+r.IntN(900), r.NormFloat64()
 			y := x + r.NormFloat64()

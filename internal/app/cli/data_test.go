@@ -77,6 +77,11 @@ total                   number          0        11  0 to 10, mean 4.88
 target:  total, regression
 warning: a: a + b is the target "total"; use ` + "`--set data.columns.a=ignore`" + ` and
          ` + "`--set data.columns.b=ignore`" + ` unless they are known before the target
+warning: no: counts the rows, which tells nothing about new ones; use
+         ` + "`--set data.columns.no=ignore`" + `
+warning: data.test: shops.txt: has only 8 records in this set, so that its
+         results are a matter of chance; add some, or set aside a larger
+         fraction
 `
 	if out != want {
 		t.Errorf("prints\n%s\nerror %v; want\n%s", out, err, want)

@@ -63,7 +63,7 @@ func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
 			return
 		}
 		if word := tellingWord(pairs); word != "" {
-			formats[i] = fmt.Sprintf("words such as %q give the target %%q away", word)
+			formats[i] = fmt.Sprintf("is read as text, and words such as %q give the target %%q away", word)
 		}
 	})
 

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/leak"
@@ -98,7 +99,12 @@ func (l *leakTest) report(t *profile.Table, o *CSV) {
 				t.Columns[c.At].Leak = f.How
 			}
 		}
-		t.Warnings = append(t.Warnings, profile.Warning{Column: f.Columns[0].Name, Message: f.Warning()})
+
+		name := f.Columns[0].Name
+		t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { // one reason to ignore it is enough
+			return w.Column == name && strings.Contains(w.Message, remedy.Column(name, core.ColIgnore))
+		})
+		t.Warnings = append(t.Warnings, profile.Warning{Column: name, Message: f.Warning()})
 	}
 }
 
