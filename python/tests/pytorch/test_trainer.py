@@ -99,20 +99,41 @@ def test_each_continues_the_checkpoints_of_the_other(create: Callable[..., Any])
     assert_same(resumed, theirs)
 
 
-def test_an_interrupted_call_names_the_evaluations_that_it_lacks() -> None:
-    def interrupt(epoch: lockstep.torch.Epoch) -> None:
-        if epoch.number == 2:
-            raise KeyboardInterrupt
+def impatient(folder: str = "ours") -> Any:
+    """Its first epoch counts as the best, so it stops after the third."""
+    trainer = classifier(folder, load_best_model_at_end=True, greater_is_better=True, save_total_limit=1, num_train_epochs=5)
+    trainer.add_callback(transformers.EarlyStoppingCallback(2))
+    return trainer
 
-    theirs = classifier("theirs")
+
+def interrupt(epoch: lockstep.torch.Epoch) -> None:
+    if epoch.number == 2:
+        raise KeyboardInterrupt
+
+
+def test_an_interrupted_call_keeps_its_evaluations() -> None:
+    theirs = impatient("theirs")
     theirs.train()
-
-    ours = classifier()
     with pytest.raises(KeyboardInterrupt):
-        lockstep.torch.fit(ours, on_epoch=interrupt, workers=1, checkpoint_dir="checkpoints")
-    with pytest.warns(UserWarning, match="lack the evaluations before step 6"):
+        lockstep.torch.fit(impatient(), on_epoch=interrupt, workers=1, checkpoint_dir="checkpoints")
+
+    ours, epochs = impatient(), list[lockstep.torch.Epoch]()
+    with pytest.warns(UserWarning, match="out has the weights of the last step"):
+        lockstep.torch.fit(ours, on_epoch=epochs.append, workers=1, checkpoint_dir="checkpoints", out="last.safetensors")
+    assert [epoch.number for epoch in epochs] == [2, 3]
+    assert_same(ours, theirs)
+    assert os.listdir("ours") == ["checkpoint-3"]
+
+
+def test_the_checkpoints_of_another_training_are_neither_used_nor_deleted() -> None:
+    with pytest.raises(KeyboardInterrupt):
+        lockstep.torch.fit(impatient(), on_epoch=interrupt, workers=1, checkpoint_dir="checkpoints")
+    classifier(learning_rate=0.1).train()
+
+    ours = impatient()
+    with pytest.warns(UserWarning, match="lacks its evaluations before step 6"):
         lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
-    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+    assert 3 not in logged(ours, "eval_loss") and Path("ours/checkpoint-3").exists()
 
 
 class Weighted(transformers.Trainer):

@@ -15,6 +15,7 @@ from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callback, Epoch, check_callback
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._trainer import _batches, _review
+from lockstep.torch._trainer._history import History
 from lockstep.torch._trainer._loss import Loss
 
 
@@ -41,11 +42,14 @@ def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, op
             stack.enter_context(replaced(trainer.args, name, False))
         stack.enter_context(replaced(trainer, "_run_epoch", loop.run))
         stack.enter_context(replaced(trainer, "get_train_dataloader", partial(_batches.create_loader, trainer, trainer.get_train_dataloader)))
+        stack.callback(setattr, trainer.args, "save_total_limit", trainer.args.save_total_limit)  # the loop may lift it
         stack.callback(_remove_noise, trainer)
         output = trainer.train(resume_from_checkpoint=checkpoint)
 
     if loop.model is None:
         raise InvalidJob(f"the checkpoint has all {trainer.state.max_steps} steps; raise num_train_epochs or max_steps to train further")
+    if options.get("out") and trainer.args.load_best_model_at_end and trainer.state.best_global_step not in (None, output.global_step):
+        warn("out has the weights of the last step; the best ones are in trainer.model, which trainer.save_model writes")
 
     loop.model.metrics |= output.metrics
     vars(loop.model).update(global_step=output.global_step, training_loss=output.training_loss)
@@ -81,7 +85,9 @@ class _Loop:
         if hasattr(train_dataloader, "set_epoch"):
             train_dataloader.set_epoch(epoch)
         if steps > 0:
-            self._train(train_dataloader, steps)
+            self._history = History(trainer)
+            with replaced(trainer, "_save_checkpoint", self._history.save):
+                self._train(train_dataloader, steps)
         trainer.control.should_training_stop = True
 
     def _train(self, loader: Any, steps: int) -> None:
@@ -101,11 +107,16 @@ class _Loop:
             on_epoch=self._after_epoch if waits else None,
             **self._options,
         )
-        if trainer.state.global_step < self._first_step + self.model._steps:
-            self._report(self.model._steps, self.model.metrics, schedule.rates(self.model._steps)[0])
+        if not self._passes and self.model._steps > self._per_epoch:
+            self._catch_up(self.model._steps)
+        self._passes += 1
+        self._report(self.model._steps, self.model.metrics, schedule.rates(self.model._steps)[0])
 
     def _after_epoch(self, epoch: Epoch) -> object:
         trainer = self._trainer
+        if not self._passes and epoch.number > 1:
+            self._catch_up(epoch.step)
+        self._passes = epoch.number
         self._report(epoch.step, epoch.metrics, epoch.lr[0])
         result = self._on_epoch(epoch) if self._on_epoch else None
 
@@ -115,24 +126,33 @@ class _Loop:
             trainer.control = trainer.callback_handler.on_epoch_begin(trainer.args, trainer.state, trainer.control)
         return result
 
+    def _catch_up(self, steps: int) -> None:
+        """Restore what the Trainer knew in an interrupted call, whose job has now made some steps."""
+        trainer, step = self._trainer, self._first_step + steps
+        is_complete = self._history.restore(step) and step - trainer.state.global_step <= self._per_epoch
+        if is_complete or trainer.args.eval_strategy == "no":
+            return
+
+        trainer.args.save_total_limit = None  # it could delete the best checkpoint
+        warn(
+            f"the job continues an earlier call, but output_dir lacks its evaluations before step {step}, so early stopping and the "
+            "best model do without them, and save_total_limit deletes nothing; fresh=True starts from the beginning"
+        )
+
     def _epochs(self, last_steps: int) -> float:
         """Count the epochs as the Trainer does. last_steps are those of the present pass."""
         trainer = self._trainer
-        whole, steps = (self._passes, last_steps) if self._is_stream else divmod(trainer.state.global_step, self._per_epoch)
+        whole, steps = (self._passes - 1, last_steps) if self._is_stream else divmod(trainer.state.global_step, self._per_epoch)
         return whole + steps * trainer.args.gradient_accumulation_steps / self._batches_per_epoch
 
     def _report(self, steps: int, metrics: Mapping[str, float], rate: float) -> None:
         """Tell the Trainer that an epoch has ended after some steps of the job, and let it do all that has become due."""
         trainer, state = self._trainer, self._trainer.state
+        if state.global_step == self._first_step + steps:
+            return
+
         before, state.global_step = state.global_step, self._first_step + steps
         state.epoch = self._epochs(state.global_step - before)
-        self._passes += 1
-        if state.global_step - before > self._per_epoch and trainer.args.eval_strategy != "no":
-            warn(
-                f"the job continues an earlier call, so the log, early stopping and the best model lack the evaluations before step {state.global_step}; "
-                "resume_from_checkpoint=True keeps them"
-            )
-
         trainer._tr_loss += metrics.get("train_loss", float("nan")) * (state.global_step - before)
 
         def due(kind: str) -> bool:
