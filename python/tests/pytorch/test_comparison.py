@@ -12,7 +12,7 @@ from torch.nn import functional as F
 from torch.utils.data import TensorDataset
 
 import lockstep.torch
-from lockstep.torch._compare import _sample, _step
+from lockstep.torch._compare import _rounding, _sample, _step
 
 
 def plant(monkeypatch: pytest.MonkeyPatch, right: str, wrong: str) -> None:
@@ -51,6 +51,21 @@ LOSSES = {
 @pytest.mark.parametrize("name", LOSSES)
 def test_rounding_of_a_large_vocabulary_is_accepted(name: str, logit: float) -> None:
     assert save_confident(LOSSES[name], logit).exists()
+
+
+def test_rounding_of_a_long_product_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The gradient of the hidden state begins with the label's term, which absorbs those of the improbable words."""
+    torch.manual_seed(0)
+    module = nn.Sequential(nn.Linear(64, 64), nn.Linear(64, 49152).requires_grad_(False))
+    module[1].weight.add_(1).mul_(0.1)
+    module[1].bias[-1] = 17.7
+    data = [(torch.randn(8, 64), torch.arange(8))]
+    recipe = {"loss": F.cross_entropy, "optimizer": torch.optim.SGD(module[0].parameters()), "epochs": 1}
+    assert lockstep.torch.save("job", module, data, **recipe).exists()
+
+    monkeypatch.setattr(_rounding, "_product", torch.mm)
+    with pytest.raises(lockstep.InvalidJob, match="differs by"):
+        lockstep.torch.save("other", module, data, **recipe)
 
 
 def test_large_vocabulary_hides_no_mistake(monkeypatch: pytest.MonkeyPatch) -> None:

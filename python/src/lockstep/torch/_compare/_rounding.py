@@ -14,6 +14,7 @@ from lockstep.torch._private import OpOverload, TorchDispatchMode, tree_leaves, 
 
 _NUDGE = 3e-6  # a relative change of the weights that has more effect than rounding
 _PARTIAL_SUMS = 16  # of a row, in lockstep's kernels
+_LONG_PRODUCT = 16384  # terms in each sum; more than most hidden layers have, and fewer than a vocabulary
 _PRODUCTS_AND_SUMS = ("mm", "addmm", "bmm", "sum", "mean", "_softmax_backward_data", "_log_softmax_backward_data")
 
 
@@ -42,7 +43,7 @@ def nudged(
 
 
 class _OtherSums(TorchDispatchMode):
-    """Sums the denominator of a softmax as lockstep does, and other sums in float64, one operator at a time.
+    """Sums the denominator of a softmax and long matrix products as lockstep does, and other sums in float64, one operator at a time.
 
     A partial sum that holds a probable token loses the thousands of improbable ones that follow. That error depends on the
     order of summation, and hardly on the last digits of the weights.
@@ -66,9 +67,19 @@ class _OtherSums(TorchDispatchMode):
             return result.copy_((largest + _sum((x - largest).exp(), axis).log()).view_as(result))
 
         single = all(x.dtype == torch.float32 for x in tree_leaves(args) if isinstance(x, Tensor))
+        if name == "mm" and single and not options and args[0].shape[1] >= _LONG_PRODUCT:
+            return _product(*args)
         if name in _PRODUCTS_AND_SUMS and single and not options:
             return operator(*tree_map_only(Tensor, Tensor.double, args)).float()
         return operator(*args, **options)
+
+
+def _product(a: Tensor, b: Tensor) -> Tensor:
+    """Add the terms one by one. PyTorch adds them in blocks, which keeps more of the small ones."""
+    result = torch.zeros(len(a), b.shape[1])
+    for column, row in zip(a.T[..., None], b, strict=True):
+        result.addcmul_(column, row)
+    return result
 
 
 def _sum(x: Tensor, axis: int) -> Tensor:
