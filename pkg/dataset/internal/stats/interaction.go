@@ -105,7 +105,8 @@ func (t Tokens) Indicators() (all [][]float64) {
 }
 
 // Explained returns the largest fraction of a response's product with z that the tokens predict, or 0 if chance could
-// do as well. That product estimates the slope of the response along z.
+// do as well. That product estimates the slope of the response along z. What they predict of the response
+// alone is subtracted, because it shows in the product wherever z depends on the tokens.
 func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
 	large := weightedSquare(z)
 	products := make([]float64, len(z))
@@ -119,7 +120,7 @@ func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
 		y := centered(products)
 		explained := t.explain(y)
 		if explained*meanSquare(y)*float64(len(y)) >= minOverChance*meanSquare(r)*large {
-			fraction = max(fraction, explained)
+			fraction = max(fraction, explained-t.explain(r))
 		}
 	}
 	return fraction

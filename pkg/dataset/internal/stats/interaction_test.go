@@ -20,3 +20,19 @@ func TestARareClassThatMissesASmallGroupIsNotAnInteraction(t *testing.T) {
 		t.Errorf("the hosts explain %v", got)
 	}
 }
+
+func TestAnEffectOfItsOwnIsNotAnInteraction(t *testing.T) {
+	const rows = 2000
+	price, size := make([]float64, rows), make([]float64, rows)
+	host := Factor{Of: make([]int32, rows), Groups: 20}
+	for i := range rows {
+		host.Of[i] = int32(i % 20)
+		price[i], size[i] = float64(i%5), float64(i%2)
+	}
+
+	in := NewInteractions(rows, rows)
+	in.Add(centered(price))
+	if got := in.Explained(in.Groups(host), centered(size)); got > 0.01 {
+		t.Errorf("the hosts explain %v", got)
+	}
+}
