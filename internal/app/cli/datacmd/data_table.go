@@ -38,9 +38,6 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, spec *job.Spec, asJSON b
 	out := cmd.OutOrStdout()
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 	t, err := profileTable(ctx, f, spec)
-	if err == nil && slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
-		err = addTrainingWarnings(ctx, *f, t)
-	}
 	end()
 	switch {
 	case err != nil && cmd.Context().Err() != nil:
@@ -70,23 +67,39 @@ func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profil
 		}
 		return t, nil
 	}
+	if slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
+		if trained := trainedTable(ctx, *f, t); trained != nil {
+			return trained, ctx.Err()
+		}
+	}
 	return t, draft.Review(ctx, spec, f.DataRoot, t)
 }
 
-// addTrainingWarnings adds to t the warnings that validate and train give once they have read the splits.
-func addTrainingWarnings(ctx context.Context, f jobfile.File, t *profile.Table) error {
+// trainedTable returns the table as validate and train see it, with all their warnings about the data. It returns nil if
+// there is no such job; the table still has its profile then.
+func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) *profile.Table {
 	f.Log = io.Discard
 	spec, request, err := f.Read(ctx)
-	if err != nil {
-		return ctx.Err() // a table that cannot be trained still has a profile
-	}
-	_, seen, err := dataset.Inspect(ctx, spec.Data, request.GetDataRoot())
-	if err != nil {
-		return ctx.Err()
+	if err != nil || f.Table == nil || len(f.Table.Columns) != len(profiled.Columns) {
+		return nil
 	}
 
+	t := f.Table
+	for i, c := range profiled.Columns {
+		if t.Columns[i].Type == draft.TypeID { // the model chooses which categories get embeddings
+			t.Columns[i].Type, t.Columns[i].HighCardinality = c.Type, c.HighCardinality
+		}
+	}
+	if _, seen, err := dataset.Inspect(ctx, spec.Data, request.GetDataRoot()); err == nil {
+		addWarnings(t, seen.Warnings)
+	}
+	return t
+}
+
+// addWarnings adds the warnings that t lacks.
+func addWarnings(t *profile.Table, warnings []dataset.Warning) {
 	known := t.Warnings
-	for _, w := range seen.Warnings {
+	for _, w := range warnings {
 		if slices.ContainsFunc(known, func(k profile.Warning) bool { return strings.HasSuffix(k.Message, w.Message) }) {
 			continue
 		}
@@ -97,7 +110,6 @@ func addTrainingWarnings(ctx context.Context, f jobfile.File, t *profile.Table) 
 		}
 		t.Warnings = append(t.Warnings, added)
 	}
-	return nil
 }
 
 // printProfile describes a table within profileWidth columns.
