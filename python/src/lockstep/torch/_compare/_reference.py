@@ -22,7 +22,7 @@ class Reference:
     tensors: dict[str, Tensor]  # the gradients of the parameters that have one, and the buffers after the step
 
 
-class _WithoutRandomness(TorchDispatchMode):
+class WithoutRandomness(TorchDispatchMode):
     """Replaces random numbers by the values that the job's layers have in inference. level is that of uniform numbers."""
 
     def __init__(self, level: float) -> None:
@@ -80,7 +80,7 @@ def restored(tensors: Mapping[str, Tensor]) -> Iterator[None]:
 
 def forward(step: Step, batch: Sequence[Tensor], level: float = 0.5) -> Tensor:
     """Return the loss."""
-    with torch.enable_grad(), _WithoutRandomness(level):
+    with torch.enable_grad(), WithoutRandomness(level):
         loss = step(*(x.clone() for x in batch))
     if not isinstance(loss, Tensor) or loss.numel() != 1:
         raise InvalidJob("the loss must return one number, a mean or a sum over the batch")
@@ -96,7 +96,7 @@ def reference(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]
     with restored(buffers):
         loss = forward(step, batch, level)
         after = {name: tensor.clone() for name, tensor in buffers.items()}
-        with _WithoutRandomness(level):  # a checkpointed block runs again
+        with WithoutRandomness(level):  # a checkpointed block runs again
             gradients = torch.autograd.grad(loss, list(parameters.values()), allow_unused=True)
     found = {name: gradient.to_dense() for name, gradient in zip(parameters, gradients, strict=True) if gradient is not None}
     return Reference(loss.item(), found | after)

@@ -15,7 +15,7 @@ from torch import Tensor
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._compare._reference import _WithoutRandomness
+from lockstep.torch._compare._reference import WithoutRandomness
 from lockstep.torch._private import tree_map_only
 from lockstep.torch._trainer._review import ancestor, overrides, without_accumulation
 
@@ -41,7 +41,7 @@ class Loss:
 
     def __call__(self, batch: Any) -> Tensor:
         if self._formula is None:
-            with torch.no_grad(), _WithoutRandomness(0.5):
+            with torch.no_grad(), WithoutRandomness(0.5):
                 self._formula = self._find_formula(batch)
 
         formula = self._formula or _Formula(math.nan, 1)  # fit then tries more records
