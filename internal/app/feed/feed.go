@@ -98,6 +98,12 @@ func (f *Feeder) Fail(err error) {
 	f.wake()
 }
 
+func (f *Feeder) failure() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.err
+}
+
 func (f *Feeder) wake() {
 	select {
 	case f.arrived <- struct{}{}:
@@ -130,6 +136,10 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 // Run feeds a job. It returns only after an error or when ctx ends, so run it beside client.Client.Watch.
 func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) error {
 	for failures := 0; ctx.Err() == nil; {
+		if err := f.failure(); err != nil { // also while the job wants no batches
+			return err
+		}
+
 		wanted, err := c.PollFeed(ctx, id)
 		if errors.Is(err, client.ErrUnreachable) { // Watch gives up if that lasts
 			continue

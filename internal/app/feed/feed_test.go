@@ -81,13 +81,15 @@ func TestUploadsThatKeepFailingAreReported(t *testing.T) {
 func TestBadFrames(t *testing.T) {
 	for input, want := range map[string]string{
 		frames(0, 2):   "has skipped step 2",
+		"pause 3\n":    "of the same release",
+		"end -1\n":     "does not announce a batch",
 		"batch 0 -1\n": "does not announce a batch",
 		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "has no arrays",
 	} {
 		f := New(nil, io.Discard)
 		f.ReadFrames(strings.NewReader(input), nil)
-		if f.err == nil || !strings.Contains(f.err.Error(), want) {
-			t.Errorf("%v, want %q", f.err, want)
+		if err := f.Run(t.Context(), nil, "fed", nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
 		}
 	}
 }
