@@ -26,10 +26,28 @@ const feedRetry = 200 * time.Millisecond
 type feedGate struct {
 	*generation
 	loader  *fedLoader
-	until   int       // the global step before which the ranks ask again
-	savedAt time.Time // the last checkpoint that the leader asked for
+	until   int // the global step before which the ranks ask again
+	saves   saveBackoff
 	failing time.Time // since when the leader has not answered; otherwise zero
 }
+
+// saveBackoff spaces the checkpoints that the leader asks for. Only those of rank 0 free the window, so while its
+// disk is full, all ranks would otherwise save in vain between any two steps.
+type saveBackoff struct {
+	last  time.Time
+	pause time.Duration // after last, in addition to pollInterval
+}
+
+// saved notes a checkpoint that has held up the training for cost.
+func (b *saveBackoff) saved(now time.Time, cost time.Duration) {
+	b.last = now
+	b.pause = min(2*b.pause+max(pollInterval, cost), max(minSaveInterval, minSaveFactor*cost))
+}
+
+// succeeded notes that the last checkpoint was not in vain.
+func (b *saveBackoff) succeeded() { b.pause = 0 }
+
+func (b *saveBackoff) waits(now time.Time) bool { return now.Sub(b.last) < pollInterval+b.pause }
 
 // await returns once the ring may take its next step, or with an error if a rank leaves.
 func (g *feedGate) await(ctx, softStop context.Context) error {
@@ -47,7 +65,7 @@ func (g *feedGate) await(ctx, softStop context.Context) error {
 		if err := g.checkpoint(ctx); err != nil {
 			return err
 		}
-		g.savedAt = time.Now()
+		g.saves.saved(time.Now(), g.saver.pause)
 	}
 	return nil
 }
@@ -82,7 +100,11 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 	g.reporter.work.pause()
 	defer g.reporter.work.resume()
 
-	saving := g.saver.Busy() || g.task.feed.Uploading() || time.Since(g.savedAt) < pollInterval
+	if !g.saver.Failed() || g.task.feed.Uploading() { // a copy in memory can replace the file
+		g.saves.succeeded()
+	}
+
+	saving := g.saver.Busy() || g.task.feed.Uploading() || g.saves.waits(time.Now())
 	answer, err := g.task.feed.Await(ctx, &pb.AwaitBatchesRequest{
 		JobKey: g.task.job, Generation: g.assignment.Generation, Step: int64(step), LastSha256: g.replica.batches.Last.String(),
 		Saving: saving, ReadWaitMs: g.loader.waited.Milliseconds(),
@@ -98,6 +120,9 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 	}
 
 	g.failing = time.Time{}
+	if !answer.Checkpoint {
+		g.saves.succeeded()
+	}
 	answer.Checkpoint = answer.Checkpoint && !saving
 	return answer, nil
 }

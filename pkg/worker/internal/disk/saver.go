@@ -35,6 +35,7 @@ type Saver struct {
 	err  error // the result of the last write
 
 	sealing atomic.Int64 // a time.Duration
+	failed  atomic.Bool
 }
 
 // NewSaver returns a saver, which must be closed.
@@ -77,6 +78,7 @@ func (s *Saver) Start(ctx context.Context, at fmt.Stringer, view func() (*checkp
 func (s *Saver) write(at fmt.Stringer, state *checkpoint.State, written func()) {
 	entry, err := s.saved(state, written)
 	s.err = err
+	s.failed.Store(err != nil)
 	if err != nil {
 		s.log.Error("could not save a checkpoint", zap.Stringer("at", at), zap.Error(err))
 		s.warning.Raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check that disk. The job goes on; on a cluster, its state goes to the coordinators if there is memory for a copy", at, err))
@@ -111,6 +113,9 @@ func (s *Saver) Wait(ctx context.Context) error {
 
 // Busy reports whether a checkpoint is being written.
 func (s *Saver) Busy() bool { return len(s.idle) == 0 }
+
+// Failed reports whether the last finished write has failed.
+func (s *Saver) Failed() bool { return s.failed.Load() }
 
 // Forget makes the next Start write its state even if that is on the disk. It does nothing during a write.
 func (s *Saver) Forget() {
