@@ -29,8 +29,13 @@ func (s Store) mentionModule(n *Successor) {
 			continue
 		}
 
-		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s for %d days; %s",
-			old.Name, n.Job.changes(t.Job), t.dir, maxAge/(24*time.Hour), moduleAdvice(t, old, n.Spec)))
+		from := "the beginning"
+		if n.Spec.Start.Optimizer {
+			from = "the script's weights and optimizer state"
+		}
+
+		s.Say(fmt.Sprintf("starting from %s, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s for %d days; %s",
+			from, old.Name, n.Job.changes(t.Job), t.dir, maxAge/(24*time.Hour), moduleAdvice(t, old, n.Spec)))
 		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
 		return
 	}
@@ -41,6 +46,8 @@ func moduleAdvice(t *Training, old, now *job.Spec) string {
 	switch {
 	case t.ofOtherRelease():
 		return "another release began it, which reads loaders or modules differently; to keep that work, press Ctrl-C, and finish it with that release"
+	case old.Seed != now.Seed && now.Start.Optimizer:
+		return "that is expected if the script has loaded a checkpoint of its own"
 	case old.Seed != now.Seed:
 		return "a script continues only with the same start weights, so call torch.manual_seed before you create the module"
 	}

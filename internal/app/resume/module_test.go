@@ -17,6 +17,7 @@ func TestAScriptThatStartsOverIsTold(t *testing.T) {
 	for _, c := range []struct{ begunBy, folder, settings, want string }{
 		{buildinfo.Number, "lockstep-b", "seed=77", "torch.manual_seed"},
 		{buildinfo.Number, "lockstep-b", "epochs=77", "same settings and batches"},
+		{buildinfo.Number, "lockstep-b", "seed=77; start.optimizer=true", "a checkpoint of its own"},
 		{"", "lockstep-b", "epochs=77", "finish it with that release"},
 		{buildinfo.Number, "lockstep-b", "name=other", ""},
 		{buildinfo.Number, "saved", "seed=77", ""},

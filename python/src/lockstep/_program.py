@@ -22,7 +22,7 @@ _FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
 _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
 _NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file|optimizer-file)\b")
 _NOTICE = re.compile(
-    r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel|starting from the beginning"
+    r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel|starting from the"
     r"|warning: the loader gives other batches|.*precision.* makes the job)\b"
 )
 _PIPE_BYTES = 1 << 20  # Linux allows that many by default

@@ -19,7 +19,7 @@ from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
 from lockstep._progress import bar, say, set_status
 from lockstep._queries import address_flags
-from lockstep._remedy import spell
+from lockstep._remedy import CONTINUE_CALL, spell
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
@@ -219,7 +219,7 @@ def _say_how_to_continue(child: Child, command: str) -> None:
     if command == "submit":
         say("lockstep: the same call continues the job on the cluster; fresh=True starts from the beginning")
     elif saved := _SAVED.search("".join(child.stderr)):
-        say(f"lockstep: {saved[0]}, and the same call continues from there; add unfinished=True for the weights so far, or fresh=True to start over")
+        say(f"lockstep: {saved[0]}, and {CONTINUE_CALL}")
 
 
 def _follow(
