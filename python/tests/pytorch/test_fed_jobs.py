@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,8 @@ from torch.utils import data as D
 
 import lockstep
 import lockstep.torch
+from lockstep._metadata import read_metadata
+from lockstep.torch._feed._collation import examine
 
 LOCAL = {"workers": 1, "threads": 1}
 
@@ -168,6 +171,82 @@ def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(interv
     torch.testing.assert_close(got.state(), want.state(), atol=1e-4, rtol=0)
     assert not list(Path("home").rglob("*.pt"))
     assert Scheduled(interval).fit(workers=3, threads=1) == digest
+
+
+@pytest.mark.parametrize("pausing", [1, 2])
+def test_groups_whose_rate_is_0_for_a_whole_job_keep_their_moments(pausing: int) -> None:
+    def create() -> Scheduled:
+        script = Scheduled("epoch")
+        script.optimizer = torch.optim.Adam([{"params": x} for x in script.module.parameters()], 0.05)
+        factors = [lambda epoch: float(epoch != 2)] * pausing + [lambda _: 1] * (2 - pausing)
+        script.scheduler = torch.optim.lr_scheduler.LambdaLR(script.optimizer, factors)
+        return script
+
+    want = create()
+    want.loop()
+
+    got = create()
+    got.fit(**LOCAL)
+    torch.testing.assert_close(got.state(), want.state(), atol=1e-4, rtol=0)
+
+
+def test_a_later_job_has_its_own_seed_whatever_the_callback_does() -> None:
+    def train(**options: Any) -> lockstep.Model:
+        return fit(surprising("shape"), loss=first_position, steps=60, steps_per_epoch=20, **options, **LOCAL)[1]
+
+    assert train(on_epoch=lambda _: torch.manual_seed(77)).weights_sha256 == train().weights_sha256
+
+    train(overrides={"seed": 5}, out="model.safetensors")
+    assert "seed: 45" in read_metadata("model.safetensors")["lockstep.job"].splitlines()
+
+
+@pytest.mark.parametrize("earlier", [b"", b"an earlier model"])
+def test_a_refused_later_job_keeps_out_and_names_the_weights(earlier: bytes, capsys: pytest.CaptureFixture[str]) -> None:
+    def loss(scores: Tensor, y: Tensor) -> Tensor:
+        return F.cross_entropy(scores.mean(1), y)
+
+    out = Path("model.safetensors")
+    if earlier:
+        out.write_bytes(earlier)
+    with pytest.raises(lockstep.InvalidJob, match="would pad"):
+        fit(surprising("shape"), loss=loss, steps=60, out=out, checkpoint_dir="store", **LOCAL)
+    assert out.read_bytes() == earlier if earlier else not out.exists()
+
+    (saved,) = Path("store").glob("*.pt")
+    assert saved.name in capsys.readouterr().err
+    weights = nn.utils.parameters_to_vector(torch.load(saved)["module"].values())
+    torch.testing.assert_close(weights, loop(islice(surprising("shape"), 40), 1, loss), atol=1e-4, rtol=0)
+
+
+def test_only_abandoned_handovers_expire() -> None:
+    def age(epoch: lockstep.torch.Epoch) -> None:
+        if epoch.number == 3:
+            os.utime(next(store.glob("linear-*.pt")), (0, 0))
+        if epoch.number == 6:
+            assert next(store.glob("linear-*.pt")).stat().st_mtime
+
+    store = Path("store")
+    store.mkdir()
+    for name in ("old.handover.pt", "own.pt"):
+        (store / name).touch()
+        os.utime(store / name, (0, 0))
+    (store / "new.handover.pt").touch()
+
+    batches = chain(surprising("shape"), surprising("none"))
+    fit(batches, loss=first_position, epochs=6, steps_per_epoch=20, on_epoch=age, checkpoint_dir=store, **LOCAL)
+    assert {file.name for file in store.glob("*.pt")} == {"new.handover.pt", "own.pt"}
+
+
+def test_a_failed_job_names_the_arguments_of_python() -> None:
+    with pytest.raises(lockstep.JobFailed, match="the same call continues from there; add unfinished=True"):
+        fit(Uneven(), epochs=25, **LOCAL)
+
+
+def test_resized_records_show_no_padding_value() -> None:
+    def resize(records: list[Tensor]) -> Tensor:
+        return F.interpolate(torch.stack(records)[:, None], 40 if len(records) > 8 else 5, mode="linear")
+
+    assert set(examine(D.DataLoader(X, 4, collate_fn=resize)).padding.values()) == {0}
 
 
 def test_late_texts_that_are_more_and_longer_follow_the_loop() -> None:

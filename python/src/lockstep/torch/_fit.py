@@ -114,11 +114,13 @@ def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callbac
 
     first = Job(folder, copy.copy(training), feeding)  # the job adds its precision
     feeder = prepare(first)
-    with explained(first.name(), cluster, training.flags), Relay(folder, training, first) as relay:
+    with explained(first.name(), cluster, training.flags), Relay(folder, training, first, out) as relay:
         if relay.resume():
             feeder = prepare(relay.job)
 
         while True:
+            if feeder:
+                feeder.on_request = relay.renew
             model, complete = _run(folder / JOB_FILE, relay.job, relay.training, feeder, on_epoch, cluster, out)
             if complete:
                 break

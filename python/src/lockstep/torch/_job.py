@@ -75,6 +75,7 @@ class Job:
             steps=training.total_steps(per_epoch),
             steps_per_epoch=per_epoch + self._data.partial,  # a partial epoch does not end
             overrides=training.changed(),
+            peaks=training.peak_rates,
         )
         scheduled = any(key.partition(".")[0] == "schedule" for key in training.changed())
         self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm)
@@ -89,8 +90,8 @@ class Job:
         training, data = self._training, self._data
         with self.step.plainly(), in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             program = self._capture()
-            seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
-            self._fused = not (local and continues_old_job(self.name(), seed["seed"], training))
+            self.seed = job_seed(self._tensors[name] for name in self._trained)
+            self._fused = not (local and continues_old_job(self.name(), self.seed, training))
             network = self._written = self._compared_network(program)
             self._only_sizes = data.sizes() if has_one_size(program) else network.batch_sizes
             self._compare_last_batch(network)
@@ -100,7 +101,7 @@ class Job:
             if obstacle := self._obstacle(cluster):
                 self.state.start_empty(obstacle)
             precision = training.choose_precision(self.step.autocasts, obstacle)
-            self._write(self._folder, data.arrays, network, seed | length | precision | _batch(data.batch_size) | data.order, random=True)
+            self._write(self._folder, data.arrays, network, {"seed": self.seed} | length | precision | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:
                     _overrides.compare(job, settings, self.step, self._sample, self._tensors, self._trained)

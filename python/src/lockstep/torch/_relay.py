@@ -8,35 +8,43 @@ saves that state, and a repeated call skips the jobs that have ended.
 
 import copy
 import hashlib
+import os
 import warnings
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 
-import torch
 from torch import Tensor, nn
 
+from lockstep._connection import StrPath
 from lockstep._errors import Error
+from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._warnings import warn
+from lockstep.torch._feed import _handover
 from lockstep.torch._job import JOB_FILE, Job
 from lockstep.torch._training import Training
 from lockstep.torch._upgrade import checkpoint_store
 from lockstep.torch._weights import named_tensors
 
 _CHUNK_BYTES = 1 << 20
+_SEEDS = 1 << 48
 _PLACEMENT = ("workers", "checkpoint", "priority")  # fields that do not change the model
 
 
 class Relay:
     """job is the present job, and training has its arguments. After an exception in the with block, the user's objects are as before."""
 
-    def __init__(self, folder: Path, training: Training, job: Job) -> None:
+    def __init__(self, folder: Path, training: Training, job: Job, out: StrPath | None) -> None:
         self.training, self.job = training, job
         self._folder, self._first_job = folder, job
         self._store = checkpoint_store(training.flags)
         self._lengths: list[int] = []  # the steps of the jobs that have ended
         self._start: dict[str, Tensor] = {}
+
+        self._out = Path(out) if out and job.data.preview else None
+        self._earlier_out = Model(self._out) if self._out and self._out.is_file() and os.access(self._out, os.R_OK) else None
 
         tensors = named_tensors(job.step.module, job.step.loss)
         self._tensors = {name: x for name, x in tensors.items() if x.requires_grad or not isinstance(x, nn.Parameter)}
@@ -50,6 +58,9 @@ class Relay:
             self._set(self._start)
             self._first_job.schedule.rewind()
             self._first_job.state.rewind()
+            if exception is not KeyboardInterrupt and self._store and self._file.exists():  # the next job may never be able to start
+                load = f"module.load_state_dict(torch.load({str(self._file)!r})['module'], strict=False)"
+                say(f"lockstep: for the weights of the last finished job, call {load}")
         elif self._lengths and self._store and not self.training.flags.get("unfinished"):
             self._file.unlink(missing_ok=True)
 
@@ -59,24 +70,24 @@ class Relay:
 
     def resume(self) -> bool:
         """Skip the jobs that an earlier call has finished, and report whether there are any. The first job must be written."""
-        if not (self.job.data.preview and self._store and any(self._store.glob(f"{self.job.name()}-*.pt")) and self._file.exists()):
-            return False
-        if self.training.flags.get("fresh"):
-            self._file.unlink()
+        if not self._store:
             return False
 
-        try:
-            lengths, tensors, states = torch.load(self._file, weights_only=True)
-        except Exception as error:
-            raise Error(f"cannot read the checkpoint {self._file}; fresh=True starts from the beginning") from error
-        say(f"lockstep: an earlier call has finished the first {sum(lengths)} steps; fresh=True starts from the beginning")
+        if self.job.data.preview and any(self._store.glob(f"{self.job.name()}-*{_handover.SUFFIX}")) and self._file.exists():
+            if self.training.flags.get("fresh"):
+                self._file.unlink()
+            else:
+                self._skip(_handover.load(self._file))
 
-        self.keep_start()
-        self._set(tensors)
-        self._states.update({self._tensors[name]: state for name, state in states.items()})
-        for steps in lengths:
-            self._next_job(steps)
-        return True
+        self.renew()
+        _handover.expire(self._store)
+        return bool(self._lengths)
+
+    def renew(self) -> None:
+        """Keep the saved state from expiring."""
+        if self._lengths and self._store:
+            with suppress(OSError):
+                os.utime(self._file)
 
     def keep_start(self) -> None:
         """Copy the weights, before those of a job replace them."""
@@ -89,7 +100,30 @@ class Relay:
 
         if self._store:
             self._save([*self._lengths, steps])
+        self._restore_out()
         self._next_job(steps)
+
+    def _skip(self, saved: _handover.Handover) -> None:
+        say(f"lockstep: an earlier call has finished the first {sum(saved['lengths'])} steps; fresh=True starts from the beginning")
+        self.keep_start()
+        self._set(saved["module"])
+        self._states.update({self._tensors[name]: state for name, state in saved["optimizer"].items()})
+
+        for steps in saved["lengths"]:
+            self._next_job(steps)
+
+    def _restore_out(self) -> None:
+        """Take back the model file of a job that was not the last, which would pass for the result."""
+        if not self._out:
+            return
+
+        try:
+            if self._earlier_out:
+                self._earlier_out.save(self._out.resolve())
+            elif self._out.is_file():
+                self._out.resolve().unlink()
+        except (OSError, Error) as error:
+            warn(f"{self._out} has an unfinished model until the training ends: {error}")
 
     def _next_job(self, steps: int) -> None:
         data = self.job.data
@@ -100,7 +134,8 @@ class Relay:
             file.unlink()
 
         data.continue_at(self.steps())
-        self.training = self.training.with_length(data.preview.job_steps(), data.steps_per_epoch())
+        seed = (self._seed + self.steps()) % _SEEDS  # each job counts from step 0, so one seed would repeat the dropout masks
+        self.training = self.training.continued(data.preview.job_steps(), data.steps_per_epoch(), seed, self.job.schedule.peaks)
         if self.training.scheduler is not None:  # only the whole length shows when it steps
             self.training = replace(self.training, scheduler_step=self.training.scheduler_step or "batch")
         with warnings.catch_warnings():
@@ -114,13 +149,12 @@ class Relay:
     def _save(self, lengths: list[int]) -> None:
         tensors = {name: x.detach() for name, x in self._tensors.items()}
         states = {name: self._states[x] for name, x in self._tensors.items() if x in self._states}
-        partial = self._file.with_suffix(".part")
-        try:
-            partial.parent.mkdir(parents=True, exist_ok=True)
-            torch.save((lengths, tensors, states), partial)
-            partial.replace(self._file)
-        except (OSError, RuntimeError) as error:
-            warn(f"an interrupted training will repeat steps before {sum(lengths)}: {error}; name another folder with checkpoint_dir=")
+        _handover.save(self._file, {"lengths": lengths, "module": tensors, "optimizer": states})
+
+    @cached_property
+    def _seed(self) -> int:
+        """Return the seed of the first job. PyTorch's own may have changed since, in a callback that a repeated call skips."""
+        return int(self.training.changed().get("seed", self._first_job.seed))
 
     @cached_property
     def _file(self) -> Path:
@@ -132,4 +166,4 @@ class Relay:
             with path.open("rb") as file:
                 while chunk := file.read(_CHUNK_BYTES):
                     digest.update(chunk)
-        return self._store / f"{self.job.name()}-{digest.hexdigest()[:32]}.pt"
+        return self._store / f"{self.job.name()}-{digest.hexdigest()[:32]}{_handover.SUFFIX}"

@@ -3,7 +3,7 @@
 import json
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from numbers import Integral
@@ -23,7 +23,7 @@ Precision = Literal["float32", "mixed", "int8"]
 
 _OUTLIER_CHANNELS = 10  # the edition that keeps them in float32
 _STATEFUL = re.compile(r"(schedule|early_stop|groups)\b|optimizer(\.\w+)?$|optimizer\..*\bema$")
-_OF_FIRST_JOB = re.compile(r"(epochs|steps|start)\b")
+_OF_FIRST_JOB = re.compile(r"(epochs|steps|start|seed)\b")
 
 
 @dataclass
@@ -47,6 +47,7 @@ class Training:
     flags: Mapping[str, Any] = field(default_factory=dict)
     progress: bool | None = None
     precision: Precision | None = None
+    peak_rates: Sequence[float] = ()  # Schedule.peaks of the job before, if this one continues it
 
     def __post_init__(self) -> None:
         self.splits = {name: data for name, data in self.splits.items() if data is not None or name == "train"}
@@ -121,7 +122,7 @@ class Training:
         """Name an override whose state one job cannot pass to the next."""
         return next(filter(_STATEFUL.match, self.changed()), None)
 
-    def with_length(self, steps: int, per_epoch: int) -> "Training":
+    def continued(self, steps: int, per_epoch: int, seed: int, peak_rates: Sequence[float]) -> "Training":
         """Return the arguments for a job that continues this training."""
         overrides = {key: value for key, value in self.overrides.items() if not _OF_FIRST_JOB.match(key)}
         flags = dict(self.flags)
@@ -129,7 +130,7 @@ class Training:
             flags["set"] = [flag for flag in self.set_flags() if not _OF_FIRST_JOB.match(flag)] or None
 
         epochs = self.setting("epochs") and math.ceil(steps / per_epoch)
-        return replace(self, epochs=epochs, steps=steps, overrides=overrides, flags=flags)
+        return replace(self, epochs=epochs, steps=steps, overrides=overrides | {"seed": seed}, flags=flags, peak_rates=peak_rates)
 
     def total_steps(self, per_epoch: int) -> int:
         return min(filter(None, [(self.setting("epochs") or 0) * per_epoch, self.setting("steps")]), default=per_epoch)

@@ -116,6 +116,8 @@ def _added(batch: Tensor, records: Tensor) -> float:
     """Return the value that has become more frequent than any other. That also works if the collate_fn sorts or masks."""
     values, places = torch.cat([batch.flatten(), records]).unique(return_inverse=True)
     after, before = (part.bincount(minlength=len(values)) for part in places.split([batch.numel(), len(records)]))
+    if batch.is_floating_point() and (after - before).max() * 2 < abs(batch.numel() - records.numel()):
+        return 0  # it has not added one value, as when it resizes images
     return values[(after - before).argmax()].item()
 
 

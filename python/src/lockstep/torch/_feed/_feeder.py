@@ -35,10 +35,12 @@ class Feeder:
         self._pause = 0  # the first step that needs a further callback, if supervised
         self._start = preview.job_start
         self._end: int | None = None  # the step that does not fit
+        self.on_request: Callable[[], None] = lambda: None
         for steps in preview.passes:
             self._check_pass(steps)
 
     def request(self, message: Mapping[str, int]) -> None:
+        self.on_request()
         self._credit = self._start + message["until"]
         if "from" in message:
             self._next = self._start + message["from"]

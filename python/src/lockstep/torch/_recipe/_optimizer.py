@@ -141,6 +141,11 @@ def _group(schedule: Schedule, index: int) -> _Group:
     (lr, high), low = values.max(axis=0), values[:, 1].min()
     if low < high and not 0 < low < high < 1:
         raise InvalidJob(f"scheduler: it moves the momentum from {low} to {high}; keep that above 0 and below 1")
+
+    if not lr and schedule.peaks[index]:  # the group only pauses in this job, and must still update its moments
+        lr = schedule.peaks[index]
+        values = values.repeat(2 * schedule.steps // len(values), axis=0)
+        values[-1, 0] = lr  # a table needs a factor above 0. Step t reads part 2t, so none reads this one
     return _Group(*_settings(type(optimizer), read), float(lr), decay, (values / (lr or 1, 1))[:, : 2 if low < high else 1])
 
 

@@ -3,7 +3,7 @@
 import copy
 import inspect
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
@@ -27,6 +27,7 @@ class Schedule:
         interval: "batch" or "epoch", after which the loop steps the scheduler; None if the user has not said.
         steps: of the whole job.
         overrides: the user's, which must not contradict a scheduler.
+        peaks: the largest rate of each group in the whole training, if the job is only a part of that.
     """
 
     def __init__(
@@ -38,7 +39,9 @@ class Schedule:
         steps: int = 1,
         steps_per_epoch: int = 1,
         overrides: Mapping[str, Any] | None = None,
+        peaks: Sequence[float] = (),
     ) -> None:
+        self.peaks = peaks
         self.optimizer, self.scheduler = plain_optimizer(optimizer), _unwrapped(scheduler, "scheduler")
         self.steps, self._every = steps, 1
         self._calls = 0  # of the user's scheduler
@@ -51,6 +54,7 @@ class Schedule:
         if _interval(self.scheduler, interval, steps, steps_per_epoch) == "epoch":
             self._every = steps_per_epoch
         self._values = _record(self.scheduler, self.optimizer, -(-steps // self._every))  # (calls, groups, 2)
+        self.peaks = peaks or self._values[:, :, 0].max(axis=0).tolist()
         self._first = [(x, _copied(x)) for x in (*self.optimizer.param_groups, *_attributes(self.scheduler))]
         if lengths := _lengths(self.scheduler) - {None, len(self._values)}:
             warn(
