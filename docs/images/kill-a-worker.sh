@@ -18,8 +18,7 @@ show() {
 show 'lockstep submit examples/digits/job.yaml' 'to a cluster of three workers'
 until lockstep logs digits-1 | grep durable >/dev/null; do sleep 0.2; done
 show 'lockstep jobs'
-show "kill -KILL $1" 'worker w2 dies while it trains'
-show 'lockstep watch digits-1'
+show "kill -KILL $1; lockstep watch digits-1" 'worker w2 dies while it trains'
 show 'lockstep train examples/digits/job.yaml --workers 1 2>&1 | grep sha256' 'the same job, alone'
 for _ in 1 2 3 4 5 6; do # the last frame stays for a while
 	printf '\033[0m'

@@ -70,7 +70,7 @@ cluster() {
 	lockstep cluster ready --workers 3
 	ASCIINEMA_CONFIG_HOME=$tmp venv/bin/asciinema rec --quiet --cols 112 --rows 27 --idle-time-limit 0.8 \
 		--command "'$repository/docs/images/kill-a-worker.sh' $!" session.cast </dev/null
-	if [ "$(grep -o 'weights sha256:[0-9a-f]*' session.cast | uniq -c | awk '{print $1}')" != 2 ] || ! lockstep logs digits-1 | grep 'generation 2'; then
+	if [ "$(grep -o 'weights sha256:[0-9a-f]*' session.cast | uniq -c | awk '{print $1}')" != 2 ] || ! grep -q 'on 2 workers' session.cast; then
 		echo "the recording lacks the loss of a worker, or two equal hashes" >&2
 		exit 1
 	fi
