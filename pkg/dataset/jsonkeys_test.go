@@ -160,10 +160,41 @@ func TestEmptyRecordOfOptionalKeys(t *testing.T) {
 	}
 }
 
+func TestGapsOfHeldOutRowsMakeAKeyOptional(t *testing.T) {
+	const rows = 4
+	for at := range rows {
+		training := rowsOf("", rows, func(i int) string {
+			if i == at {
+				return fmt.Sprintf(`{"spend": %d, "y": %d}`, i, i)
+			}
+			return fmt.Sprintf(`{"spend": %d, "coupon": 4, "tags": ["a"], "y": %d}`, i, i)
+		})
+		spec, m, _ := encodedTable(t, training, object{
+			"rules": 6, "missing": "mean", "normalise": "none", "columns": object{"tags": "list"}, "test": object{"fraction": 0.5},
+		})
+
+		got, warnings := streamedInputs(t, requestOf(t, spec, m, `{"spend": 1}`))
+		if m.Records == rows || !strings.Contains(got[0], "[1 4 0]") || warnings != "[]" {
+			t.Errorf("a gap in row %d, with %d training rows: %s, %s", at, m.Records, got, warnings)
+		}
+	}
+}
+
+func TestWarningOfManyObjectsIsShort(t *testing.T) {
+	record := func(value string) string {
+		return "{" + strings.ReplaceAll(jsonLines(100, `"k#": `+value+","), "\n", "") + `"y": 1}` + "\n"
+	}
+	root := writeTree(t, map[string]string{"t.jsonl": record(`{"a": 1}`) + record(`"none"`)})
+	got := fmt.Sprint(profileSection(t, tableSection(object{"train": "t.jsonl"}), root).Warnings)
+	if !strings.Contains(got, "k30 and 69 more") {
+		t.Error(got)
+	}
+}
+
 func TestMapsShareAWarning(t *testing.T) {
 	root := writeTree(t, map[string]string{"t.jsonl": jsonLines(200, `{"a": {"k#": 1}, "b": {"k#": 1}, "c": {"k#": 1}, "y": #.5}`)})
 	got := fmt.Sprint(profileSection(t, tableSection(object{"train": "t.jsonl"}), root).Warnings)
-	if strings.Count(got, "has many keys") != 1 || !strings.Contains(got, `The same holds for "b", "c"`) {
+	if strings.Count(got, "has many keys") != 1 || !strings.Contains(got, "The same holds for b, c") {
 		t.Error(got)
 	}
 }

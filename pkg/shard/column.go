@@ -38,7 +38,8 @@ type Column struct {
 	Other bool `json:"other,omitempty"`
 	// Indicator adds a last feature that is 1 if the value is missing.
 	Indicator bool `json:"indicator,omitempty"`
-	// Optional means that some training row has no value, so that a new record may lack the key. Fits have it from rules 6 on.
+	// Optional means that some row of the training files, held out or not, has no value. A new record may then lack the key.
+	// Fits have it from rules 6 on.
 	Optional bool `json:"optional,omitempty"`
 	// Token means that a number or category is one token of the vocabulary, beside those of a text.
 	Token bool `json:"token,omitempty"`

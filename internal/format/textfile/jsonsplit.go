@@ -20,10 +20,10 @@ type splitFrame struct {
 
 // parseSplitFrame returns nil unless an object has columns, data, and at most an index beside them.
 func parseSplitFrame(object []byte) *splitFrame {
-	for name := range members(object) {
-		if !slices.Contains([]string{"columns", "index", "data"}, string(name)) {
-			return nil
-		}
+	keys := slices.DeleteFunc(keysOf(object), func(key string) bool { return key == "index" })
+	slices.Sort(keys)
+	if !slices.Equal(keys, []string{"columns", "data"}) {
+		return nil
 	}
 
 	f := new(splitFrame)

@@ -26,7 +26,8 @@ func MayExplain(residuals [][]float64, tokens [][]int32, size int) bool {
 	return fraction > 0
 }
 
-// explained estimates the standard error twice. errors applies to the first estimate; the second holds for rare classes too.
+// explained requires the tokens to beat chance by two estimates of the standard error: by errors times the empirical one,
+// and by minErrors times the one under independence, which holds for rare classes too.
 func explained(residuals [][]float64, tokens [][]int32, size int, errors float64) (fraction float64, best int32) {
 	order := make([]uint64, len(tokens))
 	for i := range order {

@@ -1,11 +1,12 @@
 package tablefile
 
 import (
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -26,11 +27,13 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 		own.FindMaps(o.Rules)
 	}
 
-	c := newMemberChoice(root.Members, f.noteObject)
+	objects := map[string][]string{}
+	c := newMemberChoice(root.Members, func(path, message string) { objects[message] = append(objects[message], path) })
 	var inMaps []string
 	if o.readsMembers() {
 		inMaps = c.name(slices.Concat(o.Named, columnNames(o.Trained), columnNames(wanted)))
 		c.choose(root.Members, o.answersRows() && root.TooWide(len(c.keys)))
+		f.noteObjects(objects)
 	} else {
 		c.columns = textfile.Paths(root.Members)
 	}
@@ -55,20 +58,15 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 	return c.columns, nil
 }
 
-// noteObject warns of a column. Columns with the same message share a note.
-func (f *file) noteObject(path, message string) {
+// noteObjects gives one warning for all columns with the same message.
+func (f *file) noteObjects(columnsByMessage map[string][]string) {
 	if !f.fitted {
 		return
 	}
-	f.note(message, 0, "column %q %s", path, message)
 
-	n := &(*f.notes)[slices.IndexFunc(*f.notes, func(n Note) bool { return n.kind == message })]
-	switch name := strconv.Quote(path); {
-	case strings.Contains(n.Message, name):
-	case strings.HasSuffix(n.Message, message):
-		n.Message += ". The same holds for " + name
-	default:
-		n.Message += ", " + name
+	for _, message := range slices.Sorted(maps.Keys(columnsByMessage)) {
+		columns := columnsByMessage[message]
+		f.note("object "+columns[0], 0, "column %q %s%s", columns[0], message, wording.SameFor(columns[1:]))
 	}
 }
 

@@ -64,7 +64,8 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 	if s.Holdout != nil {
 		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !IsTarget(o, l.name) || l.kind != core.ColCategory })
 	}
-	rows.IncludeHeldOut = draws != nil || len(classes) > 0
+	recordsGaps := o.rules().RecordsGaps() // also of held-out rows, so that the split does not decide which keys are required
+	rows.IncludeHeldOut = draws != nil || len(classes) > 0 || recordsGaps
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
 	batch := int64(parallel.BatchRows(len(learners)))
 	finish := func() {}
@@ -85,6 +86,9 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 		}
 		if draws != nil {
 			draws.Add(rows.Number, rows.Class())
+		}
+		if recordsGaps {
+			seeGaps(learners, rows)
 		}
 		seeing := learners
 		if !rows.Kept {

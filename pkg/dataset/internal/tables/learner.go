@@ -28,7 +28,7 @@ type learner struct {
 	numbers         *encoder.NumberFitter // the Fitter of a column of numbers
 	pending         []float64             // its values until fitPending
 	fitting         []float64             // those that fitPending has taken
-	hasEmpty        bool                  // some field is empty but not missing, as a list may be
+	optional        bool                  // some row has no value
 }
 
 // newLearners returns a learner for each column that is read: in the order of the named inputs, or
@@ -118,7 +118,6 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 		l.pending = append(l.pending, v.Number)
 		return nil
 	}
-	l.hasEmpty = l.hasEmpty || v.Text == ""
 	if l.kind == core.ColText {
 		v.Text = l.seeText(v.Text)
 	}
@@ -141,6 +140,13 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 		l.name, maxCategories, remedy.Set("data.max_categories", remedy.Verbatim("N")), remedy.Column(l.name, "ignore"))
 }
 
+// seeGaps marks the columns that are missing in the current row, or empty, as an absent list is.
+func seeGaps(learners []*learner, rows *tablefile.Rows) {
+	for _, l := range learners {
+		l.optional = l.optional || isMissing(rows, l.at, l.kind) || l.kind != core.ColNumber && rows.Field(l.at) == ""
+	}
+}
+
 // fitColumns returns the fitted columns. What they share goes to fit.
 func fitColumns(learners []*learner, rows *tablefile.Rows, fit *shard.Fit) ([]shard.Column, []error) {
 	fitPending(learners)()
@@ -161,7 +167,7 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 	o := l.opts
 	c.Name, c.Type, c.Token = l.name, l.kind, o.isToken(l.name)
 	c.Indicator = o.MissingIndicator && (l.missing > 0 || o.isScored()) && isDense(l.kind) && !c.Token
-	c.Optional = o.rules().RecordsGaps() && (l.missing > 0 || l.hasEmpty)
+	c.Optional = l.optional
 	dates, _ := l.Fitter.(*encoder.DateFitter)
 	if dates != nil && dates.Settle() != nil { // rows that are held out may tell
 		dates.Order = rows.DateOrder(l.at, "")

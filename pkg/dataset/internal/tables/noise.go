@@ -157,7 +157,7 @@ func grouped(warnings []profile.Warning) []profile.Warning {
 	for _, w := range warnings[1:] {
 		others = append(others, w.Column)
 	}
-	warnings[0].Message += ". The same holds for " + wording.ClipList(others)
+	warnings[0].Message += wording.SameFor(others)
 	return warnings[:1]
 }
 

@@ -210,7 +210,8 @@ func (c *RowEncoder) noteList(col *csvColumn, text string) {
 
 // hasPlainItems reports whether a list begins with anything but an object. Lists of objects are read as words on purpose.
 func hasPlainItems(list string) bool {
-	return strings.IndexAny(strings.TrimLeft(list, "[ \t\r\n"), "{]") != 0
+	items := strings.TrimLeft(list, "[ \t\r\n")
+	return !strings.HasPrefix(items, "{") && !strings.HasPrefix(items, "]")
 }
 
 func (w *warner) warnLists() {

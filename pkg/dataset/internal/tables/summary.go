@@ -43,7 +43,7 @@ func (c *RowEncoder) seeNames() {
 		return
 	}
 
-	var print uint64
+	var fingerprint uint64
 	for _, at := range c.ignored {
 		if c.Rows.Decimal(at) != 0 {
 			continue
@@ -51,10 +51,10 @@ func (c *RowEncoder) seeNames() {
 		field := c.Rows.Field(at)
 		first, _ := utf8.DecodeRuneInString(field)
 		if len(field) <= maxReviewedBytes && unicode.IsLetter(first) && strings.Contains(field, " ") {
-			print += stats.Fingerprint(field)
+			fingerprint += stats.Fingerprint(field)
 		}
 	}
-	core.NotesOf(c.Seen).Names.Add(print)
+	core.NotesOf(c.Seen).Names.Add(fingerprint)
 }
 
 // Describe says what was read of a split, after its last row.

@@ -36,6 +36,14 @@ func ClipList(names []string) string {
 	return strings.ReplaceAll(strings.Join(names, ", "), "\n", `\n`) // a name must not begin a line of the message
 }
 
+// SameFor returns a sentence that extends a warning to other columns, or "" if there are none.
+func SameFor(columns []string) string {
+	if len(columns) == 0 {
+		return ""
+	}
+	return ". The same holds for " + ClipList(columns)
+}
+
 // Clip shortens a field for a message.
 func Clip(s string) string {
 	if len(s) > 40 {
