@@ -71,6 +71,20 @@ func TestFoldersOfJSONByRules(t *testing.T) {
 	}
 }
 
+func TestLayoutsThatRelease07CannotReadNeedRules6(t *testing.T) {
+	for text, want := range map[string]int{
+		`{"data": [{"a": 1, "y": 2}, {"a": 3, "y": 4}]}`:    5,
+		`{"1": {"a": 1, "y": 2}, "2": {"a": 3, "y": 4}}`:    6,
+		`{"a": {"0": 1, "1": 3}, "y": {"0": 2, "1": 4}}`:    6,
+		`{"columns": ["a", "y"], "data": [[1, 2], [3, 4]]}`: 6,
+	} {
+		root := writeTree(t, map[string]string{"t.json": text})
+		if columns, rules := inferredColumns(t, root, "t.json"); len(columns) != 2 || rules != want {
+			t.Errorf("%s has rules %d and the columns %q, want rules %d", text, rules, columns, want)
+		}
+	}
+}
+
 func TestAMapOfMapsIsOneColumn(t *testing.T) {
 	root := writeTree(t, map[string]string{"t.jsonl": rowsOf("", 200, func(i int) string {
 		return fmt.Sprintf(`{"user": {"age": %d.5, "visits": {"shop%d": {"item%d": 1}}}, "y": %d}`, i, i%19, i%23, i%7)

@@ -83,6 +83,11 @@ func (s *Schema) learn(record []byte) error {
 	return nil
 }
 
+// IsKeyedOrSplit reports whether the document has records by id, columns by name, or names apart from its rows.
+func (s *Schema) IsKeyedOrSplit() bool {
+	return s.Layout == byID || s.Layout == byColumn || s.Layout == namedByColumns
+}
+
 // HasOptionalKeys reports whether some record lacks a key that another has. k is a root.
 func (k *Key) HasOptionalKeys() bool { return k.Empty || k.Values < k.Objects*int64(len(k.Members)) }
 

@@ -64,9 +64,9 @@ func (f *file) jsonSchema(o textfile.JSONOptions) (*textfile.Schema, *textfile.J
 	return schema, rows, nil
 }
 
-// keysOf opens a part as into, and returns the root of its schema. It returns nil if the part is not JSON, or has
+// schemaOf opens a part as into, and returns its schema. It returns nil if the part is not JSON, or has
 // an error that reading its rows will report. The only error is textfile.ErrTooWide.
-func (f *files) keysOf(into *file, part datafile.TableFile) (*textfile.Key, error) {
+func (f *files) schemaOf(into *file, part datafile.TableFile) (*textfile.Schema, error) {
 	if f.ctx.Err() != nil || f.openSource(into, part, new([]Note)) != nil {
 		return nil, nil
 	}
@@ -77,7 +77,7 @@ func (f *files) keysOf(into *file, part datafile.TableFile) (*textfile.Key, erro
 	schema, _, err := into.jsonSchema(into.jsonOptions(f.given))
 	switch {
 	case err == nil:
-		return &schema.Root, nil
+		return schema, nil
 	case errors.Is(err, textfile.ErrTooWide):
 		return nil, into.jsonError(err)
 	}
@@ -94,12 +94,12 @@ func (f *files) mergedKeys() (*textfile.Key, error) {
 	defer current.Close()
 	merged := new(textfile.Key)
 	for _, part := range f.list {
-		root, err := f.keysOf(&current, part)
+		schema, err := f.schemaOf(&current, part)
 		if err != nil {
 			return nil, err
 		}
-		if root != nil {
-			merged.Merge(root)
+		if schema != nil {
+			merged.Merge(&schema.Root)
 		}
 	}
 
@@ -122,36 +122,36 @@ func (f *file) tableKeys(own *textfile.Key) (*textfile.Key, error) {
 	return merged, nil
 }
 
-// NeededRules returns the default rules, unless a training table has optional keys, or the newest give it other columns or
-// refuse it as too wide.
+// NeededRules returns the default rules, unless a training table has optional keys or a layout that release 0.7 cannot read,
+// or the newest give it other columns or refuse it as too wide.
 func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wanted []shard.Column) rules.Version {
 	list, err := dir.TableFiles(ctx, s.Field, s.Name)
 	if err != nil {
 		return rules.Default // reading the table reports it
 	}
 
-	optional := false
+	needsNewest := false
 	columns := func(v rules.Version) ([]string, error) {
 		o.Rules = v
 		f := &files{File: s, list: list, options: &o, given: wanted, dir: dir, ctx: ctx}
 		var first file
 		defer first.Close()
 
-		root, err := f.keysOf(&first, list[0])
-		if root == nil {
+		schema, err := f.schemaOf(&first, list[0])
+		if schema == nil {
 			return nil, err
 		}
 
-		table, err := first.tableKeys(root)
+		table, err := first.tableKeys(&schema.Root)
 		if err != nil {
 			return nil, err
 		}
-		optional = table.HasOptionalKeys()
-		return first.jsonColumns(root, wanted)
+		needsNewest = table.HasOptionalKeys() || schema.IsKeyedOrSplit()
+		return first.jsonColumns(&schema.Root, wanted)
 	}
 
 	newest, err := columns(rules.Newest)
-	if optional || errors.Is(err, textfile.ErrTooWide) {
+	if needsNewest || errors.Is(err, textfile.ErrTooWide) {
 		return rules.Newest
 	}
 	if newest == nil {
