@@ -1,6 +1,6 @@
 """Trains ResNet-20 on JPEGs of CIFAR-10, with random crops and flips.
 
-    python cifar.py pytorch|float32|mixed FOLDER EPOCHS
+    python cifar.py pytorch|compiled|float32|mixed FOLDER EPOCHS
 
 The images are in FOLDER/train/CLASS and FOLDER/test/CLASS.
 """
@@ -45,7 +45,10 @@ loss = nn.CrossEntropyLoss()
 optimizer = torch.optim.SGD(model.parameters(), 0.1, momentum=0.9, weight_decay=5e-4)
 scheduler = torch.optim.lr_scheduler.OneCycleLR(optimizer, 0.1, epochs * len(train))
 
-if mode == "pytorch":
+if mode == "compiled":
+    model.compile()
+
+if mode in ("pytorch", "compiled"):
     for _ in range(epochs):
         for x, y in train:
             optimizer.zero_grad()
@@ -59,6 +62,6 @@ else:
 
 torch.save(model.state_dict(), "model.pt")
 model.eval()
-with torch.no_grad():
+with torch.no_grad(), torch.compiler.set_stance("force_eager"):
     scores, labels = map(torch.cat, zip(*((model(x), y) for x, y in test), strict=True))
 print(json.dumps({"loss": loss(scores, labels).item(), "accuracy": (scores.argmax(1) == labels).float().mean().item()}))

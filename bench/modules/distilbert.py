@@ -1,6 +1,6 @@
 """Fine-tunes DistilBERT on BANKING77 with the Trainer of transformers.
 
-    python distilbert.py pytorch|float32|mixed FOLDER-WITH-train.csv-AND-test.csv STEPS [MODEL]
+    python distilbert.py pytorch|compiled|float32|mixed FOLDER-WITH-train.csv-AND-test.csv STEPS [MODEL]
 """
 
 import csv
@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import torch
 import transformers
 
 mode, folder, steps = sys.argv[1], Path(sys.argv[2]), int(sys.argv[3])
@@ -34,6 +35,7 @@ arguments = transformers.TrainingArguments(
     save_strategy="no",
     report_to="none",
     use_cpu=True,
+    torch_compile=mode == "compiled",
 )
 trainer = transformers.Trainer(
     transformers.AutoModelForSequenceClassification.from_pretrained(name, num_labels=len(classes)),
@@ -44,7 +46,7 @@ trainer = transformers.Trainer(
     compute_metrics=lambda result: {"accuracy": (result.predictions.argmax(1) == result.label_ids).mean()},
 )
 
-if mode == "pytorch":
+if mode in ("pytorch", "compiled"):
     trainer.train()
 else:
     import lockstep.torch
@@ -52,5 +54,6 @@ else:
     lockstep.torch.fit(trainer, precision=mode)
 
 trainer.save_model()
-result = trainer.evaluate()
+with torch.compiler.set_stance("force_eager"):
+    result = trainer.evaluate()
 print(json.dumps({"loss": result["eval_loss"], "accuracy": result["eval_accuracy"]}))

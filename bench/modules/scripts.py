@@ -1,6 +1,6 @@
 """Runs whole training scripts from the command to the saved and evaluated model: in PyTorch, and with lockstep.torch.
 
-    python bench/modules/scripts.py run cifar|distilbert|smollm pytorch|float32|mixed DATA
+    python bench/modules/scripts.py run cifar|distilbert|smollm pytorch|compiled|float32|mixed DATA
     python bench/modules/scripts.py report > bench/results/modules.md
 
 Each run takes up to about ten minutes on two cores, and appends a record. Each script says what its DATA are. They need Linux,
@@ -35,7 +35,8 @@ class Script(NamedTuple):
 
 
 HERE = Path(__file__).resolve().parent
-MODES = ["pytorch", "float32", "mixed"]
+PEERS = ["pytorch", "compiled"]
+MODES = [*PEERS, "float32", "mixed"]
 SCRIPTS = {
     "cifar": Script("ResNet-20, augmented CIFAR-10", 4, "epochs"),
     "distilbert": Script("DistilBERT, `Trainer`, BANKING77", 220, "steps"),
@@ -112,7 +113,7 @@ def run(args: argparse.Namespace) -> None:
         print(f"ignoring {', '.join(limits)}: both sides get all cores; use taskset for fewer", file=sys.stderr)
 
     length = args.length or SCRIPTS[args.script].length
-    timer = [] if args.mode == "pytorch" else [str(HERE / "first_step.py"), FIRST_STEP]
+    timer = [] if args.mode in PEERS else [str(HERE / "first_step.py"), FIRST_STEP]
     command = [sys.executable, *timer, str(HERE / f"{args.script}.py"), args.mode, str(args.data.resolve()), str(length)]
     cpu = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text()) or [os.uname().machine]
     machine = f"{cpu[0]}, {len(os.sched_getaffinity(0))} cores, PyTorch {metadata.version('torch')}, {date.today()}"

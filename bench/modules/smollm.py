@@ -1,6 +1,6 @@
 """Fine-tunes SmolLM2-135M on the texts of AG News, with LoRA of PEFT and the SFTTrainer of TRL.
 
-    python smollm.py pytorch|float32|mixed FILE.csv STEPS [MODEL]
+    python smollm.py pytorch|compiled|float32|mixed FILE.csv STEPS [MODEL]
 """
 
 import csv
@@ -9,6 +9,7 @@ import sys
 
 import datasets
 import peft
+import torch
 import transformers
 import trl
 
@@ -31,6 +32,7 @@ arguments = trl.SFTConfig(
     save_strategy="no",
     report_to="none",
     use_cpu=True,
+    torch_compile=mode == "compiled",
 )
 trainer = trl.SFTTrainer(
     transformers.AutoModelForCausalLM.from_pretrained(name, dtype="float32"),
@@ -41,7 +43,7 @@ trainer = trl.SFTTrainer(
     peft_config=peft.LoraConfig(r=8, lora_alpha=16, target_modules="all-linear", task_type="CAUSAL_LM"),
 )
 
-if mode == "pytorch":
+if mode in ("pytorch", "compiled"):
     trainer.train()
 else:
     import lockstep.torch
@@ -49,5 +51,6 @@ else:
     lockstep.torch.fit(trainer, precision=mode)
 
 trainer.save_model()
-result = trainer.evaluate()
+with torch.compiler.set_stance("force_eager"):
+    result = trainer.evaluate()
 print(json.dumps({"loss": result["eval_loss"], "accuracy": result["eval_mean_token_accuracy"]}))
