@@ -1,7 +1,7 @@
 """Runs whole training scripts from the command to the saved and evaluated model: in PyTorch, and with lockstep.torch.
 
     python bench/modules/scripts.py run cifar|distilbert|smollm pytorch|compiled|float32|mixed DATA
-    python bench/modules/scripts.py report > bench/results/modules.md
+    python bench/modules/scripts.py report    # the table of bench/results/modules.md
 
 Each run takes up to about ten minutes on two cores, and appends a record. Each script says what its DATA are. They need Linux,
 the packages of .ci/torch-requirements.txt and the command lockstep. Download the models before timing.
@@ -39,7 +39,7 @@ PEERS = ["pytorch", "compiled"]
 MODES = [*PEERS, "float32", "mixed"]
 SCRIPTS = {
     "cifar": Script("ResNet-20, augmented CIFAR-10", 4, "epochs"),
-    "distilbert": Script("DistilBERT, `Trainer`, BANKING77", 220, "steps"),
+    "distilbert": Script("DistilBERT, `Trainer`, BANKING77", 313, "steps"),
     "smollm": Script("SmolLM2-135M, LoRA, `SFTTrainer`, AG News", 140, "steps"),
 }
 SAMPLE_EVERY = 0.5  # seconds
@@ -147,7 +147,6 @@ def report(args: argparse.Namespace) -> None:
         title = f"[{record['model'] or script.title}](../modules/{record['script']}.py), {record['length']} {script.unit}"
         groups.setdefault(title, []).append(record)
 
-    print("# PyTorch scripts with lockstep.torch\n")
     print("; ".join(dict.fromkeys(record["machine"] for record in records)) + ".")
     print("Whole scripts, with imports, checks and evaluation; medians of all runs. [The driver](../modules/scripts.py) has the method.\n")
     print("| script | mode | runs | time, s | **speedup** | first step, s | memory, GB | disk, GB | test loss | accuracy, % |")
