@@ -63,6 +63,8 @@ com1: enabled=1, mode=file, dev=serial.txt
 clock: sync=none
 log: bochs.log
 panic: action=fatal
+# Bochs can deadlock while it logs the errors of its guest.
+error: action=ignore
 speaker: enabled=0
 $devices
 END
