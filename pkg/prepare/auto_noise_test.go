@@ -62,6 +62,30 @@ func TestRareValuesAreIgnoredUnlessTheyHelp(t *testing.T) {
 	}
 }
 
+func TestIgnoredColumnOfMostlyNumbersHasOneWarning(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	var table strings.Builder
+	table.WriteString("ticket,x,churn\n")
+	for range 900 {
+		ticket, x := r.IntN(400), r.NormFloat64()
+		prefix := []string{"A/5 ", "", "", ""}[ticket%4]
+		fmt.Fprintf(&table, "%s%d,%.3f,%v\n", prefix, 37*ticket, x, x+r.NormFloat64() > 0)
+	}
+	root := t.TempDir()
+	if err := os.WriteFile(filepath.Join(root, "t.csv"), []byte(table.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	j, err := autoJob(t, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprint(j.Warnings())
+	if len(j.Warnings()) != 1 || !strings.Contains(got, "ticket=number") || !strings.Contains(got, "is ignored") {
+		t.Errorf("want one warning with both findings, got %s", got)
+	}
+}
+
 func TestNoiseStaysIfTheJobWantsIt(t *testing.T) {
 	root := withStreets(t, 500, func(r *rand.Rand, _ int, _, _ float64) any { return r.IntN(2) })
 	for _, set := range []string{"data.columns.street=id", "data.inputs={ids: [street], numbers: [x]}", "data.columns={x: ignore, town: ignore}"} {

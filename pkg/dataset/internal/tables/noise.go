@@ -124,7 +124,13 @@ func (n *noiseTest) report(ctx context.Context, t *profile.Table) {
 
 	var warnings []profile.Warning
 	for _, s := range useless {
-		warnings = append(warnings, s.ignore(t))
+		warning := s.ignore(t)
+		earlier := slices.IndexFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name })
+		if earlier < 0 {
+			warnings = append(warnings, warning)
+		} else { // its advice stays: as numbers or dates, the values may help
+			t.Warnings[earlier].Message += ". For now, the column " + warning.Message
+		}
 	}
 	t.Warnings = append(t.Warnings, grouped(warnings)...)
 }
