@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/domain/entity"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
@@ -18,6 +19,10 @@ const detectedRows = 200
 func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env, s core.Split) *Tagged {
 	if src, err := e.Open(s.Path, s.Files.Path); err == nil {
 		defer src.Close()
+		if cached := parsecache.Of(ctx, "", src.OS); cached != nil {
+			src.Prefix = cached.Head
+		}
+
 		if text, err := src.Text(ctx, o.Encoding, true); err == nil {
 			head, _ := text.Peek(text.Size()) // a short file ends before
 			if IsCoNLL(src.Name) || looksLikeCoNLL(head) {
