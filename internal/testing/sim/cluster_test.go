@@ -93,10 +93,11 @@ type machine struct {
 
 // process is one run of a coordinator or worker.
 type process struct {
-	killed atomic.Bool
-	port   *simnet.Port
-	stop   context.CancelFunc
-	done   chan error
+	killed  atomic.Bool
+	removed bool // from its group; if it has missed that, it stops with an error
+	port    *simnet.Port
+	stop    context.CancelFunc
+	done    chan error
 }
 
 // newCluster starts coordinators c1, c2 … and workers w1, w2 … One more coordinator is there, but

@@ -145,10 +145,8 @@ func (o *operator) shrink() {
 
 func (o *operator) removeServer(s *server) {
 	o.t.Log("remove", s.id)
+	s.now.removed = true
 	o.must(o.admin.RemoveCoordinator(o.ctx(), s.id))
-	if time.Sleep(followerLag); s.boots > 1 && o.enter(o.member, s) == nil {
-		time.Sleep(dismissalLag) // after a restart, Raft's replication to it may be in a backoff
-	}
 	if o.enter(o.member, s) == nil {
 		o.t.Errorf("%s still serves users, although it learns of no revocations", s.id)
 	}

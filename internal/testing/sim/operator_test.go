@@ -57,6 +57,12 @@ func TestOperatorSequences(t *testing.T) {
 				o.removeServer(o.group[0])
 			}}
 		},
+		"a coordinator behind a slow link is removed": func(o *operator) []func() {
+			return []func(){o.grow, o.grow, func() {
+				o.slow(fault{who: o.group[0].id, whom: o.group[2].id})
+				o.removeServer(o.group[2])
+			}}
+		},
 		"the leader is lost right after adding a third, while the second lags": func(o *operator) []func() {
 			return []func(){o.grow, func() {
 				o.slow(fault{who: o.group[0].id, whom: o.group[1].id})
@@ -101,7 +107,6 @@ type server struct {
 	hostName string
 	peers    map[string]string // as at its first start
 	joins    bool
-	boots    int
 }
 
 // operate starts a cluster, and checks it after each action of a plan.
@@ -177,7 +182,6 @@ func (o *operator) config(s *server) coordinator.Config {
 }
 
 func (o *operator) boot(s *server) {
-	s.boots++
 	conf := o.config(s)
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{port: o.net.Port(s.host()), stop: stop, done: make(chan error, 1)}

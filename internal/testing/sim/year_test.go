@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -177,7 +178,9 @@ func (l *lab) switchOffAll() {
 		l.terminate(fault{who: id})
 	}
 	for _, p := range l.dead {
-		if err := <-p.done; err != nil && !p.killed.Load() && !errors.Is(err, context.Canceled) {
+		err := <-p.done
+		dismissed := p.removed && strings.Contains(fmt.Sprint(err), "was removed from its group")
+		if err != nil && !dismissed && !p.killed.Load() && !errors.Is(err, context.Canceled) {
 			l.t.Errorf("a process stopped with %v", err)
 		}
 	}
