@@ -26,8 +26,6 @@ const (
 	joinTimeout = time.Minute
 	// changeTimeout bounds the wait for Raft to accept a change of the members.
 	changeTimeout = 5 * time.Second
-	// dismissalTimeout bounds the wait until a member knows of its removal. Raft may pause for 10 s between two attempts.
-	dismissalTimeout = 15 * time.Second
 )
 
 // admin implements the Group service. Except for State, its handlers run only on the leader.
@@ -174,12 +172,11 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		return nil, err
 	}
 	alive, rest := 0, 0
-	voters := a.c.raft.Voters()
-	var leaving *pb.Coordinator
+	present, voters := false, a.c.raft.Voters()
 	for _, n := range a.c.coordinators(ctx) {
 		switch {
 		case n.Id == r.Id:
-			leaving = n
+			present = true
 		case voters[n.Id] == "":
 		case n.Alive && n.Trouble == "":
 			alive, rest = alive+1, rest+1
@@ -188,7 +185,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		}
 	}
 	switch {
-	case leaving == nil:
+	case !present:
 		return nil, status.Errorf(codes.NotFound, "%s is not a coordinator of this cluster; `lockstep nodes` lists them", r.Id)
 	case alive <= rest/2:
 		return nil, status.Errorf(codes.FailedPrecondition, "without %s, %d of %d coordinators would work, which is not a quorum: `lockstep nodes` names those that do not; repair or add some first", r.Id, alive, rest)
@@ -205,27 +202,5 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		return nil, a.changeStatus(err)
 	}
 	a.c.log.Info("coordinator removed", zap.String("coordinator", r.Id))
-
-	if leaving.Alive {
-		a.awaitDismissal(ctx, leaving)
-	}
 	return &pb.RemoveResponse{}, nil
-}
-
-// awaitDismissal waits until a removed coordinator knows it, or no longer answers. Until then it serves users, but learns
-// of no revocations. Raft tells it only once; if that fails, it misses its leader, asks the others and stops.
-func (a *admin) awaitDismissal(ctx context.Context, removed *pb.Coordinator) {
-	ctx, cancel := context.WithTimeout(ctx, dismissalTimeout)
-	defer cancel()
-	conn, err := a.c.conns.get(removed.Address)
-	if err != nil {
-		return
-	}
-
-	for ctxtime.Sleep(ctx, pollEvery) == nil {
-		state, err := pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{})
-		if err != nil || !slices.Contains(state.Members, removed.Id) {
-			return
-		}
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
 // The leader cannot tell it, and its calls for votes use connections from before the removal.
@@ -29,6 +31,23 @@ func TestUnreachableCoordinatorLearnsOfItsRemoval(t *testing.T) {
 				o.t.Error("it still runs")
 			}
 			s.out = true
+		}}
+	})
+}
+
+// Behind a slow link it misses its removal, and stops while the call is open.
+func TestCoordinatorAnswersTheCallThatRemovesIt(t *testing.T) {
+	operate(t, 1, 1, func(o *operator) []func() {
+		return []func(){o.grow, o.grow, func() {
+			leader, s := o.group[0], o.group[2]
+			through, err := client.New(client.Config{Coordinators: []string{s.address}, Security: o.admin.identity.Security(o.desk())})
+			o.must(err)
+			o.must(o.admin.Close())
+			o.admin.Client = through
+			o.awaitReady() // connects it to the leader
+
+			o.net.Slow(leader.host(), s.host(), 200*time.Millisecond)
+			o.removeServer(s)
 		}}
 	})
 }
