@@ -86,6 +86,7 @@ def main(lockstep: str, model: str, home: str) -> None:
     gguf, ollama = f"{home}/tuned.gguf", env["OLLAMA_HOST"]
     subprocess.run([lockstep, "export", model, "--gguf", gguf], check=True)
     command = [lockstep, "serve", model, "--name", "tuned", "--listen", at]
+    command += ["--precision", "float32"]  # the export has no int8 weights
     with server(command, f"http://{at}/v1/models", dict(os.environ)):
         want = ask("lockstep", at)
     assert any(calls for calls, _ in want), "the model makes no call"
