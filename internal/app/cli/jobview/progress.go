@@ -60,9 +60,9 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 	p.setbacks(j)
 	for _, e := range runs.Since(j.GetHistory(), p.epochs) {
 		if start := runs.Start(j.GetHistory()); start != nil && p.epochs == 0 {
-			p.line(EpochLine(start, j.GetEpochs(), max(p.width()-1, 0)))
+			p.epoch(start, j.GetEpochs())
 		}
-		p.line(EpochLine(e, j.GetEpochs(), max(p.width()-1, 0)))
+		p.epoch(e, j.GetEpochs())
 		if p.epochs = int(e.GetEpoch()) + 1; e.GetRefitSteps() > 0 {
 			p.line("refit: training anew on all rows, for " + display.Plural(int(e.GetRefitSteps()), "step"))
 		}
@@ -146,6 +146,14 @@ func (p *progress) draw(j *pb.Job) {
 	}
 	display.Redraw(p.out, text, width)
 	p.bar = true
+}
+
+// epoch prints the measurements of an epoch. A narrow terminal gets them in several lines.
+func (p *progress) epoch(e *pb.EpochResult, epochs int32) {
+	width := max(p.width()-1, 0)
+	for _, text := range display.WrapLine(EpochLine(e, epochs, width), width) {
+		p.line(text)
+	}
 }
 
 // line prints a line that stays, in place of the bar if there is one.

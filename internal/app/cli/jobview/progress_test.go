@@ -71,6 +71,18 @@ digits-1  succeeded
 	}
 }
 
+func TestLongEpochLineBreaksBetweenMetrics(t *testing.T) {
+	var out strings.Builder
+	p := &progress{out: &out, width: func() int { return 80 }}
+	metrics := map[string]float64{"accuracy": 0.75, "roc_auc": 0.875}
+	p.epoch(&pb.EpochResult{TrainLoss: 1, ValidationLoss: new(0.5), ValidationMetrics: metrics, Kept: true}, 9)
+
+	want := "epoch 1/9  train: loss 1.0000  validation: loss 0.5000  accuracy 0.7500\n    roc_auc 0.8750  best\n"
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
+	}
+}
+
 func TestUndefinedMetricInEpochLine(t *testing.T) {
 	got := EpochLine(&pb.EpochResult{TrainLoss: 1, TrainMetrics: map[string]float64{"roc_auc": math.NaN()}}, 1, 0)
 	if want := "epoch 1/1  train: loss 1.0000  roc_auc undefined"; got != want {
