@@ -28,6 +28,9 @@ const Magic = "PAR1"
 const maxRow = 64 << 20
 
 // Reader reads the rows of a file.
+//
+// Keep it out of the fields and method signatures of other types. Every package that can reach it through a
+// type compiles parquet-go's generics again, which takes a second.
 type Reader struct {
 	raw     io.ReaderAt
 	file    *parquet.File

@@ -46,7 +46,7 @@ type Writer struct {
 
 // Create begins an entry. It returns nil if there is no place for it, or was none earlier in the session.
 func (f *File) Create(key string) *Writer {
-	if _, refused := f.session.refused.Load(key); refused {
+	if f.session.isRefused(key) {
 		return nil
 	}
 	w := &Writer{file: f, key: key, dir: f.dir, sum: newChecksum()}
@@ -76,7 +76,7 @@ func (w *Writer) Add(block []byte) {
 // refuse frees the space of an entry that does not fit, and keeps later passes from writing it again.
 func (w *Writer) refuse() {
 	w.Discard()
-	w.file.session.refused.Store(w.key, true)
+	w.file.session.setRefused(w.key)
 }
 
 // Commit completes the entry with its metadata, unless the file has changed since it was hashed.

@@ -28,13 +28,12 @@ const (
 
 // Session remembers the files and entries that one preparation has seen. It is safe for concurrent use.
 type Session struct {
-	refused sync.Map // the keys of entries that had no room
-
 	mu       sync.Mutex
 	temp     datacache.Dir       // "" until it is needed
 	heads    map[string][]byte   // by version
 	digests  map[string]digest   // by version
 	verified map[string]verified // by key
+	refused  map[string]bool     // the keys of entries that had no room
 }
 
 // digest is the hash of a version of a file.
@@ -51,7 +50,7 @@ func With(ctx context.Context) (_ context.Context, end func()) {
 	if ctx.Value(sessionKey{}) != nil {
 		return ctx, func() {}
 	}
-	s := &Session{heads: map[string][]byte{}, digests: map[string]digest{}, verified: map[string]verified{}}
+	s := &Session{heads: map[string][]byte{}, digests: map[string]digest{}, verified: map[string]verified{}, refused: map[string]bool{}}
 	return context.WithValue(ctx, sessionKey{}, s), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -113,6 +112,18 @@ func (s *Session) digestOf(version string) digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.digests[version]
+}
+
+func (s *Session) isRefused(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.refused[key]
+}
+
+func (s *Session) setRefused(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refused[key] = true
 }
 
 // Hash returns the datacache.Hash of a file, which the session of ctx remembers, if there is one.

@@ -209,7 +209,9 @@ func (l *layer) op(kind, out string, inputs []string, attributes ...*pb.Attribut
 	return out
 }
 
-// step writes an operator inside the layer.
+// step writes an operator inside the layer. Inlining its many calls would only slow down the build.
+//
+//go:noinline
 func (l *layer) step(kind, out string, inputs []string, attributes ...*pb.AttributeProto) string {
 	return l.op(kind, l.inner(out), inputs, attributes...)
 }

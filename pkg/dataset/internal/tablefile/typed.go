@@ -115,8 +115,16 @@ func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column)
 	return nil
 }
 
+// featureReader is a reader whose schema has Hugging Face features. It keeps [parquetfile.Reader] out of the
+// signatures of methods; that type says why.
+type featureReader interface {
+	Classes(column int) []string
+	IsImage(column int) bool
+	IsList(column int) bool
+}
+
 // setFeatures gives the n columns of a Parquet file their Hugging Face features.
-func (f *file) setFeatures(rows *parquetfile.Reader, n int) {
+func (f *file) setFeatures(rows featureReader, n int) {
 	for at := range min(n, len(f.columns)) {
 		c := &f.columns[at]
 		switch c.Classes = rows.Classes(at); {
