@@ -49,6 +49,9 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 		return nil, fmt.Errorf("is in the format %s, which lockstep cannot read; save it as JPEG or PNG", k.name)
 	}
 	size, err := k.config(bytes.NewReader(data))
+	if err == nil && k.name == "JPEG" {
+		err = checkSubsampling(data)
+	}
 	if err != nil {
 		return nil, k.unreadable(err)
 	}
