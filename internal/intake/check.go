@@ -9,9 +9,9 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
@@ -127,7 +127,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Dealer.EpochRecords(), Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels, Rules: spec.Data.Rules(),
-		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
+		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: unicode15.ToLower(rand.Text()[:5]),
 	}
 	if spec.FeedSteps > 0 {
 		op.Fed, op.Baseline = true, nil // the sample gives no baseline

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
@@ -140,6 +141,6 @@ func sameWord(text string, word, token tokenizer.Span) bool {
 
 // inWord reports whether a character is part of a word. In scripts without spaces, every token is a word.
 func inWord(r rune) bool {
-	return r == '\'' || r == '’' || unicode.In(r, unicode.Letter, unicode.Mark, unicode.Digit) &&
-		!unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai)
+	return r == '\'' || r == '’' || unicode.In(r, unicode15.L, unicode15.M, unicode15.Nd) &&
+		!unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Katakana, unicode15.Thai)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
@@ -97,7 +98,7 @@ func parseAdapter(c Config) (*adapter, error) {
 	v.harmless("target_modules exclude_modules layers_to_transform layers_pattern rank_pattern modules_to_save bias ensure_weight_tying") // the tensors show them
 	patterns := v.section("alpha_pattern")
 	for _, key := range slices.Sorted(maps.Keys(patterns.config)) {
-		module, err := regexp.Compile(`^(.*\.)?(` + key + `)$`)
+		module, err := unicode15.Compile(`^(.*\.)?(` + key + `)$`)
 		if err != nil {
 			v.fail("alpha_pattern: %v", err)
 		}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // allLinear is the target that stands for every dense layer of the backbone.
@@ -27,7 +29,7 @@ func (n *Network) ModuleName(stored string) string {
 
 // matches reports whether a target names a layer of the backbone: as in PEFT, it is the end of the layer's name.
 func (n *Network) matches(layer, target string) bool {
-	return strings.EqualFold(target, allLinear) || strings.HasSuffix("."+n.prefix+layer, "."+target) || strings.HasSuffix("."+n.prefix+n.ModuleName(layer), "."+target)
+	return unicode15.EqualFold(target, allLinear) || strings.HasSuffix("."+n.prefix+layer, "."+target) || strings.HasSuffix("."+n.prefix+n.ModuleName(layer), "."+target)
 }
 
 // adapt notes a dense layer of the backbone, and reports whether it gets a LoRA adapter.

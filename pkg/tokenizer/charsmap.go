@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // charsmap is SentencePiece's precompiled normalizer: a double-array trie (Darts-clone) whose
@@ -84,7 +86,7 @@ func grapheme(s string) int {
 		return 2
 	}
 	r, n := utf8.DecodeRuneInString(s)
-	if unicode.IsControl(r) || r > unicode.MaxASCII && !extends(r) && unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp) {
+	if unicode.IsControl(r) || r > unicode.MaxASCII && !extends(r) && unicode.In(r, unicode15.Cf, unicode15.Zl, unicode15.Zp) {
 		return n
 	}
 	return n + run(s[n:], extends)
@@ -93,6 +95,6 @@ func grapheme(s string) int {
 // extends reports whether r belongs to the grapheme cluster before it.
 func extends(r rune) bool {
 	const zeroWidthJoiner, thaiAm, laoAm, firstSkinTone, lastSkinTone = 0x200D, 0xE33, 0xEB3, 0x1F3FB, 0x1F3FF
-	return r >= 0x300 && (unicode.In(r, unicode.M, unicode.Other_Grapheme_Extend) ||
+	return r >= 0x300 && (unicode.In(r, unicode15.M, unicode15.Other_Grapheme_Extend) ||
 		r == zeroWidthJoiner || r == thaiAm || r == laoAm || firstSkinTone <= r && r <= lastSkinTone)
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // The files that describe a tokenizer without File.
@@ -41,7 +43,7 @@ type class struct {
 func findClass(name string) (class, bool) {
 	const end = "<|endoftext|>"
 	roberta := object{"bos_token": "<s>", "eos_token": "</s>", "unk_token": "<unk>", "sep_token": "</s>", "pad_token": "<pad>", "cls_token": "<s>", "mask_token": "<mask>"}
-	switch strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(name, "Fast"), "Tokenizer")) {
+	switch unicode15.ToLower(strings.TrimSuffix(strings.TrimSuffix(name, "Fast"), "Tokenizer")) {
 	case "bert", "distilbert":
 		return class{wordPiece: true, processor: "BertProcessing",
 			tokens: object{"unk_token": "[UNK]", "sep_token": "[SEP]", "pad_token": "[PAD]", "cls_token": "[CLS]", "mask_token": "[MASK]"}}, true

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"golang.org/x/text/unicode/norm"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 type normalizer func(text) text
@@ -37,17 +37,17 @@ func (n *normalizerSpec) build() (normalizer, error) {
 	case "BertNormalizer":
 		return n.bert(), nil
 	case "NFC":
-		return unicodeForm(norm.NFC), nil
+		return unicodeForm(unicode15.NFC), nil
 	case "NFD":
-		return unicodeForm(norm.NFD), nil
+		return unicodeForm(unicode15.NFD), nil
 	case "NFKC":
-		return unicodeForm(norm.NFKC), nil
+		return unicodeForm(unicode15.NFKC), nil
 	case "NFKD":
-		return unicodeForm(norm.NFKD), nil
+		return unicodeForm(unicode15.NFKD), nil
 	case "Lowercase":
 		return lowercase, nil
 	case "StripAccents":
-		return without(unicode.M), nil
+		return without(unicode15.M), nil
 	case "Precompiled":
 		return newCharsmap(n.Charsmap)
 	case "Prepend":
@@ -83,7 +83,7 @@ func (n *normalizerSpec) strip(t text) text {
 func (n *normalizerSpec) bert() normalizer {
 	steps := []normalizer{func(t text) text { return t.mapRunes(n.bertRune) }}
 	if valueOr(n.StripAccents, n.Lowercase) {
-		steps = append(steps, unicodeForm(norm.NFD), without(unicode.Mn))
+		steps = append(steps, unicodeForm(unicode15.NFD), without(unicode15.Mn))
 	}
 	if n.Lowercase {
 		steps = append(steps, lowercase)
@@ -95,7 +95,7 @@ func (n *normalizerSpec) bertRune(b *builder, r rune, from Span) {
 	switch {
 	case ' ' <= r && r <= '~':
 		b.addRune(r, from)
-	case n.CleanText && r != '\t' && !isNewline(r) && (r == unicode.ReplacementChar || unicode.In(r, unicode.Cc, unicode.Cf, unicode.Co)):
+	case n.CleanText && r != '\t' && !isNewline(r) && (r == unicode.ReplacementChar || unicode.In(r, unicode15.Cc, unicode15.Cf, unicode15.Co)):
 	case n.CleanText && unicode.IsSpace(r):
 		b.addRune(' ', from)
 	case n.ChineseChars && isChinese(r):
@@ -113,7 +113,7 @@ func isChinese(r rune) bool {
 
 func lowercase(t text) text {
 	return t.mapRunes(func(b *builder, r rune, from Span) {
-		b.addRune(unicode.ToLower(r), from)
+		b.addRune(unicode15.LowerRune(r), from)
 		if r == 'İ' { // the only letter whose lower case has two runes
 			b.addRune('\u0307', from)
 		}
@@ -130,16 +130,14 @@ func without(marks *unicode.RangeTable) normalizer {
 	}
 }
 
-func unicodeForm(form norm.Form) normalizer {
+func unicodeForm(form unicode15.Form) normalizer {
 	return func(t text) text {
-		if form.QuickSpanString(t.s) == len(t.s) {
+		if form.QuickCheck(t.s) {
 			return t
 		}
 		b := newBuilder(len(t.s))
-		for i := 0; i < len(t.s); {
-			end := i + max(form.NextBoundaryInString(t.s[i:], true), runePrefix(t.s[i:], 1))
-			b.add(form.String(t.s[i:end]), t.span(i, end))
-			i = end
+		for start, end := range form.Segments(t.s) {
+			b.add(form.String(t.s[start:end]), t.span(start, end))
 		}
 		return b.text()
 	}

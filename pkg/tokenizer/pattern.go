@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // pattern reports its matches in s from left to right. They are not empty and do not overlap.
@@ -37,9 +39,9 @@ func (p patternSpec) compile() (pattern, error) {
 	case p.Regex == gpt2Regex:
 		return scanner(gpt2Word), nil
 	case p.Regex == llama3Regex:
-		return scanner(func(s string) int { return llama3Word(s, 3, unicode.IsLetter) }), nil
+		return scanner(func(s string) int { return llama3Word(s, 3, unicode15.IsLetter) }), nil
 	case p.Regex == qwen2Regex:
-		return scanner(func(s string) int { return llama3Word(s, 1, unicode.IsLetter) }), nil
+		return scanner(func(s string) int { return llama3Word(s, 1, unicode15.IsLetter) }), nil
 	case p.Regex == qwen35Regex:
 		return scanner(qwen35Word), nil
 	case p.Regex == o200kRegex:
@@ -47,7 +49,7 @@ func (p patternSpec) compile() (pattern, error) {
 	case p.Regex == tekkenRegex:
 		return scanner(tekkenWord), nil
 	}
-	re, err := regexp.Compile(p.Regex)
+	re, err := unicode15.Compile(p.Regex)
 	if err != nil || unportable.MatchString(p.Regex) || re.MatchString("") {
 		return nil, fmt.Errorf("the regular expression `%s` is not supported", p.Regex)
 	}
@@ -95,7 +97,7 @@ func wordOrSymbols(s string) int {
 }
 
 func isSymbol(r rune) bool {
-	return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !unicode.IsSpace(r)
+	return !unicode15.IsLetter(r) && !unicode15.IsNumber(r) && !unicode.IsSpace(r)
 }
 func isNewline(r rune) bool { return r == '\r' || r == '\n' }
 
@@ -105,7 +107,7 @@ func gpt2Word(s string) int {
 		return n
 	}
 	rest := strings.TrimPrefix(s, " ")
-	if n := max(run(rest, unicode.IsLetter), run(rest, unicode.IsNumber), run(rest, isSymbol)); n > 0 {
+	if n := max(run(rest, unicode15.IsLetter), run(rest, unicode15.IsNumber), run(rest, isSymbol)); n > 0 {
 		return len(s) - len(rest) + n
 	}
 	return spaces(s)
@@ -113,12 +115,12 @@ func gpt2Word(s string) int {
 
 // llama3Word scans llama3Regex, with numbers of at most maxDigits, and a class of letters.
 func llama3Word(s string, maxDigits int, isLetter func(rune) bool) int {
-	if n := contraction(s, strings.EqualFold); n > 0 {
+	if n := contraction(s, unicode15.EqualFold); n > 0 {
 		return n
 	}
 	first, size := utf8.DecodeRuneInString(s)
-	if unicode.IsNumber(first) {
-		return run(s[:runePrefix(s, maxDigits)], unicode.IsNumber)
+	if unicode15.IsNumber(first) {
+		return run(s[:runePrefix(s, maxDigits)], unicode15.IsNumber)
 	}
 	if !isNewline(first) {
 		if n := run(s[size:], isLetter); n > 0 || isLetter(first) {
@@ -130,7 +132,7 @@ func llama3Word(s string, maxDigits int, isLetter func(rune) bool) int {
 
 // qwen35Word scans qwen35Regex, in which marks are letters.
 func qwen35Word(s string) int {
-	return llama3Word(s, 1, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsMark(r) })
+	return llama3Word(s, 1, func(r rune) bool { return unicode15.IsLetter(r) || unicode15.IsMark(r) })
 }
 
 // tekkenWord scans tekkenRegex, that of Mistral's newer models.
@@ -148,7 +150,7 @@ func o200kWord(s string) int {
 		return digitsOrSymbols(s, 3)
 	}
 	if n < len(s) {
-		n += contraction(s[n:], strings.EqualFold)
+		n += contraction(s[n:], unicode15.EqualFold)
 	}
 	return n
 }
@@ -156,10 +158,10 @@ func o200kWord(s string) int {
 // casedWord scans a word that ends before its next capital.
 func casedWord(s string) int {
 	first, prefix := utf8.DecodeRuneInString(s)
-	if unicode.IsNumber(first) {
+	if unicode15.IsNumber(first) {
 		return 0
 	}
-	if isNewline(first) || unicode.IsLetter(first) {
+	if isNewline(first) || unicode15.IsLetter(first) {
 		prefix = 0
 	}
 	capitals := prefix + run(s[prefix:], mayBeUpper)
@@ -177,16 +179,18 @@ func casedWord(s string) int {
 
 // digitsOrSymbols scans what is not a word in tekkenRegex and o200kRegex.
 func digitsOrSymbols(s string, maxDigits int) int {
-	if n := run(s[:runePrefix(s, maxDigits)], unicode.IsNumber); n > 0 {
+	if n := run(s[:runePrefix(s, maxDigits)], unicode15.IsNumber); n > 0 {
 		return n
 	}
 	return symbolsOrSpaces(s, isSymbol, func(r rune) bool { return isNewline(r) || r == '/' })
 }
 
 // Marks and letters without case count as both.
-func mayBeUpper(r rune) bool { return unicode.IsLetter(r) && !unicode.IsLower(r) || unicode.IsMark(r) }
+func mayBeUpper(r rune) bool {
+	return unicode15.IsLetter(r) && !unicode15.IsLower(r) || unicode15.IsMark(r)
+}
 func mayBeLower(r rune) bool {
-	return unicode.IsLetter(r) && !unicode.IsUpper(r) && !unicode.IsTitle(r) || unicode.IsMark(r)
+	return unicode15.IsLetter(r) && !unicode15.IsUpper(r) && !unicode15.IsTitle(r) || unicode15.IsMark(r)
 }
 
 // symbolsOrSpaces scans ` ?[symbol]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+`.

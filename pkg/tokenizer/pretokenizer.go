@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // preTokenizer appends the words of t to words. Neither t nor any word is empty.
@@ -77,7 +79,7 @@ func (p *preTokenizerSpec) build() (preTokenizer, error) {
 		if !p.IndividualDigits {
 			how = contiguous
 		}
-		return split(eachRune(unicode.IsNumber), how, false), nil
+		return split(eachRune(unicode15.IsNumber), how, false), nil
 	case "Split":
 		pattern, err := p.Pattern.compile()
 		return split(pattern, how, p.Invert), err

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // Span is the range of bytes [Start, End) of the input that a token stands for.
@@ -96,10 +98,10 @@ func run(s string, class func(rune) bool) int { return len(s) - len(strings.Trim
 
 // isWord is \w of Unicode regular expressions.
 func isWord(r rune) bool {
-	return unicode.IsLetter(r) || unicode.In(r, unicode.Nd, unicode.M, unicode.Pc, unicode.Nl, unicode.Other_Alphabetic, unicode.Join_Control)
+	return unicode15.IsLetter(r) || unicode.In(r, unicode15.Nd, unicode15.M, unicode15.Pc, unicode15.Nl, unicode15.Other_Alphabetic, unicode15.Join_Control)
 }
 
 // isPunctuation includes all ASCII symbols, as in BERT.
 func isPunctuation(r rune) bool {
-	return unicode.IsPunct(r) || r < utf8.RuneSelf && unicode.IsSymbol(r)
+	return unicode15.IsPunct(r) || r < utf8.RuneSelf && unicode15.IsSymbol(r)
 }

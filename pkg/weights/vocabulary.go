@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -44,7 +45,7 @@ func readVocabulary(s *job.Start, root string, digest io.Writer) ([]string, erro
 		return nil, bad("start.vocabulary", "%s: %v", s.Vocabulary, err)
 	}
 	rename := func(to string, aliases ...string) {
-		i := slices.IndexFunc(tokens, func(t string) bool { return slices.Contains(aliases, strings.ToLower(t)) })
+		i := slices.IndexFunc(tokens, func(t string) bool { return slices.Contains(aliases, unicode15.ToLower(t)) })
 		if i >= 0 && !slices.Contains(tokens, to) {
 			tokens[i] = to
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -255,7 +256,7 @@ func (f *File) WithoutPlaces(err error) error {
 
 // IsTable reports whether a file is a table and not a job file, by its name or else by its content.
 func IsTable(path string) bool {
-	switch strings.ToLower(filepath.Ext(path)) {
+	switch unicode15.ToLower(filepath.Ext(path)) {
 	case ".yaml", ".yml":
 		return false
 	case ".csv", ".tsv", ".jsonl", ".ndjson":

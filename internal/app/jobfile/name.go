@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -18,7 +19,7 @@ const unnamed = "model"
 
 // nameOfData turns the name of a file or folder into a valid name of a job.
 func nameOfData(path string) string {
-	name, _, _ := strings.Cut(strings.ToLower(filepath.Base(path)), ".")
+	name, _, _ := strings.Cut(unicode15.ToLower(filepath.Base(path)), ".")
 	name = strings.Trim(notInName.ReplaceAllString(name, "-"), "-_")
 	return cmp.Or(name[:min(len(name), 63)], unnamed)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -200,7 +201,7 @@ func (f *File) dropUnlabeledTables(ctx context.Context) {
 // hasValues reports whether a table has a value in any of some columns.
 func hasValues(t *profile.Table, columns []string) bool {
 	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool {
-		return c.Missing < t.Rows && slices.ContainsFunc(columns, func(name string) bool { return strings.EqualFold(name, c.Name) })
+		return c.Missing < t.Rows && slices.ContainsFunc(columns, func(name string) bool { return unicode15.EqualFold(name, c.Name) })
 	})
 }
 

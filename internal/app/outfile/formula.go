@@ -3,6 +3,8 @@ package outfile
 import (
 	"strings"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // IsFormula reports whether a spreadsheet would evaluate a CSV cell instead of showing it.
@@ -15,7 +17,7 @@ func IsFormula(cell string) bool {
 	case '=', '@', '＝', '＠', '＋', '－':
 		return rest != ""
 	case '+', '-':
-		mantissa, exponent, _ := strings.Cut(strings.ToLower(strings.TrimRight(rest, " %")), "e")
+		mantissa, exponent, _ := strings.Cut(unicode15.ToLower(strings.TrimRight(rest, " %")), "e")
 		digits := func(s, others string) bool { return strings.Trim(s, "0123456789"+others) == "" }
 		isNumber := strings.ContainsAny(mantissa, "0123456789") && digits(mantissa, ".,") && digits(strings.TrimLeft(exponent, "+-"), "")
 		return rest != "" && rest != "Inf" && !isNumber

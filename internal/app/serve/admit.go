@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -51,7 +52,7 @@ func (s *Server) private(next handler) handler {
 	return func(c *call) error {
 		if s.conf.Token != "" {
 			scheme, token, _ := strings.Cut(c.request.Header.Get("Authorization"), " ")
-			if got := sha256.Sum256([]byte(token)); !strings.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+			if got := sha256.Sum256([]byte(token)); !unicode15.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
 				c.Header().Set("WWW-Authenticate", "Bearer")
 				return refuse(http.StatusUnauthorized, "Authorization", "the token is missing or wrong; send Bearer TOKEN")
 			}

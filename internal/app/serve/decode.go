@@ -13,6 +13,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // maxValues bounds the JSON values of a request that are decoded at once, besides one for each record
@@ -148,7 +150,7 @@ func (c *fieldCheck) check(path string, text []byte, t reflect.Type) error {
 
 func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Type) error {
 	for _, field := range reflect.VisibleFields(of) {
-		if tag := field.Tag.Get("json"); tag != "" && strings.EqualFold(tag, name) {
+		if tag := field.Tag.Get("json"); tag != "" && unicode15.EqualFold(tag, name) {
 			return c.check(path, value, field.Type)
 		}
 	}

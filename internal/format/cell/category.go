@@ -5,8 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
-	"golang.org/x/text/width"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // Visible returns one spelling for all that look alike: with ordinary spaces, without zero-width
@@ -16,9 +15,9 @@ func Visible(word string) string {
 	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
 		return word
 	}
-	return norm.NFC.String(width.Fold.String(strings.Map(func(r rune) rune {
+	return unicode15.NFC.String(unicode15.FoldWidth(strings.Map(func(r rune) rune {
 		switch {
-		case unicode.Is(unicode.Zs, r):
+		case unicode.Is(unicode15.Zs, r):
 			return ' '
 		case strings.ContainsRune("\u00ad\u200b\u200e\u200f\u2060\ufeff", r):
 			return -1
@@ -31,11 +30,11 @@ func Visible(word string) string {
 func FoldCase(word string) string {
 	return strings.Map(func(r rune) rune {
 		least := r
-		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
+		for other := unicode15.SimpleFold(r); other != r; other = unicode15.SimpleFold(other) {
 			least = min(least, other)
 		}
 		return least
-	}, norm.NFC.String(word))
+	}, unicode15.NFC.String(word))
 }
 
 // Fold is FoldCase without spaces.
@@ -72,7 +71,7 @@ func (s *Similar) Find(word string) int {
 // may be stored with its letter or by itself, and letters may be as wide as Chinese ones.
 func Canonical(word string) string {
 	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) >= 0 {
-		word = norm.NFC.String(width.Fold.String(strings.ReplaceAll(word, "\u00a0", " ")))
+		word = unicode15.NFC.String(unicode15.FoldWidth(strings.ReplaceAll(word, "\u00a0", " ")))
 	}
 	whole, zeros, ok := strings.Cut(word, ".")
 	if ok && zeros != "" && strings.Trim(zeros, "0") == "" && whole != "" && strings.Trim(whole, "0123456789") == "" {

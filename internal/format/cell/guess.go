@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // This file tests guesses: readings that each field of a column allows, but that only the whole column makes
@@ -33,7 +35,7 @@ type Amounts struct {
 
 // See takes a field that is a quantity.
 func (a *Amounts) See(field string) {
-	number := strings.TrimLeftFunc(field, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsSpace(r) || r == '/' })
+	number := strings.TrimLeftFunc(field, func(r rune) bool { return unicode15.IsLetter(r) || unicode.IsSpace(r) || r == '/' })
 	if len(number) == len(field) {
 		a.marked = true
 		return

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // This file looks words up in the tables of locales.go.
@@ -45,14 +47,14 @@ func indexMonths() map[string]int {
 	return index
 }
 
-func localMonthOf(word string) int { return monthNames()[strings.ToLower(word)] }
+func localMonthOf(word string) int { return monthNames()[unicode15.ToLower(word)] }
 
 // withoutLocalFillers removes weekdays and words such as "de" from a date that names its month. The
 // month is the last word that can be one: mar is also a Tuesday.
 func withoutLocalFillers(pieces []piece) []piece {
 	month := -1
 	for i, p := range pieces {
-		if localMonthOf(p.text) > 0 && (month < 0 || fillers()[strings.ToLower(pieces[month].text)]) {
+		if localMonthOf(p.text) > 0 && (month < 0 || fillers()[unicode15.ToLower(pieces[month].text)]) {
 			month = i
 		}
 	}
@@ -61,7 +63,7 @@ func withoutLocalFillers(pieces []piece) []piece {
 	}
 	name := pieces[month]
 	return slices.DeleteFunc(pieces, func(p piece) bool {
-		word := strings.ToLower(p.text)
+		word := unicode15.ToLower(p.text)
 		return p != name && fillers()[word] && !isOneOf(word, "am pm t z")
 	})
 }
@@ -69,8 +71,8 @@ func withoutLocalFillers(pieces []piece) []piece {
 // moneyOf reads an amount whose currency is written in letters, before or behind it: Rp 12.000,
 // (12,50) zł. Codes such as R12, K21.0 and PEN-12 are not amounts.
 func moneyOf(field string) (q quantity, ok bool) {
-	inUnit := func(r rune) bool { return unicode.IsLetter(r) || r == '/' }
-	if len(field) > 32 || !strings.ContainsFunc(field, unicode.IsLetter) {
+	inUnit := func(r rune) bool { return unicode15.IsLetter(r) || r == '/' }
+	if len(field) > 32 || !strings.ContainsFunc(field, unicode15.IsLetter) {
 		return q, false
 	}
 	field, _ = withoutNoCents(strings.ReplaceAll(field, "−", "-"))
@@ -81,7 +83,7 @@ func moneyOf(field string) (q quantity, ok bool) {
 		rest = strings.TrimRightFunc(s, inUnit)
 		q.unit = s[len(rest):]
 	} else if next, _ := utf8.DecodeRuneInString(rest); rest != "" && !unicode.IsSpace(next) &&
-		(len(q.unit) == 1 || q.unit == strings.ToUpper(q.unit) && !strings.ContainsAny(rest, ".,")) {
+		(len(q.unit) == 1 || q.unit == unicode15.ToUpper(q.unit) && !strings.ContainsAny(rest, ".,")) {
 		return q, false
 	}
 	if !currencies()[q.unit] || !IsMeasure(q.unit) {
@@ -90,6 +92,6 @@ func moneyOf(field string) (q quantity, ok bool) {
 	q.number, _ = signed(sign, strings.TrimSpace(strings.TrimPrefix(rest, ".")), field)
 	m, err := meaningsOf(q.number)
 	q.local = true
-	q.code = strings.HasPrefix(field, q.unit) && q.unit == strings.ToUpper(q.unit) && q.unit != strings.ToLower(q.unit) && strings.Trim(q.number, "0123456789") == ""
+	q.code = strings.HasPrefix(field, q.unit) && q.unit == unicode15.ToUpper(q.unit) && q.unit != unicode15.ToLower(q.unit) && strings.Trim(q.number, "0123456789") == ""
 	return q, err == nil && m.unit == ""
 }

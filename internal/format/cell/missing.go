@@ -1,6 +1,10 @@
 package cell
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
+)
 
 // DefaultMissing are the words that mean missing in every column, unless the job says
 // which do.
@@ -12,7 +16,7 @@ func MissingNumber(field string) bool {
 	if len(field) > 1 && field[1]-'0' <= 9 { // a negative number
 		return false
 	}
-	switch strings.ToLower(field) {
+	switch unicode15.ToLower(field) {
 	case "", "?", "-", "--", "n/a", "#n/a", "na", "<na>", "nan", "null", "none", "nil", "missing", "unknown":
 		return true
 	}

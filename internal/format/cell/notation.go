@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/width"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // codes are units of money, besides the signs that Unicode counts as such.
@@ -16,7 +16,7 @@ var codes = []string{"EUR", "USD", "GBP", "CHF", "JPY", "CNY", "INR", "SEK", "NO
 // withoutUnit returns a number without the unit beside it, in ASCII, with "-" before it if it is
 // negative. The sign may stand outside or inside the unit. local is as in meanings.
 func withoutUnit(field string) (number, unit string, local bool) {
-	field, local = withoutNoCents(width.Narrow.String(strings.ReplaceAll(field, "−", "-")))
+	field, local = withoutNoCents(unicode15.Narrow(strings.ReplaceAll(field, "−", "-")))
 	s, sign := cutSign(field)
 	for _, code := range codes {
 		if strings.HasPrefix(s, code) || strings.HasSuffix(s, code) {
@@ -25,7 +25,7 @@ func withoutUnit(field string) (number, unit string, local bool) {
 	}
 	if i := strings.IndexFunc(s, func(r rune) bool { return r == '%' || isCurrencySign(r) }); i >= 0 {
 		_, size := utf8.DecodeRuneInString(s[i:])
-		before, after := strings.TrimRightFunc(s[:i], unicode.IsUpper), strings.TrimLeftFunc(s[i+size:], unicode.IsUpper)
+		before, after := strings.TrimRightFunc(s[:i], unicode15.IsUpper), strings.TrimLeftFunc(s[i+size:], unicode15.IsUpper)
 		unit = s[i : i+size]
 		if whole := s[len(before) : len(s)-len(after)]; whole != unit && unit != "%" && len(whole) <= size+3 { // R$, CN¥, $US
 			unit, local = whole, true
@@ -42,7 +42,7 @@ func withoutUnit(field string) (number, unit string, local bool) {
 	return number, unit, local || inside
 }
 
-func isCurrencySign(r rune) bool { return unicode.Is(unicode.Sc, r) }
+func isCurrencySign(r rune) bool { return unicode.Is(unicode15.Sc, r) }
 
 const dashes = "-–—"
 

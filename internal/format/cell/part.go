@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // What the number in a column beside that of the year may count, other than months.
@@ -82,7 +83,7 @@ func withPart(field, part string) string {
 	case !ok:
 		return field
 	case n == 0:
-		return year + "-" + strings.ToUpper(part[:1]) + strconv.Itoa(i)
+		return year + "-" + unicode15.ToUpper(part[:1]) + strconv.Itoa(i)
 	case i < 1 || i > n:
 		return "" // not a time
 	default:

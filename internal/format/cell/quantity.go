@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // The units of columns of times such as 18:53, which are read as seconds. They differ in what two numbers mean.
@@ -34,7 +35,7 @@ func IsQuantity(field string) bool {
 // IsMeasure reports whether the unit of a column is that of quantities, and not a currency sign, one of the codes, or percent.
 func IsMeasure(unit string) bool {
 	first, _ := utf8.DecodeRuneInString(unit)
-	return (unicode.IsLetter(first) || first == '°') && !slices.Contains(codes, unit) && !strings.ContainsFunc(unit, isCurrencySign)
+	return (unicode15.IsLetter(first) || first == '°') && !slices.Contains(codes, unit) && !strings.ContainsFunc(unit, isCurrencySign)
 }
 
 // UnitName says for a message in which unit the numbers of a column are.
@@ -57,7 +58,7 @@ func measureOf(field string) (q quantity, ok bool) {
 	if field == "" || len(field) > 64 || field[0]-'0' > 9 && strings.IndexByte("+-.P", field[0]) < 0 && !strings.HasPrefix(field, "−") {
 		return q, false
 	}
-	end := strings.IndexFunc(field, func(r rune) bool { return unicode.IsLetter(r) || r == '°' || r == ':' })
+	end := strings.IndexFunc(field, func(r rune) bool { return unicode15.IsLetter(r) || r == '°' || r == ':' })
 	if end < 0 {
 		return q, false
 	}
@@ -68,7 +69,7 @@ func measureOf(field string) (q quantity, ok bool) {
 		return quantity{unit: "s", seconds: seconds}, true
 	}
 	q = quantity{number: strings.TrimSpace(field[:end]), unit: strings.Join(strings.Fields(field[end:]), " ")}
-	if !unitPattern.MatchString(q.unit) || !IsMeasure(q.unit) || isOneOf(strings.ToLower(q.unit), "st nd rd th º ª") {
+	if !unitPattern.MatchString(q.unit) || !IsMeasure(q.unit) || isOneOf(unicode15.ToLower(q.unit), "st nd rd th º ª") {
 		return q, false
 	}
 	m, err := meaningsOf(q.number)
@@ -77,7 +78,7 @@ func measureOf(field string) (q quantity, ok bool) {
 }
 
 // unitPattern matches kg, °C, km/h, m², m3 and sq. ft.
-var unitPattern = regexp.MustCompile(`^(?:° ?)?\pL{1,12}\.?(?:[ /]\pL{1,12}\.?)?[²³]?$|^°$|^[ckd]?m[23]$`)
+var unitPattern = unicode15.MustCompile(`^(?:° ?)?\pL{1,12}\.?(?:[ /]\pL{1,12}\.?)?[²³]?$|^°$|^[ckd]?m[23]$`)
 
 // in returns the meanings of a quantity in the unit of a column. Only times are converted.
 func (q quantity) in(unit string) (m meanings, err error) {
@@ -102,8 +103,8 @@ func (q quantity) in(unit string) (m meanings, err error) {
 // unitKey returns what a unit is compared by: KG and kgs are kg, but mW is not MW, and Mb not MB.
 func unitKey(unit string) string {
 	key := strings.ReplaceAll(strings.ReplaceAll(unit, ".", ""), " ", "")
-	if len(key) > 2 || !strings.ContainsAny(key, "mMB") || strings.EqualFold(key, "km") || strings.EqualFold(key, "cm") {
-		key = strings.ToLower(key)
+	if len(key) > 2 || !strings.ContainsAny(key, "mMB") || unicode15.EqualFold(key, "km") || unicode15.EqualFold(key, "cm") {
+		key = unicode15.ToLower(key)
 	}
 	if len(key) > 2 && !strings.HasSuffix(key, "/s") {
 		key = strings.TrimSuffix(key, "s")
@@ -138,7 +139,7 @@ func secondsOf(unit string) float64 {
 }
 
 // clockPattern matches 18:53, 0:16:35.5, 6:53 PM and 6pm.
-var clockPattern = regexp.MustCompile(`^(-?)(\d{1,5})(?::([0-5]\d)(?::([0-5]\d))?(?:[.,](\d{1,9}))?)?\pZ?(?i:([ap])\.?m\.?|(uhr))?$`)
+var clockPattern = unicode15.MustCompile(`^(-?)(\d{1,5})(?::([0-5]\d)(?::([0-5]\d))?(?:[.,](\d{1,9}))?)?\pZ?(?i:([ap])\.?m\.?|(uhr))?$`)
 
 // clock reads a time of day, or a duration that is written like one.
 func clock(field string) (q quantity, ok bool) {
@@ -151,7 +152,7 @@ func clock(field string) (q quantity, ok bool) {
 		parts[i], _ = strconv.Atoi(m[2+i]) // 0 if it is absent
 	}
 	q.unit = HoursMinutes
-	switch half := strings.ToLower(m[6]); {
+	switch half := unicode15.ToLower(m[6]); {
 	case half != "" && (parts[0] > 12 || m[1] != ""):
 		return q, false
 	case half == "a":
@@ -170,7 +171,7 @@ func clock(field string) (q quantity, ok bool) {
 // Durations of several parts: those of ISO 8601, such as PT1H20M, and one part of 1h 20m.
 var (
 	isoDuration  = regexp.MustCompile(`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
-	durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?)\pZ?([A-Za-z]*)\.?,?\pZ?(?:and )?`)
+	durationPart = unicode15.MustCompile(`^(\d+(?:\.\d+)?)\pZ?([A-Za-z]*)\.?,?\pZ?(?:and )?`)
 )
 
 // longDuration returns the seconds of a duration as pandas or ISO 8601 write it, or of one with

@@ -4,8 +4,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // stamp is a date with a time of day, as a field writes it.
@@ -80,7 +81,7 @@ func cut(field string, pieces []piece) ([]piece, bool) {
 	var separator byte
 	for field != "" {
 		r, _ := utf8.DecodeRuneInString(field)
-		same := unicode.IsLetter
+		same := unicode15.IsLetter
 		if '0' <= r && r <= '9' {
 			same = func(r rune) bool { return '0' <= r && r <= '9' }
 		}
@@ -112,7 +113,7 @@ func withoutFillers(pieces []piece) []piece {
 			kept = append(kept, p)
 			continue
 		}
-		word := strings.ToLower(p.text)
+		word := unicode15.ToLower(p.text)
 		switch {
 		case isOneOf(word, "時 时 点 시 分 분") && i > 0:
 			if i+1 < len(pieces) {
@@ -170,7 +171,7 @@ func (s *stamp) readDate(pieces []piece) bool {
 		switch {
 		case value < 0 && month == 0 && i > 0 && len(p.text) == 1 && i == len(pieces)-2: // 2024-Q1
 			return s.readPart(pieces[:i], p.text, pieces[i+1])
-		case s.local && len(pieces) == 3 && i == 0 && strings.EqualFold(p.text, "Q"): // Q1 2024
+		case s.local && len(pieces) == 3 && i == 0 && unicode15.EqualFold(p.text, "Q"): // Q1 2024
 			return s.readPart(pieces[2:], p.text, pieces[1])
 		case value < 0 && month == 0:
 			if month = monthOf(p.text); month == 0 && s.local {
@@ -229,9 +230,9 @@ func (s *stamp) readPart(year []piece, letter string, number piece) bool {
 		return false
 	}
 	s.year, s.month, s.day = year[0].number(), n, 1
-	if strings.EqualFold(letter, "Q") {
+	if unicode15.EqualFold(letter, "Q") {
 		s.month = 3*n - 2
-	} else if !strings.EqualFold(letter, "M") {
+	} else if !unicode15.EqualFold(letter, "M") {
 		return false
 	}
 	return s.year >= 0
@@ -243,7 +244,7 @@ var months = [12]string{"january januar jänner", "february februar feber", "mar
 
 // monthOf returns the number of a month by its name, or the beginning of it, or 0.
 func monthOf(word string) int {
-	word = strings.ToLower(word)
+	word = unicode15.ToLower(word)
 	if utf8.RuneCountInString(word) < 3 {
 		return 0
 	}
@@ -260,7 +261,7 @@ func (s *stamp) readClock(pieces []piece) bool {
 	unit, hours, zone := 3600.0, 0, 0.0
 	for i, p := range pieces {
 		v := p.number()
-		word := strings.ToUpper(p.text)
+		word := unicode15.ToUpper(p.text)
 		switch {
 		case i == 0:
 			hours = v

@@ -8,11 +8,12 @@ import (
 	"io"
 	"path"
 	"slices"
-	"strings"
 
 	"golang.org/x/image/bmp"
 	"golang.org/x/image/tiff"
 	"golang.org/x/image/webp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // HeadBytes is the number of bytes at the beginning of a file that KindOf needs.
@@ -83,7 +84,7 @@ func begins(head []byte, magic string) bool {
 // IsName reports whether a file is an image by its name. Then it is one that is broken if
 // KindOf does not know its content.
 func IsName(name string) bool {
-	switch strings.ToLower(path.Ext(name)) {
+	switch unicode15.ToLower(path.Ext(name)) {
 	case ".jpg", ".jpeg", ".jpe", ".jfif", ".png", ".webp", ".gif", ".bmp", ".dib", ".tif", ".tiff",
 		".ppm", ".pgm", ".pnm", ".heic", ".heif", ".avif", ".jxl", ".jp2", ".svg", ".psd", ".tga":
 		return true

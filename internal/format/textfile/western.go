@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // westernLetters are the letters beyond ASCII of the languages of Western Europe, small
@@ -57,14 +59,14 @@ func (s *survey) read(r *bufio.Reader) error {
 
 // see takes the next character as windows-1252 reads it.
 func (s *survey) see(c rune) {
-	small := unicode.ToLower(c)
+	small := unicode15.LowerRune(c)
 	plain, letter := 'a' <= small && small <= 'z', strings.ContainsRune(westernLetters, small)
-	within := unicode.IsLetter(s.last)
+	within := unicode15.IsLetter(s.last)
 	switch {
 	case plain || letter:
-		capital := letter && c != small && unicode.IsLower(s.last) // KÖln
+		capital := letter && c != small && unicode15.IsLower(s.last) // KÖln
 		s.odd = s.odd || s.ended || capital
-	case unicode.IsLetter(c) || c >= utf8.RuneSelf && unicode.IsControl(c):
+	case unicode15.IsLetter(c) || c >= utf8.RuneSelf && unicode.IsControl(c):
 		s.odd = true
 	case within && c >= utf8.RuneSelf && !strings.ContainsRune("’´·–—\u00a0"+endSigns, c):
 		s.odd = true

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // Magic begins every zip archive, and so every workbook.
@@ -93,7 +94,7 @@ func partName(folder, target string) string {
 	if strings.HasPrefix(target, "/") {
 		folder = ""
 	}
-	return strings.ToLower(path.Join("/", folder, target)[1:])
+	return unicode15.ToLower(path.Join("/", folder, target)[1:])
 }
 
 // open unpacks a part of at most limit bytes. archive/zip fails if it is larger than declared.
@@ -238,14 +239,14 @@ var (
 
 // hasDigitPlaces reports whether any section of a number format has a place for a digit, other than in fractions of a second.
 func hasDigitPlaces(code string) bool {
-	bare := decoration.ReplaceAllString(strings.ToLower(code), "")
+	bare := decoration.ReplaceAllString(unicode15.ToLower(code), "")
 	return strings.ContainsAny(bare, "#?") || strings.Contains(bare, "0") && !strings.Contains(bare, "s.0")
 }
 
 // kindOfCode classifies a number format by its first section, that of positive numbers. A date or a time
 // may have zeros, as hh:00 and ss.000 do.
 func kindOfCode(code string) numberKind {
-	code = strings.ToLower(code)
+	code = unicode15.ToLower(code)
 	switch bare, _, _ := strings.Cut(decoration.ReplaceAllString(code, ""), ";"); {
 	case elapsed.MatchString(code):
 		return duration

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf16"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // Clean returns the text of a file for a parser. Bytes that are neither UTF-8 nor
@@ -47,7 +49,7 @@ func fromUTF16(file []byte, order binary.ByteOrder) []byte {
 }
 
 // isWide reports a space that is not a blank.
-func isWide(r rune) bool { return r != ' ' && unicode.Is(unicode.Zs, r) }
+func isWide(r rune) bool { return r != ' ' && unicode.Is(unicode15.Zs, r) }
 
 // blanks replaces wide spaces beside blanks, line ends and the signs of YAML, but not
 // in quotes.

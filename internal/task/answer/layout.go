@@ -7,9 +7,9 @@ package answer
 import (
 	"encoding/json"
 	"fmt"
-	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/base/number"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 )
 
@@ -216,7 +216,7 @@ func (o Object) MarshalJSON() ([]byte, error) {
 		if len(text) > 1 {
 			text = append(text, ',')
 		}
-		text = append(append(strconv.AppendQuote(text, o.Fields[i].Name), ':'), encoded...)
+		text = append(append(append(text, unicode15.Quote(o.Fields[i].Name)...), ':'), encoded...)
 	}
 	return append(text, '}'), nil
 }

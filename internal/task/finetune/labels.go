@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -124,5 +125,5 @@ func TargetWarnings(spec *job.Spec, fit *shard.Fit) (warnings []dataset.Warning)
 }
 
 func meansYes(class string) bool {
-	return slices.Contains([]string{"1", "1.0", "true", "yes", "positive", "relevant"}, strings.ToLower(class))
+	return slices.Contains([]string{"1", "1.0", "true", "yes", "positive", "relevant"}, unicode15.ToLower(class))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -196,7 +197,7 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
 // freeName makes a name for an input or a layer of a text. It differs from those that are taken.
 func freeName(text string, taken []string) string {
-	base := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "_"), "_")
+	base := strings.Trim(notInName.ReplaceAllString(unicode15.ToLower(text), "_"), "_")
 	if base == "" || base == "input" || base[0] <= '9' {
 		base = strings.TrimSuffix("output_"+base, "_")
 	}

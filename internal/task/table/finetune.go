@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -59,7 +59,7 @@ func meanWords(c *profile.Column) float64 {
 	words := 0
 	for _, e := range c.Examples {
 		for word := range strings.FieldsSeq(e.Value) {
-			if strings.ContainsFunc(word, unicode.IsLetter) && !strings.ContainsFunc(word, unicode.IsDigit) {
+			if strings.ContainsFunc(word, unicode15.IsLetter) && !strings.ContainsFunc(word, unicode15.IsDigit) {
 				words++
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/leak"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -305,7 +306,7 @@ func (c *column) mean(f func(value string) int) float64 {
 func words(text string) int {
 	spaceless := 0
 	for _, r := range text {
-		if r > unicode.MaxLatin1 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai) {
+		if r > unicode.MaxLatin1 && unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Katakana, unicode15.Thai) {
 			spaceless++
 		}
 	}

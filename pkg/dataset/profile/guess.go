@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -91,7 +92,7 @@ func (c *column) seeVector(field string, row int64) {
 
 // The shapes of amounts whose currency may not be read: any letters beside a number, and the rand, whose R is in many codes.
 var (
-	letteredShape = regexp.MustCompile(`^\pL{1,3}\.? ?[1-9]\d*$`)
+	letteredShape = unicode15.MustCompile(`^\pL{1,3}\.? ?[1-9]\d*$`)
 	randShape     = regexp.MustCompile(`^R ?[1-9]\d*$`)
 )
 

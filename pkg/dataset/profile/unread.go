@@ -2,16 +2,16 @@ package profile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // The shapes of values that are meant as dates or numbers. Letters before an integer rather make a code.
 var (
-	dateShape   = regexp.MustCompile(`^(\d\d?|\d{4})[-/. ]+(\d\d?|[\pL\pM]{2,12})[-/.]+(\d\d|\d{4})($|[ T,])|^\d\d?\.? [\pL\pM]{2,12}\.? (19|20)\d\d$`)
-	numberShape = regexp.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
+	dateShape   = unicode15.MustCompile(`^(\d\d?|\d{4})[-/. ]+(\d\d?|[\pL\pM]{2,12})[-/.]+(\d\d|\d{4})($|[ T,])|^\d\d?\.? [\pL\pM]{2,12}\.? (19|20)\d\d$`)
+	numberShape = unicode15.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
 )
 
 // warnUnread warns of a column that is almost numbers or dates, but is not read so, and of dates that may be misread.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -68,7 +68,7 @@ func (im *importer) entryName(l *importedLayer, i int) string {
 	name, t := l.sources[i].Name, l.tensors[i]
 	e, ok := im.entry(l.sources[i])
 	comparable := e.Value.F32 != nil && name == statedict.Original(name)
-	if !ok || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) || comparable && !equal(t, onnx.Tensor{Shape: storedShape(e.Value), F32: e.Value.F32}) {
+	if !ok || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }) || comparable && !equal(t, onnx.Tensor{Shape: storedShape(e.Value), F32: e.Value.F32}) {
 		return ""
 	}
 	return name

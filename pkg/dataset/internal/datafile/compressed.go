@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // A zstd file may unpack to smallFile bytes, or to maxRatio times its size, which is the most
@@ -36,7 +38,7 @@ func compressionOf(head string) string {
 
 // Uncompressed returns a file name in lower case, without the extension of its compression.
 func Uncompressed(name string) string {
-	name = strings.ToLower(name)
+	name = unicode15.ToLower(name)
 	for _, extension := range []string{".gz", ".zst", ".zstd"} {
 		name = strings.TrimSuffix(name, extension)
 	}

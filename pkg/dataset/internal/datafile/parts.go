@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
@@ -87,12 +88,12 @@ func tablesIn(ctx context.Context, at Folder, folder fs.FS, pattern string) (nam
 // isHidden matches hidden files, the markers and metadata of Spark, and what Office and file managers leave behind.
 func isHidden(name string) bool {
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_") && !strings.Contains(name, "=") || strings.HasPrefix(name, "~$") ||
-		strings.HasSuffix(name, "~") || slices.Contains([]string{"@eadir", "thumbs.db", "desktop.ini"}, strings.ToLower(name))
+		strings.HasSuffix(name, "~") || slices.Contains([]string{"@eadir", "thumbs.db", "desktop.ini"}, unicode15.ToLower(name))
 }
 
 // isOther reports whether a file is known by its name not to be a table.
 func isOther(name string) bool {
-	name = strings.ToLower(name)
+	name = unicode15.ToLower(name)
 	extension := path.Ext(name)
 	return slices.Contains([]string{"readme", "license"}, strings.TrimSuffix(name, extension)) || strings.HasPrefix(name, "readme.") && extension == ".txt" ||
 		slices.Contains(strings.Fields(".md .pdf .docx .html .yaml .yml .py .ipynb .sh .log .crc .md5 .sha256 .safetensors .onnx .jpg .jpeg .png .gif .bmp .webp .tif .tiff"), extension)

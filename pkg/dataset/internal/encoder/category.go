@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -225,8 +226,8 @@ func sorted(words map[string]bool, visible func(string) string) []string {
 // the point that some files put behind each label.
 func spellings(word string) [2]string {
 	plain := cell.Key(word)
-	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
-		return [2]string{plain, strings.ToLower(plain)}
+	if unicode15.EqualFold(plain, "true") || unicode15.EqualFold(plain, "false") { // programs differ in the case
+		return [2]string{plain, unicode15.ToLower(plain)}
 	}
 	if clock, zeros, ok := strings.Cut(plain, "."); ok && len(clock) == len("13:45:00") && clock[2] == ':' && clock[5] == ':' { // polars writes nine decimals
 		return [2]string{plain, strings.TrimSuffix(clock+"."+strings.TrimRight(zeros, "0"), ".")}

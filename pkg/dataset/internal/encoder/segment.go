@@ -5,7 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // The versions of the rules that split text into tokens. A model is applied with those that
@@ -28,7 +28,7 @@ type Splitter struct {
 // Each calls f with the tokens of s, until f returns false.
 func (t Splitter) Each(s string, f func(token string) bool) {
 	if t.Lower {
-		s = strings.ToLower(s)
+		s = unicode15.ToLower(s)
 	}
 	if t.Version != FirstSplitter {
 		s = normalize(s)
@@ -65,12 +65,12 @@ func (t Splitter) first(s string) int {
 	return len(s)
 }
 
-func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '\'' }
+func inWord(r rune) bool { return unicode15.IsLetter(r) || unicode15.IsDigit(r) || r == '\'' }
 
 // spaceless are the scripts that write words without space between them. Each character
 // is a token, as by the rules of Unicode where no dictionary is at hand.
 func spaceless(r rune) bool {
-	return r >= 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
+	return r >= 0x0e00 && unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Thai, unicode15.Lao, unicode15.Khmer, unicode15.Myanmar)
 }
 
 // normalize gives characters that can be stored in several ways one form: an accent is one
@@ -81,7 +81,7 @@ func normalize(s string) string {
 	if i < 0 {
 		return s
 	}
-	s = norm.NFC.String(s)
+	s = unicode15.NFC.String(s)
 	if !strings.ContainsAny(s, "’\u00ad\ufeff\u00a0\u202f") {
 		return s
 	}
@@ -137,7 +137,7 @@ const (
 
 // extends reports whether r belongs to the character before it.
 func extends(r rune) bool {
-	return r >= 0x0300 && (unicode.IsMark(r) || r == noJoiner || r == joiner || firstTone <= r && r <= lastTone)
+	return r >= 0x0300 && (unicode15.IsMark(r) || r == noJoiner || r == joiner || firstTone <= r && r <= lastTone)
 }
 
 // beginsWithASCII reports whether the first two bytes of s are ASCII, so that the first is a whole character.

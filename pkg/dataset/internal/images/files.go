@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -110,7 +111,7 @@ func (r rules) hidden(name string) bool {
 // isImage reports whether a file is an image, by its name or by its content.
 func (r rules) isImage(file datafile.Entry) bool {
 	if r.first {
-		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, strings.ToLower(path.Ext(file.Name)))
+		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, unicode15.ToLower(path.Ext(file.Name)))
 	}
 	return imagefile.IsName(file.Name) || imagefile.KindOf(file.Head()) != ""
 }

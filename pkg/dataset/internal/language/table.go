@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-func isCSV(name string) bool { return hasExtension(strings.ToLower(name), ".csv", ".tsv") }
+func isCSV(name string) bool { return hasExtension(unicode15.ToLower(name), ".csv", ".tsv") }
 
 // HoldsChats reports whether the CSV files of a job have conversations. If the training file is one, it decides.
 func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split, heldOut []core.Split) bool {
@@ -122,7 +122,7 @@ func (o *Language) rowObject(row *tablefile.Row) ([]byte, error) {
 		if err := row.CheckText(name, text); err != nil {
 			return nil, err
 		}
-		switch word := strings.ToLower(row.Field(at)); {
+		switch word := unicode15.ToLower(row.Field(at)); {
 		case name == "":
 		case word == "", row.Field(at) == cell.NullOfSQL && o.takesNullOfSQL(name):
 			object[name] = nil

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // tellingWord returns one of the words that give the target away, or "". They do if all classes, or all but one, have a
@@ -46,7 +48,7 @@ func (c Cell) words() []string {
 	if c.text == nil {
 		return nil
 	}
-	words := strings.FieldsFunc(strings.ToLower(*c.text), func(r rune) bool { return !unicode.In(r, unicode.L, unicode.M, unicode.N) })
+	words := strings.FieldsFunc(unicode15.ToLower(*c.text), func(r rune) bool { return !unicode.In(r, unicode15.L, unicode15.M, unicode15.N) })
 	slices.Sort(words)
 	return slices.Compact(words)
 }

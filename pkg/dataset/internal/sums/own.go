@@ -3,9 +3,9 @@ package sums
 import (
 	"math"
 	"strings"
-	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
@@ -49,7 +49,7 @@ func (f *Finder) hasOwnText(changed []label) bool {
 		_, err := t.Read(text)
 		return err == nil && t.Dates()
 	}
-	letters := func(text string) string { return strings.Join(strings.FieldsFunc(text, unicode.IsDigit), "") }
+	letters := func(text string) string { return strings.Join(strings.FieldsFunc(text, unicode15.IsDigit), "") }
 	for _, l := range changed {
 		before := f.previous[l.column]
 		if d := len(l.text) - len(before); l.text != "" && before != "" && -2 <= d && d <= 2 && // 2024-01 is not like 2024-01-31

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -22,7 +23,7 @@ var remarksName = regexp.MustCompile(`(?i)^(remarks?|comments?|notes?|bemerkung(
 
 // queryFrame matches the lines that psql and other database clients put around a result: a rule, and
 // the number of rows in any language.
-var queryFrame = regexp.MustCompile(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
+var queryFrame = unicode15.MustCompile(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
 
 // findRemarks looks at the first rows for columns of remarks that the job does not name, and
 // notes the values of the last column.
@@ -133,7 +134,7 @@ func isTotal(field string) bool {
 	}
 	field = strings.TrimRight(field, " :.")
 	for _, word := range [...]string{"total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "gesamtergebnis", "somme", "total général", "suma", "totale", "totaal"} {
-		if len(word) == len(field) && strings.EqualFold(field, word) {
+		if len(word) == len(field) && unicode15.EqualFold(field, word) {
 			return true
 		}
 	}

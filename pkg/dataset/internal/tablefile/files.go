@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
@@ -75,7 +76,7 @@ func (f *files) mixed() []Note {
 	for _, file := range f.list {
 		var other string
 		if found := splitName.FindAllStringSubmatch(file.Name, -1); found != nil {
-			if split := strings.ToLower(found[len(found)-1][1]); firstSplit == "" {
+			if split := unicode15.ToLower(found[len(found)-1][1]); firstSplit == "" {
 				firstSplit, firstFile = split, file.Name
 			} else if split != firstSplit {
 				other = firstFile
@@ -218,7 +219,7 @@ func (r *Rows) addPartitions(file datafile.TableFile) {
 		if findColumn(r.Names, key) >= 0 {
 			continue
 		}
-		if at := slices.IndexFunc(r.files.wanted, func(c shard.Column) bool { return strings.EqualFold(c.Name, key) }); at >= 0 {
+		if at := slices.IndexFunc(r.files.wanted, func(c shard.Column) bool { return unicode15.EqualFold(c.Name, key) }); at >= 0 {
 			key = r.files.wanted[at].Name
 		}
 		r.Names, r.partitions = append(r.Names, key), append(r.partitions, file.Values[i])

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -236,9 +237,9 @@ func (r *Row) Parse(at int, field string) (float64, error) {
 			c.Bare = strings.Clone(field)
 		}
 		return v, nil
-	case strings.EqualFold(field, cell.True):
+	case unicode15.EqualFold(field, cell.True):
 		return 1, nil
-	case strings.EqualFold(field, cell.False):
+	case unicode15.EqualFold(field, cell.False):
 		return 0, nil
 	case errors.Is(err, cell.ErrDoubt):
 		return 0, r.ambiguous(at, field)
@@ -251,8 +252,8 @@ func (r *Row) Parse(at int, field string) (float64, error) {
 // What a field can be instead of a number.
 var (
 	someDigit = regexp.MustCompile(`\d`)
-	someDate  = regexp.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|^\d{1,2}:\d\d|^\d{1,2}\.? ?\p{L}{3,9}\.? \d{4}`)
-	withUnit  = regexp.MustCompile(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
+	someDate  = unicode15.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|^\d{1,2}:\d\d|^\d{1,2}\.? ?\p{L}{3,9}\.? \d{4}`)
+	withUnit  = unicode15.MustCompile(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
 )
 
 // explain says why a field is not a number that can be used, and what to do.

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -68,7 +69,7 @@ func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 func (c *candidate) isWorded() bool {
 	return !c.paths && c.mostly(0.3, func(v string) bool {
 		spaced := strings.ContainsFunc(v, func(r rune) bool {
-			return unicode.IsSpace(r) || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Thai)
+			return unicode.IsSpace(r) || unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Thai)
 		})
 		return spaced && len(wordsOf(v)) > 0
 	})
@@ -139,7 +140,7 @@ func (c *candidate) tokenize(split func(string) []string) tokens {
 // splitWords returns the words and numbers of a value, as the type text reads them.
 func splitWords(v string) (words []string) {
 	encoder.Splitter{Lower: true}.Each(v, func(word string) bool {
-		if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+		if strings.ContainsFunc(word, func(r rune) bool { return unicode15.IsLetter(r) || unicode15.IsDigit(r) }) {
 			words = append(words, word)
 		}
 		return true
@@ -149,13 +150,13 @@ func splitWords(v string) (words []string) {
 
 // wordsOf returns the words of a value that have no digits.
 func wordsOf(v string) []string {
-	return slices.DeleteFunc(splitWords(v), func(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) })
+	return slices.DeleteFunc(splitWords(v), func(word string) bool { return strings.ContainsFunc(word, unicode15.IsDigit) })
 }
 
 // prefixesOf returns the letters before the digits of codes such as FUEL4839.
 func prefixesOf(v string) (prefixes []string) {
 	for _, word := range splitWords(v) {
-		if i := strings.IndexFunc(word, unicode.IsDigit); i > 0 {
+		if i := strings.IndexFunc(word, unicode15.IsDigit); i > 0 {
 			prefixes = append(prefixes, word[:i])
 		}
 	}

@@ -3,6 +3,8 @@ package tables
 import (
 	"hash/fnv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 const (
@@ -35,7 +37,7 @@ func (c *collisions) add(text string, tokens []byte) {
 	if c.first == nil {
 		c.first = map[uint64]uint64{}
 	}
-	key, value := hash(tokens), hash([]byte(strings.Join(strings.Fields(strings.ToLower(text)), "")))
+	key, value := hash(tokens), hash([]byte(strings.Join(strings.Fields(unicode15.ToLower(text)), "")))
 	if first, seen := c.first[key]; seen && first != value {
 		c.count++
 	} else if !seen && len(c.first) < maxCompared {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -65,7 +66,7 @@ func profiledField(rows *tablefile.Rows, at int) string {
 	case feature == core.ColImage:
 		return "image " + strconv.FormatUint(stats.Fingerprint([]byte(field)), 16)
 	case slices.Contains(rows.Options.MissingWords, field):
-		return strconv.Quote(field)
+		return unicode15.Quote(field)
 	default:
 		return field
 	}

@@ -7,9 +7,9 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -102,7 +102,7 @@ func (r *imageReader) choose(column string, names []string) (best []string) {
 // sharedWords counts the words of a name that the path of a folder has too, in the singular or the plural.
 func sharedWords(folder, name string) (n int) {
 	split := func(s string) []string {
-		return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+		return strings.FieldsFunc(unicode15.ToLower(s), func(r rune) bool { return !unicode15.IsLetter(r) && !unicode15.IsDigit(r) })
 	}
 	for _, word := range split(name) {
 		if slices.ContainsFunc(split(folder), func(w string) bool { return strings.TrimSuffix(w, "s") == strings.TrimSuffix(word, "s") }) {

@@ -6,8 +6,8 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -268,7 +268,7 @@ func (t *sampledTarget) add(rows *tablefile.Rows) {
 		labels = encoder.Tags(labels[0], "")
 	}
 	for _, label := range labels[:min(len(labels), reviewResponses)] {
-		print := stats.Fingerprint(strings.ToLower(label))
+		print := stats.Fingerprint(unicode15.ToLower(label))
 		t.rowsOf[print] = append(t.rowsOf[print], row)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -50,7 +50,7 @@ func (c *RowEncoder) seeNames() {
 		}
 		field := c.Rows.Field(at)
 		first, _ := utf8.DecodeRuneInString(field)
-		if len(field) <= maxReviewedBytes && unicode.IsLetter(first) && strings.Contains(field, " ") {
+		if len(field) <= maxReviewedBytes && unicode15.IsLetter(first) && strings.Contains(field, " ") {
 			fingerprint += stats.Fingerprint(field)
 		}
 	}

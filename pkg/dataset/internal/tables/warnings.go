@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -96,7 +97,7 @@ func (w *warner) warnConstant() {
 }
 
 // cellError matches the text that a spreadsheet shows for a formula that fails.
-var cellError = regexp.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
+var cellError = unicode15.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 
 // warnWords warns of words of a column that can hardly be meant.
 func (w *warner) warnWords(col *csvColumn) {
@@ -113,7 +114,7 @@ func (w *warner) warnWords(col *csvColumn) {
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
 			w.warn("columns."+col.Name, "%q is %s of its own; correct it in the file", wording.Clip(word), kind)
 		}
-		fold := strings.TrimRight(strings.ToLower(strings.Join(strings.Fields(word), " ")), ".")
+		fold := strings.TrimRight(unicode15.ToLower(strings.Join(strings.Fields(word), " ")), ".")
 		if other, again := folded[fold]; again && col.Type == core.ColCategory {
 			w.warn("columns."+col.Name, "%q and %q are two categories; write them alike if they are one", other, word)
 		}

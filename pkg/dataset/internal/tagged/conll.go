@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -160,7 +161,7 @@ func isNumbered(lines []conllLine) bool {
 
 // find returns the column that a field of the job names. Its usual names in tables mean the usual column.
 func (l conllLayout) find(name, field string, usual int, names map[string]int, usualNames []string) (int, error) {
-	name = strings.ToLower(name)
+	name = unicode15.ToLower(name)
 	if at, ok := names[strings.TrimSuffix(name, "_tags")]; ok {
 		return at, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -101,7 +102,7 @@ func IsCoNLL(name string) bool {
 	return strings.HasPrefix(ending, ".conll") || slices.Contains([]string{".iob", ".iob2", ".bio", ".bioes", ".iobes"}, ending)
 }
 
-func extension(name string) string { return strings.ToLower(path.Ext(datafile.Uncompressed(name))) }
+func extension(name string) string { return unicode15.ToLower(path.Ext(datafile.Uncompressed(name))) }
 
 // readAll calls f with all sentences of a split's files, whatever their kind.
 func (o *Tagged) readAll(ctx context.Context, e *core.Env, s core.Split, f func(*row) error) error {

@@ -11,9 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
-
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -206,7 +205,7 @@ func openText(ctx context.Context, src *datafile.File, encoding string, t core.T
 	case t.Version == encoder.FirstSplitter:
 		return text.Reader, nil
 	}
-	return bufio.NewReaderSize(norm.NFC.Reader(textfile.Lines(text)), datafile.TextRun), nil
+	return bufio.NewReaderSize(unicode15.NFC.Reader(textfile.Lines(text)), datafile.TextRun), nil
 }
 
 // FirstText is the first token of a vocabulary that stands for text.

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // Plural is "1 record", "2 records".
@@ -54,7 +56,7 @@ func Clip(s string) string {
 
 // plainName and keyword match the names that YAML reads as they are, and the exceptions.
 var (
-	plainName = regexp.MustCompile(`^[\pL_]([\pL\d_. -]*[\pL\d_])?$`)
+	plainName = unicode15.MustCompile(`^[\pL_]([\pL\d_. -]*[\pL\d_])?$`)
 	keyword   = regexp.MustCompile(`(?i)^(true|false|null)$`)
 )
 

@@ -7,9 +7,9 @@ package ollama
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -66,5 +66,5 @@ func addedStart(t *tokenizer.Tokenizer) string {
 
 // quotable reports whether a text survives between triple quotes. A Modelfile has no escapes, and loses unprintable characters.
 func quotable(text string) bool {
-	return !strings.Contains(text, `"""`) && !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !strconv.IsPrint(r) })
+	return !strings.Contains(text, `"""`) && !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !unicode15.IsPrint(r) })
 }

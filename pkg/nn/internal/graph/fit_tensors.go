@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
@@ -40,7 +40,7 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 			s.Fail(field, "cannot be combined with lora_rank, whose tensors have the name of their layer; use name instead")
 		case !slices.Contains(own, key):
 			s.Fail(field, "the layer has no tensor %q%s; it has %s", key, suggest.DidYouMean(key, own), cmp.Or(strings.Join(own, ", "), "none"))
-		case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }):
+		case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }):
 			s.Fail(field, "is %q; expected a name of printable characters", name)
 		}
 	}

@@ -34,6 +34,7 @@ func (b *budget) functions() map[string]jinja.Value {
 	all := map[string]jinja.Value{"range": jinja.NewCallable("range", b.numbers)}
 	for name, f := range map[string]function{
 		"before": b.before, "arg": b.arg, "call": b.call, "loop": b.loop, "tojson": toJSON, "dictsort": b.dictSort, "mapUpper": b.mapUpper,
+		"toCase": toCase, "hasCase": hasCase,
 		"hold": func(args []jinja.Value, _ keywords) (jinja.Value, error) {
 			b.receiver = args[0]
 			return args[0], nil
@@ -105,7 +106,11 @@ func (b *budget) call(args []jinja.Value, named keywords) (jinja.Value, error) {
 	if err := b.spend(name, cost); err != nil {
 		return jinja.None(), err
 	}
-	result, err := f.Fn(args, named)
+	run := f.Fn
+	if strings.HasPrefix(f.Name, "str.") && caseMapping(f.Name) != nil {
+		run, args = toCase, []jinja.Value{receiver, jinja.NewString(f.Name)}
+	}
+	result, err := run(args, named)
 	if result.IsString() || strings.HasPrefix(f.Name, "dict.") && f.Name != "dict.get" {
 		err = cmp.Or(err, b.spend(name, float64(2*shallowSize(result)))) // a macro has written it, and its caller will
 	}

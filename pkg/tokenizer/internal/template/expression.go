@@ -139,12 +139,17 @@ func (p *parser) test(value string) string {
 		is = " is not "
 	}
 	name := p.next()
-	if p.accept("(") {
-		args := p.arguments()
-		return "(" + p.use("is", value, args...) + is + name + p.replay(args) + ")"
+	var args []argument
+	called := p.accept("(")
+	if called {
+		args = p.arguments()
 	}
-	if name == "upper" || name == "lower" {
-		value = p.use("is", value)
+
+	switch {
+	case name == "upper" || name == "lower":
+		return "(" + p.use("is", value, args...) + "|" + prefix + "hasCase('" + name + "')" + is + "true)"
+	case called:
+		return "(" + p.use("is", value, args...) + is + name + p.replay(args) + ")"
 	}
 	return "(" + value + is + name + ")"
 }
@@ -210,6 +215,9 @@ func (p *parser) filter(value string) string {
 	}
 	if name == "map" && len(args) == 1 && strings.Trim(args[0].value, `'"`) == "upper" { // the library maps only attributes
 		return p.use(name, value, args...) + "|" + prefix + "mapUpper"
+	}
+	if caseMapping(name) != nil {
+		return p.use(name, value, args...) + "|string|" + prefix + "toCase('" + name + "')"
 	}
 	if name == "tojson" || name == "dictsort" { // those of the library differ from Python's
 		return p.use(name, value, args...) + "|" + prefix + name + p.replay(args)

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/ardanlabs/jinja"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // dictSort is the filter dictsort, which ignores the case of the keys unless case_sensitive is set.
@@ -19,7 +21,7 @@ func (b *budget) dictSort(args []jinja.Value, named keywords) (jinja.Value, erro
 	if !args[0].IsDict() {
 		return jinja.NewList(nil), nil
 	}
-	dict, fold, sign := args[0].AsDict(), strings.ToLower, 1
+	dict, fold, sign := args[0].AsDict(), unicode15.ToLower, 1
 	if named["case_sensitive"].IsTruthy() || len(args) == 2 && args[1].IsTruthy() {
 		fold = func(key string) string { return key }
 	}
@@ -45,7 +47,7 @@ func (b *budget) mapUpper(args []jinja.Value, _ keywords) (jinja.Value, error) {
 		if item = printable(item); !item.IsString() {
 			item = jinja.NewString(item.String())
 		}
-		items[i] = jinja.NewString(strings.ToUpper(item.AsString()))
+		items[i] = jinja.NewString(unicode15.ToUpper(item.AsString()))
 	}
 	return jinja.NewList(items), nil
 }

@@ -9,9 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/ardanlabs/jinja"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // The library writes values differently from Python: 1.0 as 1, indented objects with sorted keys, and
@@ -214,7 +215,7 @@ func (n *notation) quote(s string) {
 			n.WriteString(`\` + string(r))
 		case at >= 0:
 			n.WriteString(`\` + "nrtbf"[at:at+1])
-		case n.python && unicode.IsPrint(r), !n.python && r >= ' ' && (!n.ascii || r <= '~'):
+		case n.python && unicode15.IsPrint(r), !n.python && r >= ' ' && (!n.ascii || r <= '~'):
 			n.WriteRune(r)
 		case n.python && r <= 0xff:
 			fmt.Fprintf(n, `\x%02x`, r)

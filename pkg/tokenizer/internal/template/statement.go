@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
 // prefix begins the names that the rewritten template uses.
@@ -14,7 +16,7 @@ const prefix = "__guard_"
 // These find what the library's scanner and parser find.
 var (
 	tagPattern       = regexp.MustCompile(strings.ReplaceAll(`(?s)\{#.*?#\}|\{\{BODY\}\}|\{%BODY%\}`, "BODY", `(?:'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|[^'"])*?`))
-	statementPattern = regexp.MustCompile(`(?s)^([\pL_]*)(.*)$`)
+	statementPattern = unicode15.MustCompile(`(?s)^([\pL_]*)(.*)$`)
 	loopPattern      = regexp.MustCompile(`(?s)^([\w\s,()]*?)\bin\b(.*)$`)
 )
 

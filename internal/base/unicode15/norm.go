@@ -1,0 +1,185 @@
+package unicode15
+
+import (
+	"bufio"
+	"io"
+	"iter"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/width"
+)
+
+// Form is a normalization form. It needs no tables of its own: Unicode guarantees that a text of assigned characters
+// is normalized alike by all later versions. So it is enough to hide the unassigned ones from package norm.
+type Form norm.Form
+
+// These are the normalization forms.
+const (
+	NFC  = Form(norm.NFC)
+	NFD  = Form(norm.NFD)
+	NFKC = Form(norm.NFKC)
+	NFKD = Form(norm.NFKD)
+)
+
+// newerTables says that golang.org/x/text knows characters that must be hidden from it.
+const newerTables = norm.Version != "15.0.0"
+
+// String returns the normalized text.
+func (f Form) String(s string) string {
+	if !newerTables {
+		return norm.Form(f).String(s)
+	}
+	return mapAssigned(norm.Form(f).String, s)
+}
+
+// Reader returns a reader of the normalized text. Invalid UTF-8 passes unchanged.
+func (f Form) Reader(r io.Reader) io.Reader {
+	if !newerTables {
+		return norm.Form(f).Reader(r)
+	}
+	return newFormReader(norm.Form(f), r)
+}
+
+// QuickCheck reports whether s is certainly normalized. It may be so without passing this check.
+func (f Form) QuickCheck(s string) bool {
+	if newerTables {
+		s = mask(s)
+	}
+	return norm.Form(f).QuickSpanString(s) == len(s)
+}
+
+// Segments yields the start and end of each part of s that can be normalized by itself, such as a letter with its accents.
+func (f Form) Segments(s string) iter.Seq2[int, int] {
+	if newerTables {
+		s = mask(s)
+	}
+	return func(yield func(start, end int) bool) {
+		for start := 0; start < len(s); {
+			_, size := utf8.DecodeRuneInString(s[start:])
+			end := start + max(norm.Form(f).NextBoundaryInString(s[start:], true), size)
+			if !yield(start, end) {
+				return
+			}
+			start = end
+		}
+	}
+}
+
+// FoldWidth maps full-width and half-width forms to the ordinary characters.
+func FoldWidth(s string) string { return mapWidth(width.Fold, s) }
+
+// Narrow maps characters to their narrow forms.
+func Narrow(s string) string { return mapWidth(width.Narrow, s) }
+
+func mapWidth(t width.Transformer, s string) string {
+	if !newerTables {
+		return t.String(s)
+	}
+	return mapAssigned(t.String, s)
+}
+
+// cutUnassigned slices s around its first unassigned code point. Without one it returns s, "", "".
+func cutUnassigned(s string) (before, unassigned, after string) {
+	const firstUnassigned = 0x378
+	for i, r := range s {
+		if r >= firstUnassigned && unicode.Is(Cn, r) {
+			end := i + utf8.RuneLen(r)
+			return s[:i], s[i:end], s[end:]
+		}
+	}
+	return s, "", ""
+}
+
+// mapAssigned applies f to each run of assigned characters.
+func mapAssigned(f func(string) string, s string) string {
+	return mapRuns(s, f, unchanged)
+}
+
+// mask replaces each unassigned code point by a character of as many bytes that normalization ignores.
+func mask(s string) string {
+	return mapRuns(s, unchanged, func(unassigned string) string {
+		return [...]string{2: "×", 3: "\uffff", 4: "\U0010ffff"}[len(unassigned)]
+	})
+}
+
+func unchanged(s string) string { return s }
+
+// mapRuns applies one function to each run of assigned characters, and another to each code point between them.
+func mapRuns(s string, assigned, unassigned func(string) string) string {
+	var out strings.Builder
+	for {
+		run, point, rest := cutUnassigned(s)
+		if point == "" {
+			return out.String() + assigned(run)
+		}
+		out.WriteString(assigned(run))
+		out.WriteString(unassigned(point))
+		s = rest
+	}
+}
+
+// formReader is mapAssigned for a stream.
+type formReader struct {
+	form    norm.Form
+	run     *runReader
+	current io.Reader // the unassigned code point before the run, and the normalized run
+}
+
+func newFormReader(form norm.Form, r io.Reader) *formReader {
+	run := &runReader{source: bufio.NewReader(r)}
+	return &formReader{form: form, run: run, current: form.Reader(run)}
+}
+
+func (r *formReader) Read(p []byte) (int, error) {
+	n, err := r.current.Read(p)
+	if err != io.EOF || r.run.unassigned == "" {
+		return n, err
+	}
+
+	r.current = io.MultiReader(strings.NewReader(r.run.unassigned), r.form.Reader(r.run))
+	r.run.unassigned = ""
+	return n, nil
+}
+
+// runReader reads up to the next unassigned code point. It then returns io.EOF until that field is cleared.
+type runReader struct {
+	source                *bufio.Reader
+	run, unassigned, rest string // taken from source, in this order
+	err                   error  // of source
+}
+
+func (r *runReader) Read(p []byte) (int, error) {
+	for r.run == "" {
+		switch {
+		case r.unassigned != "":
+			return 0, io.EOF
+		case r.rest != "":
+			r.run, r.unassigned, r.rest = cutUnassigned(r.rest)
+		case r.err != nil:
+			return 0, r.err
+		default:
+			r.fill()
+		}
+	}
+
+	n := copy(p, r.run)
+	r.run = r.run[n:]
+	return n, nil
+}
+
+// fill takes a buffer of whole runes from the source.
+func (r *runReader) fill() {
+	chunk, err := r.source.Peek(r.source.Size())
+	end := len(chunk)
+	for i := end - 1; err == nil && i > len(chunk)-utf8.UTFMax; i-- {
+		if !utf8.FullRune(chunk[i:]) {
+			end = i
+		}
+	}
+
+	r.rest, r.err = string(chunk[:end]), err
+	_, _ = r.source.Discard(end) // they are buffered
+}

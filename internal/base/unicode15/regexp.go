@@ -1,0 +1,119 @@
+package unicode15
+
+import (
+	"regexp"
+	"regexp/syntax"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// patternToken finds quoted text, Unicode classes, other escapes and the opening of a bracket. Within
+// brackets, bracketToken finds classes, escapes and the end.
+var (
+	patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pP](?:\{.*?\}|.)|\\.|\[\^?\]?`)
+	bracketToken = regexp.MustCompile(`(?s)\[:\^?[a-z]+:\]|\\[pP](?:\{.*?\}|.)|\\.|\]`)
+)
+
+// Compile replaces regexp.Compile. It spells out classes such as \pL and \p{Han} as ranges, so matching is as fast.
+// The flag (?i) still folds by the tables of the toolchain: use it only for Latin-1.
+func Compile(pattern string) (*regexp.Regexp, error) {
+	if _, err := syntax.Parse(pattern, syntax.Perl); err != nil {
+		return nil, err
+	}
+
+	var out []byte
+	for tokens := patternToken; ; {
+		at := tokens.FindStringIndex(pattern)
+		if at == nil {
+			return regexp.Compile(string(out) + pattern)
+		}
+		token := pattern[at[0]:at[1]]
+		out, pattern = append(out, pattern[:at[0]]...), pattern[at[1]:]
+
+		switch {
+		case token[0] == '[':
+			tokens = bracketToken
+		case token[0] == ']':
+			tokens = patternToken
+		case token[1] == 'p' || token[1] == 'P':
+			ranges := expandClass(token, tokens == bracketToken)
+			if ranges == "" {
+				return nil, &syntax.Error{Code: syntax.ErrInvalidCharRange, Expr: token}
+			}
+			token = ranges
+		}
+		out = append(out, token...)
+	}
+}
+
+// MustCompile is Compile for a constant pattern. It panics if the pattern is invalid.
+func MustCompile(pattern string) *regexp.Regexp {
+	if unicode.Version == "15.0.0" { // spelling out the classes adds milliseconds to the start of a program
+		return regexp.MustCompile(pattern)
+	}
+
+	re, err := Compile(pattern)
+	if err != nil {
+		panic(err)
+	}
+	return re
+}
+
+// expandClass returns what replaces a class such as \pL or \P{^Han}, or "" if the class is unknown.
+func expandClass(token string, inBrackets bool) string {
+	name, caret := strings.CutPrefix(strings.Trim(token[2:], "{}"), "^")
+	negated := caret != (token[1] == 'P')
+
+	name = ToLower(strings.NewReplacer("_", "", "-", "", " ", "").Replace(name))
+	switch name {
+	case "any", "ascii":
+		return token
+	case "assigned":
+		name, negated = "cn", !negated
+	}
+
+	switch table := class(name); {
+	case table == nil:
+		return ""
+	case inBrackets:
+		return rangesOf(table, negated)
+	case negated:
+		return "[^" + rangesOf(table, false) + "]"
+	default:
+		return "[" + rangesOf(table, false) + "]"
+	}
+}
+
+// rangesOf spells out a table or its complement, for use in brackets.
+func rangesOf(table *unicode.RangeTable, complement bool) string {
+	var bounds []int64 // the start and the exclusive end of each range
+	add := func(lo, hi, stride int64) {
+		if stride == 1 {
+			bounds = append(bounds, lo, hi+1)
+			return
+		}
+		for r := lo; r <= hi; r += stride {
+			bounds = append(bounds, r, r+1)
+		}
+	}
+	for _, r := range table.R16 {
+		add(int64(r.Lo), int64(r.Hi), int64(r.Stride))
+	}
+	for _, r := range table.R32 {
+		add(int64(r.Lo), int64(r.Hi), int64(r.Stride))
+	}
+	if complement {
+		bounds = append(append([]int64{0}, bounds...), unicode.MaxRune+1)
+	}
+
+	var out []byte
+	for i := 0; i < len(bounds); i += 2 {
+		if lo, hi := bounds[i], bounds[i+1]-1; lo <= hi {
+			out = strconv.AppendInt(append(out, `\x{`...), lo, 16)
+			out = strconv.AppendInt(append(out, `}-\x{`...), hi, 16)
+			out = append(out, '}')
+		}
+	}
+	return string(out)
+}
