@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
@@ -56,6 +57,9 @@ type Checked struct {
 func (in *Intake) Check(ctx context.Context, r Request) (Checked, error) {
 	return checkStep().call(ctx, in, in.long, r)
 }
+
+// SelfTest returns an error if Check may make other records in this build than in others.
+func SelfTest() error { return selftest.Run() }
 
 // WithWorkers returns a context in which Check lets other machines decode images and tokenize texts.
 func WithWorkers(ctx context.Context, w offload.Workers) context.Context {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -125,11 +127,16 @@ type Config struct {
 	noSync bool
 	// For tests: newestLog replaces buildinfo.LogVersion.
 	newestLog uint32
+	// For tests: selfTest replaces intake.SelfTest.
+	selfTest func() error
 }
 
 // withDefaults returns c with defaults for the settings that are missing.
 func (c Config) withDefaults() Config {
 	c.newestLog = cmp.Or(c.newestLog, buildinfo.LogVersion)
+	if c.selfTest == nil {
+		c.selfTest = sync.OnceValue(intake.SelfTest)
+	}
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {
 			*d = v

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -17,9 +18,27 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// errSelfTest means that the leader's build is at fault, and not the job: replace that build.
+var errSelfTest = errors.New("prepares no records for other machines")
+
+// mayPrepare returns errSelfTest if other machines could get records from a build that fails its self-test.
+// The leader's checksums define the records of a job, so no worker would notice a difference.
+func (c *Coordinator) mayPrepare() error {
+	if secure.Loopback(c.conf.Listen) && secure.Loopback(c.conf.Advertise) {
+		return nil
+	}
+	if err := c.conf.selfTest(); err != nil {
+		return fmt.Errorf("coordinator %s %w: %w", c.conf.ID, errSelfTest, err)
+	}
+	return nil
+}
+
 // receive checks a submitted job on the files that it names: those that were sent with it or
 // for a named dataset, or those of this machine that jobs may read.
 func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	if err := c.mayPrepare(); err != nil {
+		return nil, err
+	}
 	if r.DataRoot == blobstore.Unsent {
 		return nil, filestore.ErrUnsent
 	}
@@ -101,6 +120,9 @@ func refusal(err error) error {
 	}
 	if errors.Is(err, child.ErrStart) {
 		return status.Error(codes.Internal, "the coordinator cannot check jobs: "+err.Error())
+	}
+	if errors.Is(err, errSelfTest) {
+		return status.Error(codes.Internal, err.Error())
 	}
 	s := status.New(codes.InvalidArgument, err.Error())
 	if missing, ok := errors.AsType[*intake.MissingData](err); ok {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -20,8 +21,9 @@ const maxRequest = 64 << 20
 // encodingServer implements the Encoding service.
 type encodingServer struct {
 	pb.UnimplementedEncodingServer
-	host *offload.Host
-	log  *zap.Logger
+	host     *offload.Host
+	log      *zap.Logger
+	selfTest func() error
 }
 
 // newEncodingServer returns a server whose children together need at most a quarter of the worker's memory, since
@@ -29,11 +31,16 @@ type encodingServer struct {
 func (w *worker) newEncodingServer() *encodingServer {
 	children := w.config.Children
 	children.Memory = cmp.Or(children.Memory, w.memory.limit/4)
-	return &encodingServer{host: offload.NewHost(children, w.dataThreads), log: w.config.Log}
+	return &encodingServer{host: offload.NewHost(children, w.dataThreads), log: w.config.Log, selfTest: sync.OnceValue(selftest.Run)}
 }
 
 // Encode runs tasks of the leader until that hangs up.
 func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
+	if err := s.selfTest(); err != nil {
+		s.log.Warn("refused to encode data for the leader", zap.Error(err))
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
+
 	first, err := stream.Recv()
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 )
 
 const about = `lockstep trains and fine-tunes neural networks on one CPU machine or on many.
@@ -89,7 +90,7 @@ func (p Program) root() *cobra.Command {
 	add(groupCluster, clustercmd.NewUp(p.reader()), daemon.Join(p.Kinds), clustercmd.NewToken(), clustercmd.NewWhoami(), clustercmd.NewLeave(), clustercmd.NewNodes(), clustercmd.NewWorkers(), clustercmd.NewCluster(), clustercmd.NewCerts())
 	add(groupJobs, traincmd.NewSubmit(p.reader()), clustercmd.NewJobs(), clustercmd.NewSearches(), clustercmd.NewWatch(p.reader()), clustercmd.NewLogs(), clustercmd.NewCancel(), clustercmd.NewResume(), clustercmd.NewDelete(), clustercmd.NewDownload(), clustercmd.NewTrace())
 	add(groupModels, datacmd.NewInit(p.reader()), datacmd.NewValidate(p.reader()), datacmd.NewData(p.reader()), modelcmd.NewEval(p.reader()), modelcmd.NewPredict(p.reader()), modelcmd.NewExplain(p.reader()), modelcmd.NewSample(p.reader()), modelcmd.NewGenerate(p.reader()), modelcmd.NewServe(p.reader()), traincmd.NewVerify(p.reader()), modelcmd.NewExport(p.reader()), modelcmd.NewImport(), datacmd.NewLayers(p.reader()), datacmd.NewSchema(p.reader()))
-	add(groupMachine, benchcmd.NewBench(p.reader()), newVersion())
+	add(groupMachine, benchcmd.NewBench(p.reader()), newVersion(selftest.Run))
 	root.SetCompletionCommandGroupID(groupMachine)
 	root.SetHelpCommandGroupID(groupMachine)
 	// A cluster on this machine runs this binary again, with these commands.

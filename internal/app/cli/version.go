@@ -12,19 +12,29 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 )
 
-func newVersion() *cobra.Command {
+func newVersion(selfTest func() error) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
 		Long: `Print the version, and the newest edition that this program computes. An edition
 is a version of the numerics, and belongs to a job. This program computes every
-edition from 9 on, so a resolved job of release 0.7 or later keeps its model file.`,
+edition from 9 on, so a resolved job of release 0.7 or later keeps its model file.
+
+It also checks known answers of the libraries that read data, such as the JPEG
+decoder, and warns if this build gives others. With --json, self_test is "ok"
+or that warning.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			result := "ok"
+			if err := selfTest(); err != nil {
+				result = err.Error()
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", err)
+			}
+
 			platform := runtime.GOOS + "/" + runtime.GOARCH
 			if asJSON {
-				return display.JSONLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": edition.Newest, "go": runtime.Version(), "platform": platform})
+				return display.JSONLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": edition.Newest, "go": runtime.Version(), "platform": platform, "self_test": result})
 			}
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (edition %d, %s, %s)\n", buildinfo.Version(), edition.Newest, runtime.Version(), platform)
 			return err

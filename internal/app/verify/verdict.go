@@ -12,7 +12,7 @@ import (
 )
 
 // ErrUndecided means that a known difference between releases can explain a mismatch. The release that
-// trained the model can decide.
+// trained the model can decide. A build that fails its self-test cannot decide either.
 var ErrUndecided = errors.New("undecided")
 
 // The values of Verdict.Compared.
@@ -33,7 +33,8 @@ type Verdict struct {
 	Differences   []string          `json:"differences"`
 	Reasons       []string          `json:"reasons,omitempty"` // why it is undecided
 
-	continued bool // an earlier release may have begun the training
+	continued bool  // an earlier release may have begun the training
+	selfTest  error // of this build
 }
 
 // compare records how a model differs from the one that its job has given again.
@@ -56,6 +57,16 @@ func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 		v.continued = earliest < v.Edition
 		v.Reasons = edition.Reasons(earliest, provenance.Traits(j))
 	}
+}
+
+// decide concludes from the differences, their reasons, and the result of this build's self-test.
+func (v *Verdict) decide(selfTest error) {
+	if selfTest != nil && len(v.Differences) > 0 {
+		v.selfTest = selfTest
+		v.Reasons = append(v.Reasons, selfTest.Error())
+	}
+	v.Undecided = len(v.Reasons) > 0
+	v.Verified = v.Trained && len(v.Differences) == 0
 }
 
 // maxDifferences is the number of differences that an error lists.
@@ -84,6 +95,9 @@ func (v *Verdict) Err(path string) error {
 
 	if !v.Undecided {
 		return fmt.Errorf("%s is not verified: %s", path, text)
+	}
+	if v.selfTest != nil {
+		return fmt.Errorf("%s is %w: %s\n%w", path, ErrUndecided, text, v.selfTest)
 	}
 	if v.continued {
 		return fmt.Errorf("%s is %w: %s\nit has the data.rules of an earlier release; if that release began its training, a known difference can explain the mismatch:\n  %s\n"+

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -56,6 +57,11 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 		return nil, usererr.Usage(usererr.Hint(
 			fmt.Errorf("a loader fed this model's batches, and they were not kept: verifying it needs the script, with its data and its seed. The model has batches_sha256 %s and weights_sha256 %s", p.BatchesSHA256, file.SHA256),
 			"run the script again, and compare both: equal batches and settings give equal weights. A job of lockstep.torch.save keeps its batches, and needs no script"))
+	}
+
+	selfTest := selftest.Run()
+	if selfTest != nil {
+		fmt.Fprintln(v.On.Log, "warning:", selfTest)
 	}
 
 	spec, err := provenance.Job(v.On.Reader, p, v.Sources)
@@ -106,8 +112,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 			return nil, err
 		}
 	}
-	result.Undecided = len(result.Reasons) > 0
-	result.Verified = result.Trained && len(result.Differences) == 0
+	result.decide(selfTest)
 	return result, nil
 }
 
