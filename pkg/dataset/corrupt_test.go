@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	_ "embed"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +18,11 @@ import (
 
 var update = flag.Bool("update", false, "write testdata anew")
 
+// packedImages is an IDX file of 10 images of 2 x 3 pixels. It is stored because the output of gzip depends on the version of Go.
+//
+//go:embed testdata/ramp.idx.gz
+var packedImages string
+
 // corrupt are damaged or unfit data files, each with the section that reads them.
 func corrupt() map[string]struct {
 	files   map[string][]byte
@@ -24,7 +30,7 @@ func corrupt() map[string]struct {
 } {
 	const n = 10
 	good, tags := idxFile(ramp(n*6), n, 2, 3), idxFile(labels(n, 10), n)
-	damaged := packed(good)
+	damaged := []byte(packedImages)
 	damaged[len(damaged)/2] ^= 0x55
 	type files = map[string][]byte
 	pair := func(images, labels []byte) files { return files{"images": images, "labels": labels} }
@@ -59,7 +65,7 @@ func corrupt() map[string]struct {
 		"idx label out of range":   {pair(good, bigLabel), ten},
 		"idx test label":           {files{"images": good, "labels": tags, "images2": good, "labels2": bigLabel}, tested},
 		"idx test shape":           {files{"images": good, "labels": tags, "images2": idxFile(ramp(60), 10, 3, 2), "labels2": tags}, tested},
-		"idx gzip cut":             {pair(packed(good)[:30], tags), idxSection},
+		"idx gzip cut":             {pair([]byte(packedImages[:30]), tags), idxSection},
 		"idx gzip damaged":         {pair(damaged, tags), idxSection},
 		"idx missing file":         {files{"images": good}, idxSection},
 		"idx mean of two channels": {pair(good, tags), with(idxSection, map[string]any{"mean": []any{1.0, 2.0}})},
