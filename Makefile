@@ -12,7 +12,7 @@ PACKAGES = sed -E 's|^|./|; s|/[^/]*$$||' | sort -u
 # the packages that start goroutines, and some that their callers use concurrently
 RACE = ./internal/perf/timeline ./internal/app/home ./internal/app/resume ./internal/app/runlog ./internal/tracking/web \
 	./pkg/allreduce/... ./pkg/coordinator/... ./pkg/lockstep ./pkg/model ./pkg/tokenizer \
-	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | $(PACKAGES))
+	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' ':!internal/testing/browser' | $(PACKAGES))
 # the files and the names of the tests that mention tier.CI; all others do the same as in the quick tier
 CI_FILES = git grep --untracked -lF tier.CI '*_test.go' ':!internal/testing/arch'
 CI_TESTS = awk -F '[ (]' '/^func / { name = $$2 } /tier\.CI/ && name ~ /^Test/ { print name }' $$($(CI_FILES)) | sort -u | paste -sd '|' -
@@ -99,7 +99,7 @@ fuzz: # run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or
 
 browser: # test the web UI in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
-	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
+	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -tags browser -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
 
 .PHONY: test-ollama
 test-ollama: # take examples/tool-calls to Ollama and llama.cpp, which must be in PATH; trains it unless MODEL names its file
@@ -188,7 +188,7 @@ test-slurm: # train on Slurm, through two requeues and a failed node (root; Debi
 .PHONY: bench-page
 bench-page: # measure how quickly the web UI shows 10,000 runs (Debian: chromium)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/page --lockstep dist/lockstep
+	go run -tags browser ./bench/page --lockstep dist/lockstep
 
 .PHONY: bench-cluster bench-recovery
 bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS

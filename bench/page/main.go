@@ -1,7 +1,9 @@
+//go:build browser
+
 // Page measures how quickly the web UI of a coordinator shows many runs, and the memory that
 // the coordinator takes for them:
 //
-//	go run ./bench/page --lockstep PROGRAM > bench/results/page.md
+//	go run -tags browser ./bench/page --lockstep PROGRAM > bench/results/page.md
 //
 // It trains the demo once, and gives its measurements to a coordinator as often as there are to
 // be runs. Needs Chromium, and 1 GB of disk space for 10,000 runs.

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 repository=$PWD tmp=$(mktemp -d) started=
 trap 'kill $started 2>/dev/null || true; wait; rm -rf "$tmp"' EXIT
 export LOCKSTEP_RUNS="$tmp/runs" LOCKSTEP_HOME="$tmp/home" PATH="$tmp:$PATH"
-go build -o "$tmp/" ./cmd/lockstep ./internal/testing/browser/shoot
+go build -tags browser -o "$tmp/" ./cmd/lockstep ./internal/testing/browser/shoot
 cp -R examples "$tmp"
 cd "$tmp"
 

@@ -16,6 +16,7 @@ func TestNoUnixErrorTexts(t *testing.T) {
 	writes := regexp.MustCompile(`^(New|(Error|Fatal|Log|Skip)f?)$`)
 	windows := build.Default
 	windows.GOOS = "windows"
+	windows.BuildTags = []string{"browser"}
 	for _, s := range sources(t) {
 		if !s.test || s.pkg == "internal/testing/arch" {
 			continue

@@ -1,5 +1,9 @@
+//go:build browser
+
 // Package browser drives headless Chromium through chromedp, for the tests, the benchmark and the
 // screenshots of the web UI. No released program imports it.
+//
+// This package and the files that use it have the build tag browser, so that go test ./... need not compile chromedp.
 package browser
 
 import (

@@ -150,6 +150,7 @@ func Program(t testing.TB, name, source string) string {
 }
 
 // Browser puts a test into the last tier, and returns the path of Chromium, or of the program that LOCKSTEP_BROWSER names.
+// The file of the test needs the build tag browser, which .ci/run all sets.
 func Browser(t testing.TB) string {
 	t.Helper()
 	From(t, All)

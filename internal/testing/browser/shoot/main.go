@@ -1,3 +1,5 @@
+//go:build browser
+
 // Command shoot takes a screenshot of a URL, for the documentation:
 //
 //	shoot -o runs.webp -wait "document.querySelector('canvas')" http://127.0.0.1:7480
