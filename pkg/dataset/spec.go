@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/arrays"
@@ -63,6 +64,10 @@ func formats() []core.Format {
 	return []core.Format{arrays.Format(), tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
 }
 
+// sharedFormats is the table for lookups, of which decoding one job makes several. It is read-only, so
+// functions that return parts of the table call formats instead.
+var sharedFormats = sync.OnceValue(formats)
+
 // Catalogue lists the formats and the augmentations that a job file can name, in
 // the order of the documentation.
 func Catalogue() []nn.Entry {
@@ -76,7 +81,7 @@ func Catalogue() []nn.Entry {
 
 // Has reports whether the format of that name has a field.
 func Has(name, field string) bool {
-	return slices.ContainsFunc(formats(), func(f core.Format) bool {
+	return slices.ContainsFunc(sharedFormats(), func(f core.Format) bool {
 		return f.Name == name && slices.ContainsFunc(f.Fields, func(f nn.Field) bool { return f.Name == field })
 	})
 }
@@ -102,7 +107,7 @@ func Decode(section map[string]any) (Spec, error) {
 // NewSpec makes a Spec of a node whose kind is a format of the Catalogue. It
 // reports all that is wrong, as Errors.
 func NewSpec(n nn.Node) (Spec, error) {
-	all := formats()
+	all := sharedFormats()
 	i := slices.IndexFunc(all, func(f core.Format) bool { return f.Name == n.Kind })
 	if i < 0 {
 		return Spec{}, Errors{{Path: n.Path, Msg: fmt.Sprintf("unknown format %q", n.Kind)}}

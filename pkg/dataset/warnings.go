@@ -198,7 +198,7 @@ func canStratify(name string) bool {
 	has := func(fields []nn.Field, name string) int {
 		return slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == name })
 	}
-	for _, f := range formats() {
+	for _, f := range sharedFormats() {
 		if f.Name == name {
 			return has(f.Fields[has(f.Fields, "test")].Fields, "stratify") >= 0
 		}
