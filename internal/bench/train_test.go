@@ -46,6 +46,7 @@ func TestNetworks(t *testing.T) {
 
 // A complete step of every network allocates nothing, on one thread and on several.
 func TestStepAllocatesNothing(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	for threads := 1; threads <= 2; threads++ {
 		eng, err := tensor.New(tensor.Config{Threads: threads})

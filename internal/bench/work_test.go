@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
@@ -19,6 +20,7 @@ import (
 // TestPredictedTraffic: a prediction sends as many bytes, in as many messages, as a step of
 // real trainers on a real ring.
 func TestPredictedTraffic(t *testing.T) {
+	tier.From(t, tier.CI)
 	for _, n := range []network{mlp(), resnet20()} { // which also sums in the middle of a step
 		n.batch = 4
 		for workers := 2; workers <= 4; workers++ {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // history applies operations a second apart.
@@ -61,6 +63,7 @@ func (h *history) has(id string) bool {
 
 // A long job ends after many that were submitted later. No number of other jobs, and no search, pushes out a model.
 func TestModelsOutlastOtherJobs(t *testing.T) {
+	tier.From(t, tier.CI)
 	h := newHistory(t)
 	long, cancelled := h.submit("anna"), h.do(&Cancel{Job: h.submit("anna")})
 	var models []string

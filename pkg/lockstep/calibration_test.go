@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -38,6 +39,7 @@ calibrate: true
 }
 
 func TestCalibratedClassifier(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	job, test := overconfidentJob(t)
 	for _, split := range []string{"data.validation=null", "data.validation=validation.csv"} {

@@ -13,6 +13,7 @@ import (
 	"gonum.org/v1/gonum/mat"
 
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 )
 
@@ -49,6 +50,7 @@ lanes: 1`}
 
 // The same numbers give the same model file, however a matrix stores them.
 func TestMatrices(t *testing.T) {
+	tier.From(t, tier.CI)
 	const records = 300 // more than one batch of predictions
 	x, y := mat.NewDense(records, 2, nil), mat.NewDense(records, 1, nil)
 	for i := range records {

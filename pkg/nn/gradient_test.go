@@ -235,7 +235,7 @@ func lossOf(t *testing.T, tr *Trainer, b *Batch, net int) float64 {
 // steps, are wrong by less than 2^-16 of the network's largest gradient.
 func TestGradients(t *testing.T) {
 	tier.Compute(t)
-	for name, n := range networks() {
+	for name, n := range tier.SampleKeys(t, tier.CI, 3, networks()) {
 		t.Run(name, func(t *testing.T) {
 			n.spec.Exact = false
 			tr := newTrainer(t, mustPlan(t, n.spec, n.in), 7, 2)

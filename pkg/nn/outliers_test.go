@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -130,6 +131,7 @@ func TestWeightsMoveBetweenEditions(t *testing.T) {
 
 // The digests are those of edition 10, and never change.
 func TestOutlierChannelsHaveOneResult(t *testing.T) {
+	tier.From(t, tier.CI)
 	digests := map[string]string{"head": "0627ffe7dffe", "lora": "aee06905506a", "trained": "d695576deddd", "attention": "111564f05495"}
 	eachOutlierNetwork(t, func(t *testing.T, rest [][]any) {
 		for i, isa := range tensor.ISAs() {

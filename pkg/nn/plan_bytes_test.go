@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -21,6 +22,7 @@ func TestMemory(t *testing.T) {
 
 // ThreadMemory covers the scratch memory of attention, and is not far above it.
 func TestThreadMemory(t *testing.T) {
+	tier.From(t, tier.CI)
 	in := inputOf(Value{Shape: []int{8192, 3}}, Target{Kind: TargetClass, Classes: 3})
 	for _, kind := range []string{"attention", "dot_product_attention"} {
 		plan := mustPlan(t, classSpec(1, layers(l(kind), l("flatten"), l("dense", "units", 3))), in)

@@ -141,6 +141,7 @@ func TestErrorOfQuantizedSums(t *testing.T) {
 // Beside sums of 8 bits, statistics take less than a quarter of the usual words, and say the
 // same.
 func TestBriefStatistics(t *testing.T) {
+	tier.From(t, tier.CI)
 	for name, n := range networks() {
 		n.spec.Lanes = 5
 		full := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -51,6 +52,7 @@ func completedTable(t *testing.T, root string, overrides ...string) *profile.Tab
 }
 
 func TestIdentifiersAreTestedAgainstTheTarget(t *testing.T) {
+	tier.From(t, tier.CI)
 	for _, c := range []struct {
 		name          string
 		sorted        bool

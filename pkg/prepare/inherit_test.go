@@ -364,6 +364,7 @@ func TestAutomaticJobContinues(t *testing.T) {
 }
 
 func TestAutomaticJobKeepsItsEncoder(t *testing.T) {
+	tier.From(t, tier.CI)
 	const text = "name: job\ndata: {train: texts.csv, target: category, columns: {text: text, other: ignore}}\nmodel: auto\n"
 	root := t.TempDir()
 	writeRecords(t, root)

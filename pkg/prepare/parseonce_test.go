@@ -109,6 +109,7 @@ func overwrite(t *testing.T, path string) {
 }
 
 func TestOtherJobsReuseAParsedTable(t *testing.T) {
+	tier.From(t, tier.CI)
 	path, cache := longTable(t, "t.csv", csvHeader, csvRow, "town"), t.TempDir()
 	parses := 0
 	ctx := onPass(t.Context(), func(_ string, cached bool) {

@@ -11,15 +11,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// opList are the kernels of an instruction set by name.
-func opList(k *kernels) map[string]func(*vector) {
-	ops := map[string]func(*vector){}
-	v := reflect.ValueOf(k.vectors)
-	for i := range v.NumField() {
-		f := v.Type().Field(i)
-		ops[f.Name] = *(*func(*vector))(unsafe.Add(unsafe.Pointer(&k.vectors), f.Offset))
-	}
-	return ops
+// opNamed returns an element by element kernel of an instruction set.
+func opNamed(k *kernels, name string) func(*vector) {
+	f, _ := reflect.TypeOf(k.vectors).FieldByName(name)
+	return *(*func(*vector))(unsafe.Add(unsafe.Pointer(&k.vectors), f.Offset))
 }
 
 // strange is any float32 now and then, a usual one mostly.
@@ -35,7 +30,8 @@ func strange(r *rand.Rand) float32 {
 func TestKernelsAgree(t *testing.T) {
 	tier.Compute(t)
 	all := available()
-	for name := range opList(all[0]) {
+	for field := range reflect.TypeOf(all[0].vectors).Fields() {
+		name := field.Name
 		t.Run(name, func(t *testing.T) {
 			for n := range 70 {
 				if tier.Sampling() && n > 35 && n < 62 {
@@ -99,7 +95,7 @@ func runKernel(t *testing.T, k *kernels, name string, n int, seed uint64) *run {
 	if name == "opMaxPoolBack" {
 		v.s0, v.s1 = 0, 2
 	}
-	opList(k)[name](v)
+	opNamed(k, name)(v)
 	for _, check := range checks {
 		check(fmt.Sprintf("%s n=%d", k.name, n))
 	}

@@ -9,9 +9,11 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/crossval"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestCommandsWarnOnceOfAColumn(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Chdir(t.TempDir())
 	r := rand.New(rand.NewPCG(1, 2))
 	table := "spend,cancelled,title,churn\n"

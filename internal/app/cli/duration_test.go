@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestValidatePredictsTheDuration(t *testing.T) {
@@ -25,6 +26,7 @@ func TestValidatePredictsTheDuration(t *testing.T) {
 }
 
 func TestValidatePredictsThePlannedCluster(t *testing.T) {
+	tier.From(t, tier.CI)
 	const file = "../../../examples/digits/job.yaml"
 	out, err := typed(t, "validate", "--json", file, "--machines", "4", "--network", "100Mbit", "--network-latency", "25ms")
 	var got struct{ Duration estimate.Report }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -64,6 +65,7 @@ func typedLine(t *testing.T, line string) string {
 
 // The one-line command and the file of init give one job, which reads all columns but identifiers.
 func TestOneLineEncoderJobs(t *testing.T) {
+	tier.From(t, tier.CI)
 	cases := [][]string{
 		{"id-text-label.csv --target label --model hf://tiny/bert", "id: ignore", "mode: full", "output: head", "cross_entropy", hubtest.Commit},
 		{"text-score.csv --target score --model bert --set model.rank=2", "loss: mse", "mode: lora", "rank: 2"},
@@ -171,6 +173,7 @@ func TestDataTakesTheArgumentsOfTrain(t *testing.T) {
 }
 
 func TestHintsNameCommandsThatWork(t *testing.T) {
+	tier.From(t, tier.CI)
 	inFolderWithEncoders(t, "score-label.csv")
 	write(t, "pos.conll", strings.Repeat("w4 A\nw5 B\n\n", 20))
 	hint := func(line, pattern string) string {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // writeThreeColumns writes t.csv, with the target y and a third column.
@@ -23,6 +25,7 @@ func writeThreeColumns(t *testing.T, name string, field func(row int) string) {
 
 // Package remedy tests the quoting with a real shell, and the Python client its own spelling.
 func TestRemediesCanBePasted(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Chdir(t.TempDir())
 	const automatic = "name: t\ndata: {train: t.csv, target: y}\n"
 	const written = "name: t\ndata: {format: csv, train: t.csv, target: y, columns: {y: category}}\n" +

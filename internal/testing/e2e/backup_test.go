@@ -93,6 +93,7 @@ func pointsJob(t *testing.T, rows int) string {
 }
 
 func TestRestoreNamesLostDataAndReusesNoVersion(t *testing.T) {
+	tier.From(t, tier.CI)
 	old, fresh := newCluster(t, 1, 0), newCluster(t, 1, 0)
 	from, to := "--coordinators="+old.addresses[0], "--coordinators="+fresh.addresses[0]
 	job, backup := pointsJob(t, 8), filepath.Join(t.TempDir(), "backup")

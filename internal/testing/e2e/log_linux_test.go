@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // unreadPipe returns the writing end of a pipe that is closed, or else full.
@@ -63,6 +65,7 @@ func awaitMetric(ctx context.Context, t *testing.T, address, pattern string) {
 }
 
 func TestDaemonsOutliveTheirLog(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Run("full", func(t *testing.T) { testUnreadLog(t, unreadPipe(t, false), "lockstep_log_dropped_lines_total 0") })
 	t.Run("closed", func(t *testing.T) { testUnreadLog(t, unreadPipe(t, true), "lockstep_log_dropped_lines_total [1-9]") })
 }

@@ -43,6 +43,7 @@ func TestSavedModulesFollowPyTorch(t *testing.T) {
 }
 
 func TestErrorsAboutAModuleNameThePythonCall(t *testing.T) {
+	tier.From(t, tier.CI)
 	model := filepath.Join(t.TempDir(), "model.safetensors")
 	lockstep(t, "train", "testdata/modules/mlp/job.yaml", "--workers", "1", "--threads", "1", "--out", model)
 

@@ -37,6 +37,9 @@ func calmClient(t *testing.T) calmResults {
 }
 
 func TestClients(t *testing.T) {
+	if *clientSeeds == 0 {
+		tier.From(t, tier.CI)
+	}
 	calm := calmClient(t)
 	for seed := *part; seed <= cmp.Or(*clientSeeds, tier.Pick[uint64](1, 40)); seed += *parts {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newClientSchedule(seed).run(t, calm) })
@@ -78,6 +81,7 @@ func TestResumeWithoutTheLostClient(t *testing.T) {
 
 // Callbacks within the grace period cost no generation, and no time but their own, although another job waits.
 func TestShortCallbacksKeepTheirWorkers(t *testing.T) {
+	tier.From(t, tier.CI)
 	var took [2]time.Duration
 	pauses := [2]time.Duration{0, 20 * time.Second}
 	for i, pause := range pauses {

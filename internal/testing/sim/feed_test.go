@@ -135,6 +135,7 @@ func (r *fedRun) expectSeeks(want int64) {
 }
 
 func TestLoaderEndsItsJob(t *testing.T) {
+	tier.From(t, tier.CI)
 	for _, end := range []int64{2 * fedjob.StepsPerEpoch, 2*fedjob.StepsPerEpoch + 7} {
 		want := simulateFed(t, site{coordinators: 1, workers: 1}, nil, func(r *fedRun) {
 			r.end.Store(end)
@@ -177,6 +178,7 @@ func TestFullFeedWindow(t *testing.T) {
 
 // A checkpoint is larger than the store, which has room for the model and for some of the batches.
 func TestFedJobWithoutDurableCheckpoints(t *testing.T) {
+	tier.From(t, tier.CI)
 	settings := []string{"model=[{dense: 256}, {work: 0.05}, {dense: 3}]"}
 	want := simulateFed(t, site{coordinators: 1, workers: 1}, settings, func(*fedRun) {})
 	got := simulateFed(t, site{coordinators: 1, workers: 1, store: 200 << 10}, settings, func(r *fedRun) {

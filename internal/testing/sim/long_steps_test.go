@@ -100,6 +100,7 @@ func hungWorker(t *testing.T, hung string) {
 // No fixed limit is shorter than a raised --worker-ttl. The scheduler may afterwards try the job without the worker,
 // whose link has been slow.
 func TestNetworkPauseWithinTTL(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	j := longJob{lanes: 3, steps: 8, lane: 2 * time.Second}
 	j.run(t, site{workers: 3, ttl: 2 * time.Minute}, func(r *trial) {

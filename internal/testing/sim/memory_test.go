@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -37,6 +38,7 @@ func tightJob(t *testing.T) (longJob, site) {
 
 // Somebody's tiny job does not take the workers that a job's memory needs.
 func TestSharingKeepsWorkersForMemory(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	j, s := tightJob(t)
 	j.run(t, s, func(r *trial) {

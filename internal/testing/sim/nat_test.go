@@ -140,6 +140,7 @@ func TestOpenedPortIsNoticed(t *testing.T) {
 
 // A newcomer behind NAT copies the state through the relay.
 func TestRelayedWorkerDiesAndReturns(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	j := natJob(3, 20, "workers.min=2")
 	j.state = 1 << 20
