@@ -167,3 +167,21 @@ short start-optimizer "data: {$numbers, target: c1}" 'model: [{dense: {name: hea
 short unread-positions "data: {$idx}" 'loss: cross_entropy' 'optimizer: adam' 'precision: mixed' 'edition: 10' \
 	'model: [{conv2d: {filters: 128, kernel: 2, stride: 2}}, {reshape: [128, -1]}, transpose, {class_token: {name: x}}, {dense: {units: 128, name: q}},
   {dense: {units: 128, from: x, name: k}}, {dot_product_attention: {heads: 2, from: [q, k, x]}}, {dense: 128}, gelu, {sequence_pool: first}, dense]'
+
+# What release 0.8 resolves differently: defaults 3, rules 6 and edition 10.
+freeze auto-stratified 'data: {train: tickets.csv, target: queue}' 'model: auto' 'epochs: 2'
+for layout in folder optional.jsonl maps.jsonl by-id.json by-column.json split.json; do
+	freeze "json-${layout%.*}" "data: {format: table, train: json/$layout, target: cost}" 'model: auto' 'epochs: 2'
+done
+short json-rules 'data: {format: table, train: json/folder, target: cost, missing: mean, rules: 6}' "$mlp" 'loss: mse' 'optimizer: adam'
+freeze named-batch "data: {$words, $held}" 'model: {pretrained: bert}' 'global_batch: 4' 'epochs: 1'
+short named-groups "data: {$words, $held}" 'model: {pretrained: bert}' 'optimizer: {adamw: {lr: 5e-5}}' 'groups: [{match: .*bias, lr_factor: 2}]'
+short outliers-int8 "$chats" 'model: {pretrained: wider-llama}' 'precision: int8'
+short outliers-declined "$chats" 'model: {pretrained: wider-llama}' 'precision: mixed' 'edition: 9'
+short start-optimizer-stated "data: {$numbers, target: c1}" 'model: [{dense: {name: head}}]' 'loss: mse' 'optimizer: adamw' 'schedule: cosine' \
+	'start: {weights: optimizer.safetensors, optimizer: true}' 'edition: 10'
+
+# Jobs in which the order of keys could matter.
+short text-pair 'data: {format: csv, train: texts.csv, target: kind, columns: {text: text, reply: text, kind: category, score: ignore}}' 'model: {pretrained: bert}'
+short unsorted-inputs "data: {$flats, train: flats.csv, target: rent, missing: mean, inputs: {z: [city, area], a: sold}}" 'optimizer: adam' 'loss: mse' \
+	'model: [{concat: {from: [z, a]}}, dense]'

@@ -1,0 +1,16 @@
+name: named-groups
+data: {format: csv, train: texts.csv, target: kind, columns: {text: text, kind: category, reply: ignore, score: ignore}, test: {fraction: 0.25}, inputs: {tokens: [text]}, tokenizers: [{input: tokens, length: 74, model: bert, sha256: 3f188339d880e23cae42a794b55568036d82477387d75d2ad2c267ea90a358fc, size: 604}]}
+model:
+  - {pretrained: {model: bert, output: head, mode: full, from: tokens, sha256: 5b543b66e5e78e84338663988049cf2c476d83d6f2930117a3303aa58859d40d, config: "{\"add_cross_attention\":false,\"architectures\":[\"BertForSequenceClassification\"],\"attention_probs_dropout_prob\":0.1,\"bos_token_id\":null,\"classifier_dropout\":null,\"dtype\":\"float32\",\"eos_token_id\":null,\"hidden_act\":\"gelu\",\"hidden_dropout_prob\":0.1,\"hidden_size\":8,\"initializer_range\":0.02,\"intermediate_size\":12,\"is_decoder\":false,\"layer_norm_eps\":1e-12,\"max_position_embeddings\":74,\"model_type\":\"bert\",\"num_attention_heads\":2,\"num_hidden_layers\":2,\"pad_token_id\":0,\"tie_word_embeddings\":true,\"transformers_version\":\"5.27.1\",\"type_vocab_size\":2,\"use_cache\":true,\"vocab_size\":604}"}}
+optimizer: {adamw: {clip_norm: 1.0, lr: 5e-05}}
+groups:
+  - {match: ".*bias", lr_factor: 2}
+epochs: 2
+global_batch: 12
+lanes: 3
+loss: cross_entropy
+metrics:
+  - accuracy
+schedule: {cosine: {warmup: 0}}
+calibrate: true
+# lockstep: resolved with defaults 3

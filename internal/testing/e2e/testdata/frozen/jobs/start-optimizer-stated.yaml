@@ -1,0 +1,13 @@
+name: start-optimizer-stated
+data: {format: table, train: numbers.npy, target: c1}
+model:
+  - {dense: {name: head}}
+loss: mse
+optimizer: adamw
+schedule: cosine
+start: {weights: optimizer.safetensors, optimizer: true, sha256: ee3dd7156eb6fcb29c9ae2b0d7bc55b6f9a060b38ef4f8853f2324917f3daac8}
+edition: 10
+epochs: 2
+global_batch: 12
+lanes: 3
+# lockstep: resolved with defaults 3
