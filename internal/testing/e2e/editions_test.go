@@ -14,10 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// Each training of testdata/interrupted/record.sh ends with the tensors that its release gave without an interruption.
+// Each training of testdata/interrupted/record.sh ends with the tensors that its release gave without an interruption,
+// and from 0.7 on with the same file.
 func TestTrainingsOfEarlierReleasesContinue(t *testing.T) {
 	tier.From(t, tier.CI)
-	for _, commit := range []string{"3f1003a", "a4b5eab"} {
+	for commit, sameFile := range map[string]bool{"3f1003a": false, "a4b5eab": false, "1c41e24": true} {
 		s := unpackInterrupted(t, commit)
 		for _, dir := range glob(t, s.path("interrupted/*")) {
 			t.Run(commit+"/"+filepath.Base(dir), func(t *testing.T) {
@@ -34,6 +35,9 @@ func TestTrainingsOfEarlierReleasesContinue(t *testing.T) {
 				want := onlyTensors(t, filepath.Join(dir, "want.safetensors"))
 				if differences := onlyTensors(t, out).Differences(want); len(differences) > 0 {
 					t.Error(differences)
+				}
+				if sameFile && readFile(t, out) != readFile(t, filepath.Join(dir, "want.safetensors")) {
+					t.Error("the model file differs from that of the release")
 				}
 				if len(unfinished.Weights) != len(want.Weights) {
 					t.Errorf("the unfinished model has %d tensors, want %d", len(unfinished.Weights), len(want.Weights))

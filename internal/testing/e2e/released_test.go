@@ -150,6 +150,7 @@ func (p *printed) withTasks(t *testing.T) {
 	p.run(t, "verify", model, "--set", "data.train="+table, "--workers", "1")
 	p.run(t, "cv", filepath.Join(dir, "sgd.yaml"), "--folds", "2", "--workers", "1")
 	p.run(t, "data", table, "--target", "rent")
+	p.run(t, "validate", table, "--target", "rent", "--explain")
 	p.run(t, "validate", filepath.Join(dir, "sgd.yaml"), "--machines", "2", "--network-latency", "5ms")
 }
 

@@ -63,6 +63,17 @@ func TestReleasedDataOpens(t *testing.T) {
 			for name, source := range map[string]string{"large job in the log": "c1", "large job in the backup": "backup"} {
 				t.Run(name, func(t *testing.T) { s.largeJob(t, source) })
 			}
+			if commit == "798c5c7" {
+				return
+			}
+			t.Run("one-line train", s.oneLineTrain)
+			t.Run("one-line jobs", s.oneLineJobs)
+			t.Run("automatic search", s.automaticSearch)
+			for name, source := range map[string]string{"automatic search in the log": "c1", "automatic search in the backup": "backup"} {
+				t.Run(name, func(t *testing.T) { s.automaticClusterSearch(t, source) })
+			}
+			t.Run("fed train", s.fedTrain)
+			t.Run("fed job", s.fedClusterJob)
 		})
 	}
 }

@@ -4,6 +4,8 @@
 #
 #   record.sh PROGRAM 3f1003a anomalies.yaml entities.yaml lora.yaml recommender.yaml
 #   record.sh PROGRAM a4b5eab 'chats.jsonl --model gpt2' 'images.yaml --set optimizer=muon' lora.yaml
+#   record.sh PROGRAM 1c41e24 'chats.jsonl --model gpt2' 'pandas.json --target cost' 'sales.csv --target sales --time day --by shop --horizon 3' \
+#     lora.yaml outliers.yaml recommender.yaml
 set -eum
 program=$(realpath "$1") commit=$2 here=$(realpath "$(dirname "$0")") work=$(mktemp -d)
 shift 2

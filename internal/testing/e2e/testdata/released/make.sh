@@ -14,6 +14,9 @@
 #	search/    from 0ec33f1 on: c1/, w1/ and backup of a cluster that was killed during a search
 #	trainings/ from 798c5c7 on: the checkpoint folder of an interrupted `train`
 #	large/     from 798c5c7 on: c1/ and backup with a queued job whose file is too large for the Raft log
+#	auto/      from 1c41e24 on: automatic jobs. trainings/ of a one-line `train`; an unfinished local search; the clusters
+#	           search/ with that search, and jobs/ with an interrupted and a queued one-line job
+#	fed/       from 1c41e24 on: a fed job with its batches, interrupted in checkpoints/, and in c1/ and w1/
 #	want/      what the release printed about all these
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
@@ -40,6 +43,8 @@ third() { ! first && [ "$commit" != d163333 ]; }
 sixth() { third && [[ ! $commit =~ 0ec33f1|3f1003a|609a4b5 ]]; }
 # The first six promise no hash to later releases.
 seventh() { sixth && [ "$commit" != a4b5eab ]; }
+# The first seven have no fed jobs.
+eighth() { seventh && [ "$commit" != 798c5c7 ]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -188,5 +193,106 @@ if seventh; then
 	kill -9 $coordinator
 	wait
 fi
+
+# cluster FOLDER starts a coordinator and a worker.
+cluster() {
+	coordinator "$1/c1"
+	"$lockstep" worker --id w1 --listen 127.0.0.1:0 --coordinators "127.0.0.1:$port" --data-dir "$1/w1" --threads 1 &
+	worker=$!
+}
+
+# advance CONDITION [JOB] lets the stopped worker run for moments, until the output of `jobs` meets a condition of jq.
+advance() {
+	until "$lockstep" jobs "${@:2}" --json "${at[@]}" | jq -se "flatten | $1" >/dev/null; do
+		kill -CONT $worker && sleep 0.02 && kill -STOP $worker
+	done
+}
+
+if eighth; then
+	mkdir auto
+	line=(data/table.csv --target rent --set seed=3 --set epochs=40 --set checkpoint.every=10 --set 'model[3].dense=8' --set 'model[6].dense=8')
+	"$lockstep" train "${line[@]}" "${once[@]}" --json 2>/dev/null | jq '{weights_sha256}' >want/line.json
+	"$lockstep" train "${line[@]}" "${once[@]}" --checkpoint-dir auto/trainings >line.log 2>&1 &
+	until grep -qs '^epoch' line.log; do sleep 0.003; done
+	kill $!
+	wait
+	rm line.log
+	ls auto/trainings/*/checkpoint.safetensors
+
+	# Its keys are optional, so this job gets rules 6 and edition 10.
+	jq -nc 'range(60) | {size: (. % 7), cost: (. % 7 + . % 3)} + if . % 3 > 0 then {extra: (. % 3)} else {} end' >data/optional.jsonl
+	queued=(data/optional.jsonl --target cost --set epochs=3)
+	"$lockstep" train "${queued[@]}" "${once[@]}" --json | jq '{weights_sha256}' >want/queued.json
+
+	printf '%s\n' 'name: auto' 'model: auto' 'epochs: 3' 'data: {format: series, train: sales.csv, target: sales, time: day, by: shop, horizon: 3}' \
+		'search: {method: random, trials: 4, seed: 1, halving: false, fields: {optimizer.adamw.lr: {from: 1e-5, to: 0.05, scale: log}}}' >data/auto.yaml
+	"$lockstep" tune data/auto.yaml --workers 1 --runs auto/runs --study auto/whole.json --json |
+		jq '{best: (.best | {number, settings, result}), trials: [.trials[] | {number, settings, result}]}' >want/auto-search.json
+	"$lockstep" train data/auto.best.yaml "${once[@]}" --json | jq '{weights_sha256}' >want/auto-best.json
+	"$lockstep" runs --runs auto/runs --json | jq -s 'flatten | map(.job.weights_sha256) | unique' >want/auto-trials.json
+	"$lockstep" tune data/auto.yaml --workers 1 --runs none --study auto/study.json --out auto/best --trials 2
+	rm -r auto/{runs,whole.json,best}
+
+	cluster auto/search
+	kill -STOP $worker
+	"$lockstep" tune data/auto.yaml --parallel 1 --upload always --detach "${at[@]}"
+	advance 'map(select(.state == "succeeded")) | length > 1'
+	"$lockstep" cluster backup auto/search/backup "${at[@]}"
+	kill -9 $worker $coordinator
+	wait
+
+	cluster auto/jobs
+	kill -STOP $worker
+	"$lockstep" submit "${line[@]}" --upload always "${at[@]}"
+	advance '.[0].checkpoints | length > 1' table-1
+	"$lockstep" submit "${queued[@]}" --upload always "${at[@]}"
+	kill -9 $worker $coordinator
+	wait
+fi
+
+# batch RECORDS prints a safetensors file. The values of x are between 0.5 and 1.
+batch() {
+	printf '\200\0\0\0\0\0\0\0%-128s' "$(jq -nc "{x: {dtype: \"F32\", shape: [$1, 2], data_offsets: [0, 8*$1]}, y: {dtype: \"I32\", shape: [$1], data_offsets: [8*$1, 12*$1]}}")"
+	printf "$(awk -v n="$1" 'BEGIN { for (i = 0; i < 2*n; i++) printf "\\0\\0\\%03o\\077", (i*37 + n)%128
+		for (i = 0; i < n; i++) printf "\\%03o\\0\\0\\0", i%3 }')"
+}
+
+# feed STEPS ARGUMENTS… runs a command as lockstep.torch does, and returns when the job has taken these steps.
+# The command reads from descriptor 3 and writes to fed/out.
+feed() {
+	local step file
+	: >fed/out
+	exec 3> >(cd fed && exec "$lockstep" "${@:2}" --attached --out model.safetensors "$work/fed/job.yaml" >out)
+	client=$!
+	for ((step = 0; step < $1; step++)); do
+		until jq -se "any(.feed.until > $step)" fed/out >/dev/null; do kill -0 $client; sleep 0.05; done
+		file=fed/$((step % 3)).safetensors
+		echo "batch $step $(wc -c <$file)" | cat - $file >&3
+	done
+	until jq -se "any(.progress.step >= $1 or .weights_sha256)" fed/out >/dev/null; do sleep 0.05; done
+}
+
+if eighth; then
+	mkdir fed
+	for i in 0 1 2; do batch $((6 - i)) >fed/$i.safetensors; done
+	printf '%s\n' 'name: fed' 'feed: {steps_per_epoch: 10}' 'data: {format: arrays, train: 0.safetensors, target: y, classes: 3}' \
+		'model: [{dense: 4}, {dropout: 0.1}, {dense: 3}]' 'loss: cross_entropy' 'optimizer: {adam: {lr: 0.01}}' 'epochs: 3' 'global_batch: 6' 'lanes: 2' \
+		'checkpoint: {every: 10}' >fed/job.yaml
+	feed 30 train --workers 1 --threads 1 --runs none
+	wait $client
+	tail -n 1 fed/out | jq '{weights_sha256, batches_sha256}' >want/fed.json
+
+	feed 15 train --workers 1 --threads 1 --runs none --checkpoint-dir checkpoints
+	exec 3>&-
+	wait $client || true
+	ls fed/checkpoints/*/checkpoint.safetensors
+
+	cluster fed
+	feed 15 submit --upload always "${at[@]}"
+	kill -9 $client $worker $coordinator
+	wait
+	rm fed/out
+fi
+
 rm -f "$here/$commit.zip"
 zip -qrX9 "$here/$commit.zip" .

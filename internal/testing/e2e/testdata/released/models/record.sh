@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; *) release=7 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; *) release=8 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -315,6 +315,25 @@ if ((release > 6)); then
 	train roberta "data: {format: csv, train: words.csv, $held, target: kind, columns: {text: text, kind: category}}" \
 		'model: {pretrained: roberta, mode: lora, rank: 2}' 'precision: mixed' "${short[@]}"
 	use roberta words.csv
+fi
+
+if ((release > 7)); then
+	mkdir events
+	jq -nc 'range(30) | {size: (. % 7), cost: (. % 7 * 2)}' >events/a.jsonl
+	jq -nc 'range(30) | {size: (. % 5), tags: [["new"], ["old", "rare"]][. % 2], cost: (. % 5 * 2 + . % 2 * 9)}' >events/b.jsonl
+	train optional 'data: {format: table, train: events, target: cost}' 'model: auto' "${short[@]}"
+	use optional events
+	served optional /predict '[{"size": 3}]'
+	jq -nc '[range(40)] | {size: INDEX(.) | map_values(. % 7), cost: INDEX(.) | map_values(. % 7 * 2 + . % 3)}' >pandas.json
+	train pandas 'data: {format: table, train: pandas.json, target: cost}' 'model: auto' "${short[@]}"
+	use pandas pandas.json
+
+	wide='{dense: 256}, relu, {dense: 128}, relu, dense'
+	layers wide "$flats, target: rent" "$wide" 'loss: mse'
+	layers outliers "$flats, target: rent" "$wide" 'loss: mse' 'start: {weights: wide.safetensors}' 'precision: int8' 'edition: 10' \
+		'groups: [{match: .*weight, lr_factor: 0}]'
+	grep -q lockstep.outlier_channels outliers.safetensors
+	use outliers flats.csv
 fi
 
 rm -f "$here/$commit.zip"

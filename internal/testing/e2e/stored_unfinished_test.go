@@ -1,0 +1,133 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/feed"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// These parts of TestReleasedDataOpens finish the automatic and the fed jobs of a release. They must end with
+// its hashes, however this build would resolve and spell a new job.
+
+func (s stored) oneLineTrain(t *testing.T) {
+	out := s.repeat(t, strings.Fields("train data/table.csv --target rent --set seed=3 --set epochs=40 --set checkpoint.every=10"+
+		" --set model[3].dense=8 --set model[6].dense=8 --workers 1 --checkpoint-dir auto/trainings --out line.safetensors --json"))
+	if !strings.Contains(out, `"continued_from"`) {
+		t.Errorf("it started from the beginning: %s", out)
+	}
+	s.compare(t, "want/line.json", out)
+}
+
+func (s stored) oneLineJobs(t *testing.T) {
+	c := stored{s.path("auto/jobs")}.cluster(t, "c1")
+	for id, want := range map[string]string{"table-1": "want/line.json", "optional-2": "want/queued.json"} {
+		c.finish(id)
+		s.compare(t, want, lockstep(t, "jobs", id, "--json", "-c", c.addresses[0]))
+	}
+}
+
+// automaticSearch adds two trials to the two that the release ran.
+func (s stored) automaticSearch(t *testing.T) {
+	runs, best := t.TempDir(), s.path("data/continued.best.yaml")
+	out := lockstep(t, "tune", s.path("data/auto.yaml"), "--workers", "1", "--study", s.path("auto/study.json"), "--runs", runs, "--out", best, "--json")
+	s.compare(t, "want/auto-search.json", out)
+	s.checkTrials(t, lockstep(t, "runs", "--runs", runs, "--json"), 2)
+
+	for _, file := range []string{best, s.path("data/auto.best.yaml")} {
+		s.compare(t, "want/auto-best.json", lockstep(t, "train", file, "--workers", "1", "--out", s.path("best.safetensors"), "--json"))
+	}
+}
+
+func (s stored) automaticClusterSearch(t *testing.T, source string) {
+	c := stored{s.path("auto/search")}.cluster(t, source)
+	at := "--coordinators=" + c.addresses[0]
+	if source == "backup" { // which has no data
+		lockstep(t, "submit", s.path("data/auto.yaml"), "--set", "name=upload", "--upload", "always", at)
+	}
+
+	s.compare(t, "want/auto-search.json", lockstep(t, "tune", "--attach", "auto-search-1", "--out", s.path("auto/best.yaml"), "--json", at))
+
+	var trials string
+	for _, match := range regexp.MustCompile(`"id":"(auto-\d+)"`).FindAllStringSubmatch(lockstep(t, "jobs", "--json", at), -1) {
+		trials += lockstep(t, "jobs", match[1], "--json", at)
+	}
+	s.checkTrials(t, trials, 5)
+}
+
+// checkTrials checks that a list of runs or jobs has only models of the release's uninterrupted search.
+func (s stored) checkTrials(t *testing.T, list string, minTrials int) {
+	t.Helper()
+	var want []string
+	noError(t, json.Unmarshal([]byte(readFile(t, s.path("want/auto-trials.json"))), &want))
+
+	hashes := regexp.MustCompile(`"weights_sha256":"(\w+)"`).FindAllStringSubmatch(list, -1)
+	if len(hashes) < minTrials {
+		t.Errorf("want at least %d finished trials:\n%s", minTrials, list)
+	}
+	for _, match := range hashes {
+		if !slices.Contains(want, match[1]) {
+			t.Errorf("a trial has the hash %s, but those of the release had %v", match[1], want)
+		}
+	}
+}
+
+// fedJob returns the batches of the fed job, which the release left after 15 steps, and its uninterrupted result.
+func (s stored) fedJob(t *testing.T) (batch func(step int64) []byte, want fedResult) {
+	var files [3][]byte
+	for i := range files {
+		files[i] = []byte(readFile(t, s.path(fmt.Sprintf("fed/%d.safetensors", i))))
+	}
+
+	noError(t, json.Unmarshal([]byte(readFile(t, s.path("want/fed.json"))), &want))
+	return func(step int64) []byte { return files[step%3] }, want
+}
+
+func (s stored) fedTrain(t *testing.T) {
+	batch, want := s.fedJob(t)
+	loader := startLoader(t, s.path("fed/job.yaml"), "train", "--workers=1")
+	loader.batch = batch
+
+	if got := loader.finish(); got != want || loader.from != 14 {
+		t.Errorf("from step %d: %+v, want %+v\n%s", loader.from, got, want, &loader.stderr)
+	}
+}
+
+// fedClusterJob feeds the job by its id, because submit attaches only under the login name of the recording.
+func (s stored) fedClusterJob(t *testing.T) {
+	batch, want := s.fedJob(t)
+	c := stored{s.path("fed")}.cluster(t, "c1")
+	spec, err := job.Decode("job.yaml", []byte(readFile(t, s.path("fed/job.yaml"))), nil)
+	noError(t, err)
+
+	var feeder *feed.Feeder
+	var next int64
+	feeder = feed.New(func(r feed.Request) {
+		if r.From != nil {
+			next = *r.From
+		}
+		if next < 14 {
+			t.Errorf("the job asks for step %d, whose batch the release had stored", next)
+		}
+		for ; next < r.Until; next++ {
+			feeder.Put(next, batch(next))
+		}
+	}, t.Output())
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var feeding sync.WaitGroup
+	defer feeding.Wait()
+	defer cancel()
+	feeding.Go(func() { t.Log("feeding ended:", feeder.Run(ctx, c.client, "fed-1", spec)) })
+
+	if got := c.finish("fed-1").WeightsSha256; got != want.Weights {
+		t.Errorf("the model has the hash %s, but the release gave %s", got, want.Weights)
+	}
+}
