@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -28,12 +29,10 @@ import (
 // program that LOCKSTEP_PREVIOUS names.
 func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	tier.From(t, tier.All)
-	previous, current := os.Getenv("LOCKSTEP_PREVIOUS"), program("lockstep")
-	if previous == "" {
-		tier.Missing(t, "needs the program lockstep of the previous release in LOCKSTEP_PREVIOUS")
-	}
+	previous, current := previousProgram(t), program("lockstep")
 	const length, short = "steps=3900", "steps=50" // 25 epochs, of which each replacement takes two
 	u := newUpgrade(t, previous)
+	raisesLog := u.state(u.addresses[0]).NewestLogVersion < buildinfo.LogVersion
 	id := u.submitPaced(length, "workers.min=3", "checkpoint.every=40")
 	backup, oldData := filepath.Join(u.dir, "backup"), filepath.Join(u.dir, "copy")
 
@@ -73,9 +72,17 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	u.launch("w3", previous)
 	u.expect(u.submit(jobFile, short, "workers.min=3"), shortHash)
 
-	u.refuses("c3", previous, oldData)
+	if raisesLog {
+		u.refuses("c3", previous, oldData)
+	} else {
+		// The previous release continues on the data of the upgraded cluster.
+		u.restart(previous, "c1", "c2", "c3")
+		u.expect(queued, shortHash)
+		u.expect(u.submit(jobFile, short, "workers.min=3"), shortHash)
+		u.terminate("c3")
+	}
 
-	// The way back is now the backup. The workers remember what has succeeded since.
+	// The backup is a way back in either case. The workers remember what has succeeded since.
 	u.terminate("c1")
 	u.terminate("c2")
 	for _, id := range []string{"c1", "c2", "c3"} {
@@ -85,6 +92,14 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	u.awaitWorkers(3)
 	u.run("cluster", "restore", backup)
 	u.expect(queued, shortHash)
+}
+
+func previousProgram(t *testing.T) string {
+	previous := os.Getenv("LOCKSTEP_PREVIOUS")
+	if previous == "" {
+		tier.Missing(t, "needs the program lockstep of the previous release in LOCKSTEP_PREVIOUS")
+	}
+	return previous
 }
 
 // upgrade is a cluster whose programs are replaced. Its job is supervised, so that it outlasts that on any machine.
@@ -123,6 +138,16 @@ func (u *upgrade) terminate(id string) {
 	delete(u.procs, id)
 	noError(u.t, cmd.Process.Signal(syscall.SIGTERM))
 	noError(u.t, cmd.Wait())
+}
+
+// restart replaces the program of some nodes, one at a time.
+func (u *upgrade) restart(program string, ids ...string) {
+	u.t.Helper()
+	for _, id := range ids {
+		u.terminate(id)
+		u.launch(id, program)
+		u.run("cluster", "ready", "--workers", "3")
+	}
 }
 
 func (u *upgrade) run(args ...string) string {
@@ -199,15 +224,19 @@ func (u *upgrade) replace(id, program string, stop func(id string), says string)
 func (u *upgrade) statesAgree() bool {
 	digests := map[string]bool{}
 	for _, address := range u.addresses {
-		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		noError(u.t, err)
-		defer conn.Close()
-
-		state, err := pb.NewGroupClient(conn).State(u.context(), &pb.StateRequest{Digest: true})
-		noError(u.t, err)
-		digests[state.Sha256] = true
+		digests[u.state(address).Sha256] = true
 	}
 	return len(digests) == 1
+}
+
+func (u *upgrade) state(address string) *pb.StateResponse {
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	noError(u.t, err)
+	defer conn.Close()
+
+	state, err := pb.NewGroupClient(conn).State(u.context(), &pb.StateRequest{Digest: true}, grpc.WaitForReady(true))
+	noError(u.t, err)
+	return state
 }
 
 // expect waits for a job, which must have a hash, and no complaint about results or checkpoints that differ.

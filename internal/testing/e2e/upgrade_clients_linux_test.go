@@ -1,0 +1,87 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+)
+
+// At every stage of an upgrade, the cluster gives a client of either release the model that this client trains alone.
+func TestRollingUpgradeServesBothClients(t *testing.T) {
+	tier.From(t, tier.All)
+	previous, current := previousProgram(t), program("lockstep")
+	oldClient, newClient := newTableClient(t, previous), newTableClient(t, current)
+	u := newUpgrade(t, previous)
+	at := "--coordinators=" + strings.Join(u.addresses, ",")
+
+	t.Run("new client, old cluster", func(t *testing.T) { newClient.submitJobs(t, at) })
+
+	u.restart(current, "c1", "c2", "c3")
+	t.Run("new client, old workers", func(t *testing.T) { newClient.submitJobs(t, at) })
+	t.Run("old client, old workers", func(t *testing.T) { oldClient.submitJobs(t, at) })
+
+	u.restart(current, "w1", "w2", "w3")
+	t.Run("new client, new cluster", func(t *testing.T) { newClient.submitJobs(t, at) })
+	t.Run("old client, new cluster", func(t *testing.T) {
+		oldClient.submitJobs(t, at)
+		for _, command := range []string{"nodes", "jobs", "jobs t-1", "logs t-1", "cluster backup backup", "download t-1 --out new.safetensors"} {
+			oldClient.run(t, command, at)
+		}
+		oldClient.run(t, "predict new.safetensors --records t.csv") // the new client submitted that job
+	})
+}
+
+const oneLineJob = "t.csv --target y"
+
+// tableClient runs a program in a folder with the table of oneLineJob, and with that job resolved.
+type tableClient struct {
+	program, dir string
+	hash         string // of its local training
+}
+
+func newTableClient(t *testing.T, program string) *tableClient {
+	c := &tableClient{program: program, dir: t.TempDir()}
+	table := "x,shop,y\n"
+	for i := range 60 {
+		table += fmt.Sprintf("%d,%c,%d\n", i*7%23, 'a'+i%3, i*7%23*2+i%3*10+i%5)
+	}
+	noError(t, os.WriteFile(filepath.Join(c.dir, "t.csv"), []byte(table), 0o644))
+	noError(t, os.WriteFile(filepath.Join(c.dir, "resolved.yaml"), c.run(t, "validate "+oneLineJob, "--resolved"), 0o644))
+
+	c.hash = c.modelHash(t, "train "+oneLineJob, "--workers=1", "--threads=1")
+	return c
+}
+
+func (c *tableClient) submitJobs(t *testing.T, at string) {
+	for _, job := range []string{oneLineJob, "resolved.yaml"} {
+		if got := c.modelHash(t, "submit "+job, at); got != c.hash {
+			t.Errorf("submit %s gives %s, but train gives %s", job, got, c.hash)
+		}
+	}
+}
+
+func (c *tableClient) modelHash(t *testing.T, command string, args ...string) string {
+	t.Helper()
+	model := filepath.Join(t.TempDir(), "model.safetensors")
+	c.run(t, command, append(args, "--out", model)...)
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(readFile(t, model))))
+}
+
+func (c *tableClient) run(t *testing.T, command string, args ...string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext((&cluster{t: t}).context(), c.program, append(strings.Fields(command), args...)...)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = c.dir, &stderr
+
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	return out
+}
