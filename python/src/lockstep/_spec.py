@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -9,6 +10,12 @@ from lockstep._errors import InvalidJob
 from lockstep._frames import DataFrame, is_frame
 
 _SPLITS = ("train", "validation", "test")
+_TEXT_OR_EXPONENT = re.compile(r'"(?:[^"\\]|\\.)*"|(?<![.\d])(\d+)e')
+
+
+def portable_json(value: Any) -> str:
+    """Return JSON that YAML 1.1 reads alike. There, 5e-05 is text, and 5.0e-05 a number."""
+    return _TEXT_OR_EXPONENT.sub(lambda found: f"{found[1]}.0e" if found[1] else found[0], json.dumps(value))
 
 
 class Encoder:

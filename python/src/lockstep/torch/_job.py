@@ -1,6 +1,5 @@
 """Writes a module, its data and its optimizer as a job, and checks that job against PyTorch."""
 
-import json
 import math
 import re
 from collections.abc import Iterator, Mapping
@@ -16,6 +15,7 @@ from torch.export import ExportedProgram
 from lockstep._client import Client
 from lockstep._errors import Error, InvalidJob
 from lockstep._scratch import scratch
+from lockstep._spec import portable_json
 from lockstep._warnings import warn
 from lockstep.torch import _weights
 from lockstep.torch._capture import _inspection
@@ -131,7 +131,8 @@ class Job:
         if not preview:
             return None
 
-        preview.stream.bookmarks.open((self._folder / JOB_FILE).read_bytes(), preview.total_steps())
+        job = (self._folder / JOB_FILE).read_bytes().replace(b".0e", b"e")  # as release 0.8 spelled it, whose bookmarks stay valid
+        preview.stream.bookmarks.open(job, preview.total_steps())
         fitting = Fitting(self._data, self._only_sizes, self._recheck)
 
         def arrays(step: list[list[Any]]) -> dict[str, Any]:
@@ -278,7 +279,7 @@ class Job:
         _weights.write(folder / job["start"]["weights"], network.parts | state)
         with (folder / JOB_FILE).open("w", encoding="utf-8") as file:
             for key, value in (job | self._optimizer.fields(network.parameters) | fields).items():
-                lines = [f"\n  - {json.dumps(x)}" for x in value] if key in ("model", "groups") else [f" {json.dumps(value)}"]
+                lines = [f"\n  - {portable_json(x)}" for x in value] if key in ("model", "groups") else [f" {portable_json(value)}"]
                 file.write(f"{key}:{''.join(lines)}\n")
 
 
