@@ -100,6 +100,7 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	if s.edition > 0 {
 		set = append(set, fmt.Sprint("edition=", s.edition))
 	}
+	set = append(set, "version=0.8") // the recorded results are of its plans, and are found by their text
 	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
 	if err != nil {
 		return nil, err

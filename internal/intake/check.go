@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/delta"
@@ -125,13 +126,14 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		validation = j.Validation.Manifest
 	}
 	texts := manifests.Encode(j.Train.Manifest, test, validation)
+	settings := slices.DeleteFunc(slices.Clone(r.Overrides), func(s string) bool { return s == defaults.DropField })
 	op := &cluster.Submit{
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: texts[0], TestManifest: texts[1], ValidationManifest: texts[2],
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, PreferWorkers: spec.Workers.Prefer, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Dealer.EpochRecords(), Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels, Rules: spec.Data.Rules(),
-		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: unicode15.ToLower(rand.Text()[:5]),
+		Settings: settings, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: unicode15.ToLower(rand.Text()[:5]),
 	}
 	if spec.FeedSteps > 0 {
 		op.Fed, op.Baseline = true, nil // the sample gives no baseline

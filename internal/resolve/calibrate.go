@@ -12,7 +12,7 @@ import (
 
 // calibrate calibrates a classifier that is a pretrained model with a new head.
 func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
-	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).Resolved || !r.defaults().CalibratesClasses {
+	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).EndsDefaults() || !r.defaults().CalibratesClasses {
 		return r.spec, nil
 	}
 	d, p := r.draft(), r.spec.Pretrained[0]

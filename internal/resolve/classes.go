@@ -51,8 +51,9 @@ func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Set
 	if _, output := start.Keeps(&spec.Start); !output {
 		return nil
 	}
+	now, then := Comparable(spec), Comparable(start.Job)
 	inherited := func(path string) bool {
-		return spec.Has(path) && reflect.DeepEqual(spec.Value(path), start.Job.Value(path))
+		return spec.Has(path) && reflect.DeepEqual(now.Value(path), then.Value(path))
 	}
 	for _, path := range []string{"data.positive", "data.tags", "data.classes"} {
 		if inherited(path) {

@@ -12,8 +12,9 @@
 //
 // # Versions
 //
-// The result depends only on the job, its files and its version of the defaults, whose table is in package defaults.
-// [Text] marks a job with that version. unmarked.go has the only guess at jobs and searches without a mark.
+// The result depends only on the job, its files and its version, whose table is in package defaults. [Text] and [File]
+// state that version. unmarked.go has the only guess at jobs and searches that do not. From version 0.9 on, the result
+// is in normal form: see normal.go.
 //
 // # Cost
 //

@@ -1,16 +1,18 @@
 package resolve_test
 
 import (
-	"bytes"
+	"maps"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
+	tier.From(t, tier.CI)
 	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 32, false)
 	for _, c := range []struct {
 		name, root, text, sets string
@@ -26,15 +28,15 @@ func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
 		{"trial of an old search", wide, string(defaults.Mark{Version: defaults.Release07}.AddTo([]byte(tunedLlama))), "", 9},
 	} {
 		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
-		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != is10 || j.Plan.HasOutlierChannels() != is10 {
+		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != (is10 || c.sets == "edition=9") || j.Plan.HasOutlierChannels() != is10 {
 			t.Errorf("%s: want edition %d, got\n%s", c.name, c.want, j.Spec.Canonical())
 		}
 
-		for _, text := range [][]byte{j.Spec.Canonical(), resolve.Text(j.Spec)} {
+		for _, text := range [][]byte{j.Spec.Canonical(), resolve.Text(j.Spec), resolve.File(j.Spec)} {
 			stored, err := job.Decode("stored.yaml", text, nil)
 			noError(t, err)
-			if again := resolveScaled(t, c.root, stored).Spec.Canonical(); !bytes.Equal(again, j.Spec.Canonical()) {
-				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, text, again)
+			if again := resolveScaled(t, c.root, stored); !maps.Equal(hashed(t, again), hashed(t, j)) {
+				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, text, again.Spec.Canonical())
 			}
 		}
 	}

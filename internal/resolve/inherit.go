@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
@@ -158,7 +157,7 @@ func (h *heir) inheritLoss() {
 	old := h.old.Job
 	if !h.Has("loss") && !h.Has("outputs") {
 		h.copy(old, "loss", "outputs", "metrics")
-	} else if h.Defaults().InheritsMetrics && h.Has("loss") && reflect.DeepEqual(h.Value("loss"), old.Value("loss")) {
+	} else if h.Defaults().InheritsMetrics && sameSetting(h.Spec, old, "loss") {
 		h.copy(old, "metrics")
 	}
 }

@@ -15,6 +15,10 @@ import (
 
 // Settings returns the fields of a job, each with its origin and reason. A list counts as one field.
 func Settings(spec *job.Spec) []defaults.Setting {
+	if all := defaults.Of(spec).Settings; all != nil {
+		return slices.Clone(all)
+	}
+
 	all, chosen := fieldsOf(spec), defaults.Of(spec).Chosen
 	for i, field := range all {
 		if c := chosen[field.Path]; c.Value == field.Value {

@@ -29,7 +29,7 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	case len(spec.Pretrained) == 0:
 		return spec.NeedsPlan() && len(spec.Scale.Adjust) > 0
 	}
-	return !defaults.Of(spec).Resolved
+	return !defaults.Of(spec).EndsDefaults()
 }
 
 // precision chooses mixed precision for a wide transformer, unless that distorts the gradient of its pretrained weights.

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -38,6 +39,7 @@ func addOutliers(t *testing.T, root string) {
 }
 
 func TestWeightsAreProbedOnce(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := llamaRoot(t, 384, false)
 	var reader job.Reader
 	check := func(name, text string, wantProbe, wantMixed bool) *prepare.Job {

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -35,6 +36,7 @@ func llamaRoot(t *testing.T, width int, qwen2 bool) string {
 }
 
 func TestDefaultPrecision(t *testing.T) {
+	tier.From(t, tier.CI)
 	const of07 = "# lockstep: defaults 2\n"
 	const convolutions = "{reshape: [256, 16, 24]}, {conv2d: {filters: 256, kernel: 1}}, {conv2d: {filters: 256, kernel: 1}}, {reshape: [256, 384]}"
 	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 192, false)

@@ -67,6 +67,9 @@ func TestRestatingASettingChangesNothingInSilence(t *testing.T) {
 				}
 				restated := resolved(t, root, text, overrides...)
 				changed, notes := changedPaths(base.Spec, restated.Spec), newNotes(base, restated)
+				if len(changed) == 0 && digest(restated.Spec) != digest(base.Spec) {
+					t.Errorf("%s\nbecomes\n%s", base.Spec.Canonical(), restated.Spec.Canonical())
+				}
 				for path := range changed {
 					if !slices.ContainsFunc(notes, func(note string) bool { return names(note, path) }) {
 						t.Fatalf("changes %.24v; the notes are %q", changed, notes)
@@ -88,7 +91,7 @@ func names(note, path string) bool {
 func TestResolvingTwiceChangesNothing(t *testing.T) {
 	t.Parallel()
 	root, jobs := newRoot(t), allJobs(t)
-	for _, c := range tier.Sample(t, tier.CI, 10, recordedCases(t)) {
+	for _, c := range tier.Sample(t, tier.CI, 25, recordedCases(t, defaults.Release07)) {
 		t.Run(c.name, func(t *testing.T) {
 			once := resolved(t, root, jobs[c.job], c.overrides...).Spec
 			half, _, err := resolve.Complete(t.Context(), decode(t, jobs[c.job], c.overrides...), root)

@@ -15,15 +15,15 @@ import (
 // digest identifies the text of a resolved job.
 func digest(spec *job.Spec) string { return fmt.Sprintf("%.6x", sha256.Sum256(spec.Canonical())) }
 
-// recordedCase is one of allJobs with overrides, and the digest that release 0.7 gives it.
+// recordedCase is one of allJobs with overrides, and the digest that a release gives it.
 type recordedCase struct {
 	name, digest, job string
 	overrides         []string
 }
 
 // recordedCases reads a file that nobody regenerates.
-func recordedCases(t *testing.T) (all []recordedCase) {
-	text, err := os.ReadFile("testdata/release-0.7.txt")
+func recordedCases(t *testing.T, v defaults.Version) (all []recordedCase) {
+	text, err := os.ReadFile("testdata/release-" + v.Release() + ".txt")
 	noError(t, err)
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
@@ -32,18 +32,25 @@ func recordedCases(t *testing.T) (all []recordedCase) {
 	return all
 }
 
-func TestJobsResolveAsInRelease07(t *testing.T) {
+func TestJobsResolveAsInTheirRelease(t *testing.T) {
 	t.Parallel()
-	root, jobs := newRoot(t), allJobs(t)
-	for _, c := range tier.Sample(t, tier.CI, 4, recordedCases(t)) {
+	root := newRoot(t)
+	for _, v := range []defaults.Version{defaults.Release07, defaults.Release08} {
+		t.Run(v.Release(), func(t *testing.T) { resolveRecorded(t, root, v, tier.Sample(t, tier.CI, 12, recordedCases(t, v))) })
+	}
+}
+
+func resolveRecorded(t *testing.T, root string, v defaults.Version, cases []recordedCase) {
+	jobs := allJobs(t)
+	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			trial := defaults.Mark{Version: defaults.Release07}.AddTo([]byte(jobs[c.job]))
+			trial := defaults.Mark{Version: v}.AddTo([]byte(jobs[c.job]))
 			spec := resolved(t, root, string(trial), c.overrides...).Spec
 			if got := digest(spec); got != c.digest {
 				t.Errorf("the digest is %s, want %s:\n%s", got, c.digest, spec.Canonical())
 			}
 
-			// That release stored it without a mark.
+			// A model file has it without a mark.
 			if again := resolved(t, root, string(spec.Canonical())).Spec; digest(again) != digest(spec) {
 				t.Errorf("the stored job\n%s\nbecomes\n%s", spec.Canonical(), again.Canonical())
 			}

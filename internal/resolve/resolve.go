@@ -22,8 +22,8 @@ type stage struct {
 	reason string
 }
 
-// stages returns all stages in their order. Each adds its fields at the end of the job, whose text is part of a
-// model file, so another order gives other hashes.
+// stages returns all stages in their order. Each adds its fields at the end of the job. Up to version 0.8 that text is
+// part of the model file, so another order gives other hashes.
 func stages() (completing, pinning, reading, training []stage) {
 	completing = []stage{
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
@@ -68,6 +68,7 @@ type resolver struct {
 	downloads Downloads
 	fit       Fit
 
+	given     *job.Spec         // the job before all stages
 	automatic *job.Spec         // the job before complete, if it had "model: auto"
 	table     *profile.Table    // from complete
 	start     *startmodel.Model // from inherit
@@ -79,7 +80,9 @@ type resolver struct {
 }
 
 func newResolver(spec *job.Spec, root string) *resolver {
+	spec = withoutVersionField(spec)
 	record := defaults.Of(spec)
+	record.Settings = nil
 	stated := record.Version
 	record.Mark = markOf(spec)
 
@@ -104,6 +107,16 @@ func (r *resolver) run(ctx context.Context, stages []stage) error {
 	return nil
 }
 
+// runEarly is run on the user's machine. A job that has its layers keeps its spelling, so that a coordinator can get its file.
+func (r *resolver) runEarly(ctx context.Context, stages []stage) error {
+	if !r.spec.Pinned() {
+		if err := r.respell(); err != nil {
+			return err
+		}
+	}
+	return r.run(ctx, stages)
+}
+
 func (r *resolver) draft() *draft.Draft { return &draft.Draft{Spec: r.spec} }
 
 func (r *resolver) defaults() defaults.Table { return r.draft().Defaults() }
@@ -115,7 +128,7 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 
 	completing, _, _, _ := stages()
 	r := newResolver(spec, root)
-	if err := r.run(ctx, completing); err != nil {
+	if err := r.runEarly(ctx, completing); err != nil {
 		return nil, nil, err
 	}
 	return r.spec, r.table, nil
@@ -127,7 +140,7 @@ func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) 
 	_, pinning, _, _ := stages()
 	r := newResolver(spec, root)
 	r.downloads = downloads
-	if err := r.run(ctx, pinning); err != nil {
+	if err := r.runEarly(ctx, pinning); err != nil {
 		return nil, err
 	}
 	return r.spec, nil
@@ -152,6 +165,11 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, er
 	completing, pinning, reading, training := stages()
 	r := newResolver(spec, root)
 	r.fit = fit
+	if err := r.respell(); err != nil {
+		return nil, err
+	}
+	r.given = r.spec
+
 	if spec.Auto != nil {
 		progress.Report(ctx, "choosing a model for the training data", 0, 0)
 	}
@@ -184,6 +202,9 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 	if err := checkDeferred(r.spec); err != nil {
 		return nil, err
+	}
+	if err := r.normalize(ctx, training); err != nil {
+		return nil, read.explainClasses(r.spec, err)
 	}
 
 	record := defaults.Of(r.spec)

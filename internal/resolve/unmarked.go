@@ -18,7 +18,7 @@ func guessMark(spec *job.Spec) defaults.Mark {
 	case !looksResolved(spec):
 		return defaults.Mark{Version: defaults.Newest}
 	case spec.Edition > edition.First:
-		return defaults.Mark{Version: defaults.Newest, Resolved: true}
+		return defaults.Mark{Version: defaults.Release08, Resolved: true}
 	}
 	return defaults.Mark{Version: defaults.Release07, Resolved: true}
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
@@ -54,13 +53,12 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	defaultFormat(root)
 	autoFormat(root)
 	checkStoredSize(root, len(text), ps)
-	record := defaults.Record{Mark: defaults.MarkOf(text)}
-	return source{file: file, text: text, root: root, reader: r, record: record}.decode(ps)
+	return source{file: file, text: text, root: root, reader: r, record: recordOf(text, root)}.decode(ps)
 }
 
 // decode checks the tree and builds its Spec.
 func (s source) decode(ps *problems) (*Spec, error) {
-	if !checkEdition(s.root, ps) {
+	if !s.readVersion(ps) || !checkEdition(s.root, ps) {
 		return nil, ps.err()
 	}
 

@@ -14,6 +14,8 @@
 //	                                     |
 //	                                 Canonical: YAML again, overrides applied
 //
+// Spec.Normalized rewrites the tree, so that equal settings have one canonical text.
+//
 // Each node of the tree knows its place in the file or in an override, so every later
 // stage can report where a problem comes from. Decode does not stop at the first
 // problem: it reports all of them, sorted by place.

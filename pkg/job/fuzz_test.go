@@ -23,6 +23,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(text, strings.Join(setLines(text), "\n"))
 	}
 	f.Add([]byte(full), "model[3].dense=5")
+	f.Add([]byte(automatic+"version: 0.9\n"), "data.columns={no: text, 1e3: date}\noptimizer.adam=1e-5")
 	f.Fuzz(func(t *testing.T, text []byte, sets string) {
 		var overrides []string
 		if sets != "" {
@@ -36,6 +37,8 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
+		checkOtherForms(t, spec)
+
 		canonical := spec.Canonical()
 		again, err := Decode("job.yaml", canonical, nil)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -23,12 +24,22 @@ func (r Reader) JSONSchema() map[string]any {
 	root["patternProperties"] = jsonSchema{`^[a-z_]+[.\[]`: jsonSchema{"description": "replaces the field at this path, as --set does"}}
 	properties := root["properties"].(jsonSchema)
 	properties["name"].(jsonSchema)["pattern"] = "^[a-z0-9][a-z0-9._-]{0,62}$"
+	properties["version"] = alsoUnquoted(properties["version"].(jsonSchema))
 	model := g.model()
 	model["description"] = properties["model"].(jsonSchema)["description"]
 	properties["model"] = model
 	root["required"] = slices.DeleteFunc(requiredNames(fields), func(name string) bool { return name == "model" || isDefaulted(name) })
 	root["allOf"] = []jsonSchema{g.withoutDefaults(fields), g.withoutDefaultModel()}
 	return root
+}
+
+// alsoUnquoted extends the schema of the field version to the numbers that its names are without quotes.
+func alsoUnquoted(version jsonSchema) jsonSchema {
+	var values []any
+	for _, release := range defaults.Releases() {
+		values = append(values, release, resolve(release))
+	}
+	return jsonSchema{"enum": values, "description": version["description"]}
 }
 
 // searchField describes the section that lockstep tune reads, and Decode ignores.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -164,7 +165,7 @@ func namesTags(data *node) bool {
 
 // namesTable reports whether the training file of a data section has the name of a table.
 func namesTable(data *node) bool {
-	train := strings.ToLower(fmt.Sprint(plain(data.field("train"))))
+	train := unicode15.ToLower(fmt.Sprint(plain(data.field("train"))))
 	return slices.ContainsFunc([]string{".csv", ".tsv", ".parquet", ".xlsx", ".npy"}, func(ext string) bool { return strings.Contains(train, ext) })
 }
 

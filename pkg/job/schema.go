@@ -3,6 +3,7 @@ package job
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -14,8 +15,10 @@ import (
 func Schema() []nn.Field {
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short identifier; job ids and file names begin with it"},
+		{Name: "version", Type: nn.TypeText, Values: defaults.Releases(),
+			Summary: "the release whose defaults, readers of data and numerics the job has; by default the newest, or 0.7 for a job that leaves no setting open"},
 		{Name: "edition", Type: nn.TypeInteger, Min: bound(edition.First),
-			Summary: "the version of the numerics; a resolved job gives the same model file in every release that knows its edition, which is 9 if it names none"},
+			Summary: "replaces the numerics that follow from `version`"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 64),
 			Summary: "seeds weight initialization, dropout, augmentation and shuffling"},
 		{Name: "priority", Type: nn.TypeInteger, Default: 0, Min: bound(-1000), Max: bound(1000),

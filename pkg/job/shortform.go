@@ -60,7 +60,7 @@ func (r Reader) fieldAt(root *node, path []seg) nn.Field {
 		case f.Type == nn.TypeFormat:
 			f = r.dataField(root.field("data"), s.key)
 		default:
-			f = r.entryField(f.Type, s.key)
+			f = entryField(r.Catalogue(), f.Type, s.key)
 		}
 	}
 	return f
@@ -88,7 +88,7 @@ func (r Reader) dataField(data *node, name string) (found nn.Field) {
 }
 
 // entryField describes the fields of the catalogue's entry that a field of some type names.
-func (r Reader) entryField(fieldType, name string) nn.Field {
+func entryField(catalogue []nn.Entry, fieldType, name string) nn.Field {
 	classes := []string{fieldType, strings.TrimSuffix(fieldType, "s")}
 	var common []nn.Field
 	if fieldType == nn.TypeLayers {
@@ -96,7 +96,7 @@ func (r Reader) entryField(fieldType, name string) nn.Field {
 		common = nn.LayerFields()
 	}
 
-	for _, e := range r.Catalogue() {
+	for _, e := range catalogue {
 		if e.Name == name && slices.Contains(classes, e.Class) {
 			return nn.Field{Type: nn.TypeMapping, Fields: slices.Concat(e.Fields, common)}
 		}

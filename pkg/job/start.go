@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -114,7 +115,7 @@ func (d *decoder) patterns(path string, texts []string) []*regexp.Regexp {
 
 // pattern compiles a regular expression; the result is nil if text is none.
 func (d *decoder) pattern(path, text string) *regexp.Regexp {
-	e, err := regexp.Compile(text)
+	e, err := unicode15.Compile(text)
 	if err != nil {
 		d.fail(path, "not a regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}

@@ -95,7 +95,7 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 
 // anonymous returns the settings that remove from a job what its weights do not depend on.
 func anonymous(spec *job.Spec) []job.Setting {
-	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
+	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "version"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
 		{Path: "data.rules", Value: startmodel.StateRules(spec, spec.Edition)}, statedEdition(spec)}
 	for field := range Paths(spec) {
 		set = append(set, job.Setting{Path: field, Value: Unnamed})

@@ -59,7 +59,7 @@ func TestAutomaticJobs(t *testing.T) {
 			"stratify: true", `"?"]`, "piecewise_linear", "ensemble_head", "loss: cross_entropy", "- roc_auc", "early_stop"}},
 		{[]string{"model=auto", "data.columns={shop: category, age: ignore}", "data.test={fraction: 0.3, stratify: true}", "data.missing=mean", "optimizer.adamw.lr=0.5", "steps=7", "lanes=2"},
 			[]string{"categories: [town, shop, tags, left]", "max_categories: 100", "numbers: [day,", "fraction: 0.3", "missing: mean", "lr: 0.5", "steps: 7", "lanes: 2"}},
-		{[]string{"optimizer=sgd", "data.inputs={only: [town]}"}, []string{"optimizer: sgd", "inputs: {only: [town]}"}},
+		{[]string{"optimizer=sgd", "data.inputs={only: [town]}"}, []string{"optimizer: {sgd: {lr: 0.01}}", "inputs: {only: [town]}"}},
 		{[]string{"data.target=tags"}, []string{"loss: binary_cross_entropy", "- micro_f1"}},
 		{[]string{"data.target=[paid.sum, left, tags]"}, []string{"{from: paid_sum, loss: mse", "{from: left, loss: cross_entropy", "{from: tags, loss: binary_cross_entropy"}},
 		{[]string{"data.target=[paid.sum, age]", "loss={quantile: [0.1, 0.9]}"}, []string{"- coverage"}},

@@ -53,17 +53,17 @@ func TestIgnoredOptionsOfLoRAAreNamed(t *testing.T) {
 func TestDefaultsYieldToTheJob(t *testing.T) {
 	root := textsAndModel(t)
 	for _, c := range []struct{ set, want []string }{
-		{nil, []string{"output: head, mode: full", "length: 74", "loss: cross_entropy", "- accuracy", "{adamw: {clip_norm: 1.0, lr: 0.0005}}", "global_batch: 32", "lanes: 4",
-			"epochs: 20", "warmup: 6", `{decay_factor: 1.0, lr_factor: 10.0, match: ["classifier\\.weight", "pooler\\.dense\\.weight"]}`, `{decay_factor: 0.0, lr_factor: 1.0, match: [".*\\.bias"`}},
-		{[]string{"model.mode=lora"}, []string{"rank: 16, alpha: 32.0", "lr: 0.0003"}},
+		{nil, []string{"mode: full, output: head", "length: 74", "loss: cross_entropy", "- accuracy", "{adamw: {clip_norm: 1.0, lr: 0.0005}}", "global_batch: 32", "lanes: 4",
+			"epochs: 20", "warmup: 6", `{lr_factor: 10.0, match: ["classifier\\.weight", "pooler\\.dense\\.weight"]}`, `{decay_factor: 0.0, match: [".*\\.bias"`}},
+		{[]string{"model.mode=lora"}, []string{"rank: 16", "alpha: 32.0", "lr: 0.0003"}},
 		{[]string{"model.rank=4"}, []string{"mode: lora", "alpha: 8.0"}},
 		{[]string{"model=[{pretrained: {model: bert, name: a, rank: 4}}, {pretrained: {model: bert, name: b, tie: a}}, {concat: {from: [a, b]}}, dense]"},
-			[]string{"tie: a, output: embedding, mode: lora, rank: 4, alpha: 8.0"}},
+			[]string{"alpha: 8.0, mode: lora, normalize: false, output: embedding, pooling: mean, rank: 4, tie: a"}},
 		{[]string{"model.mode=frozen"}, []string{"pooling: mean", "lr: 0.01", "epochs: 100", "shuffle: lane"}},
 		{[]string{"data.target=score", "data.columns={text: text}"}, []string{"loss: mse", "- rmse"}},
 		{[]string{"optimizer={adam: 0.0025}", "steps=50", "global_batch=2"}, []string{"{adam: {clip_norm: 1.0, lr: 0.0025}}", "lr_factor: 2.0", "warmup: 5", "lanes: 2"}},
 		{[]string{"optimizer={muon: 0.0025}"}, []string{"{muon: {clip_norm: 1.0, lr: 0.0025}}", "lr_factor: 2.0"}},
-		{[]string{"optimizer=sgd", "schedule=constant", "groups=[]", "lanes=64", "data.length=9"}, []string{"optimizer: sgd", "schedule: constant", "groups: []", "global_batch: 64", "length: 9, model"}},
+		{[]string{"optimizer=sgd", "schedule=constant", "groups=[]", "lanes=64", "data.length=9"}, []string{"optimizer: {sgd: {lr: 0.01}}", "schedule: constant", "groups: []", "global_batch: 64", "length: 9, size"}},
 		{[]string{"workers.max=2"}, []string{"lanes: 4"}},
 	} {
 		j, err := prepareFineTuning(t, root, fineTuning, c.set...)

@@ -17,9 +17,9 @@ func newVersion(selfTest func() error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Print the version, and the newest edition that this program computes. An edition
-is a version of the numerics, and belongs to a job. This program computes every
-edition from 9 on, so a resolved job of release 0.7 or later keeps its model file.
+		Long: `Print the version. This program trains the jobs whose field version names it or
+an earlier one, and a resolved job of release 0.7 or later keeps its model file.
+The edition is the newest revision of the numerics that it computes.
 
 It also checks known answers of the libraries that read data, such as the JPEG
 decoder, and warns if this build gives others. With --json, self_test is "ok"

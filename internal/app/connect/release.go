@@ -20,14 +20,23 @@ func HintOlderLeader(ctx context.Context, list func(context.Context) (*pb.NodesR
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
-	defer cancel()
-	nodes, _ := list(ctx) // without an answer there is no hint
-	for _, c := range nodes.GetCoordinators() {
-		if c.GetLeader() && buildinfo.CompareReleases(c.GetVersion(), buildinfo.Number) < 0 {
-			return usererr.Hint(err, fmt.Sprintf("the leader %s runs lockstep %s; if the job uses something new in %s, upgrade all coordinators",
-				c.GetId(), c.GetVersion(), buildinfo.Number))
-		}
+	if leader := OlderLeader(ctx, list); leader != nil {
+		return usererr.Hint(err, fmt.Sprintf("the leader %s runs lockstep %s; if the job uses something new in %s, upgrade all coordinators",
+			leader.GetId(), leader.GetVersion(), buildinfo.Number))
 	}
 	return err
+}
+
+// OlderLeader returns the leader if it is of an earlier release than this program, and otherwise nil.
+func OlderLeader(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error)) *pb.Coordinator {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+
+	nodes, _ := list(ctx) // without an answer, none is known
+	for _, c := range nodes.GetCoordinators() {
+		if c.GetLeader() && buildinfo.CompareReleases(c.GetVersion(), buildinfo.Number) < 0 {
+			return c
+		}
+	}
+	return nil
 }

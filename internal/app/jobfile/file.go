@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -98,7 +99,7 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 		return nil, nil, "", usererr.Usage(spec.Explain(err))
 	}
 	if f.Permit != nil {
-		err = f.Permit(ctx, f.Redacted(text))
+		err = f.Permit(ctx, f.Redacted(spec, text))
 	}
 	if err == nil {
 		err = f.fetch(ctx, spec)
@@ -124,10 +125,10 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	request := f.Redacted(spec, text)
 	if spec, err = f.pin(ctx, spec, root); err != nil {
 		return nil, nil, f.explainEncoder(err)
 	}
-	request := f.Redacted(text)
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
 		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
 		f.SearchDropped = tune.HasSearch(request.JobYaml)
@@ -157,9 +158,15 @@ func (f *File) Repeats(w profile.Warning) bool {
 	return !f.series && c != nil && c.Leak != "" && strings.HasPrefix(w.Message, c.Leak)
 }
 
-// Redacted returns a request for the job file without the credentials in its URLs.
-func (f *File) Redacted(text []byte) *pb.SubmitRequest {
-	return &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
+// Redacted returns a request for the job file without the credentials in its URLs. spec is what the file decodes to.
+// A mark replaces the field version, which coordinators of release 0.8 refuse.
+func (f *File) Redacted(spec *job.Spec, text []byte) *pb.SubmitRequest {
+	r := &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
+	if spec.Has("version") {
+		r.JobYaml = defaults.Of(spec).AddTo(defaults.Unmarked(r.JobYaml))
+		r.Overrides = append(r.Overrides, defaults.DropField)
+	}
+	return r
 }
 
 // Root returns the absolute directory for relative data paths. A relative --data-root is

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -157,6 +158,6 @@ func Print(w io.Writer, p *model.Provenance) error {
 			text += fmt.Sprintf("# data.%s: %d records, sha256:%s\n", split, d.Records, d.SHA256)
 		}
 	}
-	_, err := io.WriteString(w, text+p.Job)
+	_, err := io.WriteString(w, text+string(jobtext.Portable([]byte(p.Job))))
 	return err
 }

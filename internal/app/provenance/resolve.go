@@ -1,11 +1,13 @@
 package provenance
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -34,14 +36,20 @@ func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, boo
 
 // isOtherJob reports whether given cannot have been resolved to the recorded job.
 func isOtherJob(given, recorded *job.Spec) bool {
-	horizon := recorded.Value("data.horizon")
-	if steps, ok := horizon.([]any); ok && len(steps) > 0 && reflect.DeepEqual(given.Value("data.horizon"), steps[len(steps)-1]) {
-		horizon = steps[len(steps)-1] // it stands for all steps up to that one
-	}
 	return given.Has("data.target") && !slices.Equal(targets(given), targets(recorded)) ||
 		given.Start.Weights != "" && recorded.Start.Weights == "" ||
 		recorded.Has("data.columns") && !includes(recorded.Value("data.columns"), given.Value("data.columns")) ||
-		!includes(horizon, given.Value("data.horizon"))
+		given.Has("data.horizon") && !sameHorizon(resolve.Respelled(given), resolve.Respelled(recorded))
+}
+
+// sameHorizon reports whether the horizon that a job states may have been resolved to the recorded one.
+func sameHorizon(given, recorded *job.Spec) bool {
+	stated := given.Value("data.horizon")
+	steps, isList := recorded.Value("data.horizon").([]any)
+	if !isList {
+		steps = []any{cmp.Or(recorded.Value("data.horizon"), any(int64(1)))}
+	}
+	return reflect.DeepEqual(stated, steps) || len(steps) > 0 && reflect.DeepEqual(stated, steps[len(steps)-1]) // it stands for all steps up to that one
 }
 
 // includes reports whether a resolved value is a stated one, to which resolving may have added fields.
@@ -76,9 +84,9 @@ func targets(spec *job.Spec) (names []string) {
 
 // settingsOf returns the fields of given that replace those of the recorded job.
 func settingsOf(given, recorded *job.Spec) []job.Setting {
-	settings := dataSettings(given, recorded)
+	settings, respelled := dataSettings(given, recorded), resolve.Respelled(given)
 	for _, field := range []string{"name", "metrics", "global_batch", "lanes", "loss", "outputs", "precision"} {
-		if !includes(recorded.Value(field), given.Value(field)) {
+		if !includes(recorded.Value(field), given.Value(field)) && !includes(recorded.Value(field), respelled.Value(field)) {
 			settings = append(settings, given.Copy(field))
 		}
 	}

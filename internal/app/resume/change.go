@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -29,8 +30,9 @@ func future() []string {
 // topField matches the fields of a canonical job file.
 var topField = regexp.MustCompile(`(?m)^([^\s:]+):`)
 
-// changedFields returns the fields in which two jobs differ, apart from their placement.
+// changedFields returns the fields in which two jobs differ, apart from their placement and their spelling.
 func changedFields(a, b *job.Spec) (changed []string) {
+	a, b = resolve.Comparable(a), resolve.Comparable(b)
 	var fields []string
 	for _, m := range topField.FindAllSubmatch(slices.Concat(a.Canonical(), b.Canonical()), -1) {
 		field := string(m[1])

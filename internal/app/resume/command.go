@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -69,6 +70,7 @@ func sameModule(old, now *job.Spec) bool {
 // differsByDefaults reports whether a written job, which is completed to now, may once have been completed to old. Releases
 // up to 0.7 did not record the command, so a setting that was removed from an automatic job looks like an old default.
 func differsByDefaults(written, old, now *job.Spec) bool {
+	written, old, now = resolve.Respelled(written), resolve.Respelled(old), resolve.Respelled(now)
 	if !samePretrained(old, now) {
 		return false
 	}

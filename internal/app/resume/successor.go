@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -53,7 +55,7 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 		if err != nil {
 			return nil, err
 		}
-		j, err := n.resolve(ctx, spec)
+		j, err := n.resolve(ctx, draft.WithRecord(spec, defaults.Record{Mark: defaults.Of(n.Spec).Mark}))
 		if err != nil {
 			return nil, err
 		}
@@ -143,7 +145,7 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 		return s.continueInherited(ctx, n, t)
 	}
 
-	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) { // its checkpoint may be of another job, or of other workers
+	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1 || t.hasOtherVersion(n.Spec)) { // its checkpoint may be of another job, or of other workers
 		_ = n.takeOver(ctx, t, func() error { return nil }) // otherwise the workers decide
 	}
 	if t != nil || err != nil {
@@ -202,11 +204,16 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 	}
 }
 
+// hasOtherVersion reports whether a training was resolved with another version than a job has, which Job.Spec does not tell.
+func (t *Training) hasOtherVersion(spec *job.Spec) bool {
+	return slices.ContainsFunc(t.Resolved, func(text string) bool { return defaults.MarkOf([]byte(text)).Version != defaults.Of(spec).Version })
+}
+
 // jobText returns a job file that gets the defaults of the training again.
 func (t *Training) jobText() []byte {
 	var mark defaults.Mark
 	if n := len(t.Resolved); n > 0 {
 		mark.Version = defaults.MarkOf([]byte(t.Resolved[n-1])).Version
 	}
-	return mark.AddTo([]byte(t.Job.Spec))
+	return jobtext.File(mark.AddTo([]byte(t.Job.Spec)))
 }

@@ -172,6 +172,9 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
 
+	if err := c.resolveForOlderLeader(ctx, spec, request); err != nil {
+		return nil, err
+	}
 	c.on.Attach.mark(request)
 	answer, err := c.submitThroughOutages(ctx, spec, request)
 	if answer.GetAttached() { // the Python package passes this line on by its first words

@@ -15,7 +15,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -47,14 +46,7 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 		if err != nil {
 			return nil, usererr.Usage(err)
 		}
-		for _, note := range defaults.Of(j.Spec).Notes {
-			if !slices.Contains(defaults.Of(spec).Notes, note) { // Read has shown those
-				fmt.Fprintln(log, "warning:", note)
-			}
-		}
-		if note := j.PrecisionNote(); note != "" { // the coordinator gets it as named
-			fmt.Fprintln(log, note)
-		}
+		printChoices(log, spec, j)
 		fitted.JobYaml, fitted.Overrides = resolve.Text(j.Spec), []string{"workers.labels=null"}
 	}
 	fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.min=", workers))

@@ -73,10 +73,10 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 // unresolve puts the job file into request as the user wrote it, with only the commits of its models
 // pinned. The defaults of each trial then follow from its own settings, as in a local search.
 func (t *Tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
-	written := t.File.Redacted(t.job.Text)
+	written := t.File.Redacted(base, t.job.Text)
 	got, err := t.File.Reader.Decode(t.File.Path, written.JobYaml, written.Overrides)
 	commits, unique := commitsOf(pinned)
-	if err != nil || !bytes.Equal(got.Canonical(), base.Canonical()) || !unique {
+	if err != nil || !bytes.Equal(resolve.Text(got), resolve.Text(base)) || !unique {
 		// It would be another job. The trials vary the resolved one, and so must the job file of the winner.
 		t.job.Text, t.job.Overrides, t.File.Overrides = request.JobYaml, request.Overrides, request.Overrides
 		return

@@ -201,7 +201,7 @@ func (t *Tuning) conclude(report *tune.Report, best *tune.Trial, id string) (*Re
 		return nil, err
 	}
 	r := &Result{Search: id, Metric: t.Objective.Metric, Split: t.Objective.Split, Best: best, Result: t.Objective.Signed(best.Result), Job: t.Out,
-		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: resolve.Text(spec)}
+		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: resolve.File(spec)}
 	if t.Out == "" {
 		return r, nil
 	}

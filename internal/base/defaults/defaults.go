@@ -1,16 +1,22 @@
-// Package defaults numbers the defaults of jobs, and holds the record of what a job has got from them. Package
-// resolve applies them.
+// Package defaults has the table of the versions of jobs, and the record of what a job has got from its version.
+// Package resolve applies them.
 //
-// A new job gets the newest version. A search and a resolved job keep the version that they began with.
+// A version is named after its release, in the field version of a job. It decides the job's defaults, its rules for
+// data, and its edition. A new job gets the newest version. A search and a resolved job keep the one that they began with.
 //
 // # Changing a default
 //
 // Give its field of [Table] another value in the newest version, or in a new version if that one is released. A
 // default that is still a constant first becomes a field, with its old value in the first version.
-// TestJobsResolveAsInRelease07 in internal/resolve notices a change that lacks a version.
+// TestJobsResolveAsInTheirRelease in internal/resolve notices a change that lacks a version.
 package defaults
 
-import "github.com/lockstep-ml/lockstep/internal/base/rules"
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+)
 
 // Version is a set of defaults. The zero value means Newest.
 type Version int
@@ -20,12 +26,24 @@ const (
 	Release06 Version = 1 + iota // and all earlier ones
 	Release07
 	Release08
+	Release09
 
-	Newest = Release08
+	Newest = Release09
 )
+
+// Releases returns the names of the versions, from Release06 on.
+func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9"} }
+
+// Release returns the name of a version. One that this program does not know counts as Newest.
+func (v Version) Release() string { return Releases()[min(cmp.Or(v, Newest), Newest)-Release06] }
 
 // Table holds the defaults that may differ between versions.
 type Table struct {
+	// Edition has the numerics of the version. A job that a lower edition computes alike gets that, and so runs on older workers.
+	Edition int
+	// NormalForm gives one text, and so one hash, to all resolved jobs with equal settings. Otherwise they keep their spelling.
+	NormalForm bool
+
 	// DataRules is data.rules. A job gets a version above rules.Default only if its data need it.
 	DataRules rules.Version
 	// TestFraction and ValidationFraction are held out of the data of an automatic job.
@@ -45,8 +63,8 @@ type Table struct {
 	Mixed bool
 	// LimitsMixed keeps it to six families of models and to steps of many tokens, instead of probing the weights.
 	LimitsMixed bool
-	// OutlierChannels gives edition 10 to the jobs whose quantized products it makes more accurate.
-	OutlierChannels bool
+	// SkipsUnreadPositions gives edition 10 also to a job without outlier channels, if edition.UnreadPositions touches it.
+	SkipsUnreadPositions bool
 
 	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
 	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
@@ -59,7 +77,7 @@ type Table struct {
 
 // Table returns the defaults of a version.
 func (v Version) Table() Table {
-	t := Table{DataRules: 4, TestFraction: 0.2, ValidationFraction: 0.1, GroupsEndDefaults: true}
+	t := Table{Edition: edition.First, DataRules: 4, TestFraction: 0.2, ValidationFraction: 0.1, GroupsEndDefaults: true}
 
 	if v.since(Release07) {
 		t.DataRules = 5
@@ -70,14 +88,19 @@ func (v Version) Table() Table {
 	}
 
 	if v.since(Release08) {
+		t.Edition = 10
 		t.DataRules = 6
 		t.StratifiesValidation = true
 		t.TestsAllColumns = true
 		t.SizesAsIfUnnamed = true
 		t.LimitsMixed = false
 		t.InheritsMetrics = true
-		t.OutlierChannels = true
 		t.GroupsEndDefaults = false
+	}
+
+	if v.since(Release09) {
+		t.NormalForm = true
+		t.SkipsUnreadPositions = true
 	}
 	return t
 }

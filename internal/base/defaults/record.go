@@ -13,6 +13,8 @@ type Record struct {
 	// Reasons are those that rules have given in the current stage, for a path and all below it. One without
 	// an origin gets that of the stage.
 	Reasons map[string]Setting
+	// Settings has all settings of a job before it got its normal form, which leaves out defaults; otherwise it is nil.
+	Settings []Setting
 	// Notes say what else has changed because of a setting that the user has named.
 	Notes []string
 }

@@ -14,7 +14,6 @@ var anyUnicode = []string{
 	"bench", "examples", "internal/bench", "internal/gen", "internal/testing",
 	"internal/app/cli", "internal/app/config", "internal/app/provenance", "internal/app/tuning", "internal/base/remedy", "internal/base/suggest",
 	"internal/storage", "internal/tracking", "internal/transport", "pkg/coordinator",
-	"pkg/job",
 	"internal/base/unicode15", "internal/format/selftest", // these pin and check the tables
 }
 

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -165,7 +166,7 @@ func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
 // SetJobFile writes the job file now, so that updates need not carry it.
 func (rec *Recorder) SetJobFile(text []byte) error {
 	rec.texts[jobFile] = nil // so that an update without one changes nothing
-	return replace(filepath.Join(rec.dir, jobFile), text)
+	return replace(filepath.Join(rec.dir, jobFile), jobtext.File(text))
 }
 
 // Log takes in all events of the job so far. They are written with the next update.
@@ -242,7 +243,7 @@ func (rec *Recorder) write(now time.Time) error {
 		return err
 	}
 	return errors.Join(
-		rec.keep(jobFile, rec.job.GetSpecYaml()),
+		rec.keepJobFile(),
 		rec.keep(epochsFile, epochs),
 		replaceBy(filepath.Join(rec.dir, stepsFile), func(w io.Writer) error { return writeSteps(w, rec.steps.After(-1)) }),
 		replace(filepath.Join(rec.dir, runFile), run))
@@ -256,6 +257,19 @@ func (rec *Recorder) keep(name string, text []byte) error {
 	err := replace(filepath.Join(rec.dir, name), text)
 	if err == nil {
 		rec.texts[name] = text
+	}
+	return err
+}
+
+// keepJobFile is keep for the job, which is converted only when it has changed.
+func (rec *Recorder) keepJobFile() error {
+	text := rec.job.GetSpecYaml()
+	if old, ok := rec.texts[jobFile]; ok && bytes.Equal(old, text) {
+		return nil
+	}
+	err := replace(filepath.Join(rec.dir, jobFile), jobtext.File(text))
+	if err == nil {
+		rec.texts[jobFile] = text
 	}
 	return err
 }

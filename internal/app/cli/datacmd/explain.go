@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -23,8 +24,19 @@ func printExplained(out io.Writer, spec *job.Spec) error {
 		return err
 	}
 
+	fmt.Fprintln(out, "\n"+versionLine(spec))
 	printSideEffects(out, spec)
 	return nil
+}
+
+// versionLine names the version of a resolved job.
+func versionLine(spec *job.Spec) string {
+	v := defaults.Of(spec).Version
+	line := "the job has version " + v.Release()
+	if !v.Table().NormalForm {
+		line += ", whose hashes depend on the order and spelling of fields; " + remedy.Set("version", defaults.Newest.Release()) + " ends that"
+	}
+	return line
 }
 
 // printSideEffects says what else the settings that a job names have changed.

@@ -17,7 +17,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -72,9 +74,10 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if spec, err = movedTo(spec, root, filepath.Dir(out)); err != nil {
 		return err
 	}
+	spec = resolve.Versioned(spec)
 	comments := jobComments(f.Table)
 	maps.Copy(comments, tasks.Of(spec).Comments)
-	text := defaults.Of(spec).AddTo(spec.Commented(comments))
+	text := jobtext.File(defaults.Of(spec).AddTo(spec.Commented(comments)))
 	if out == "" {
 		_, err := display.Raw(cmd.OutOrStdout()).Write(text)
 		return err

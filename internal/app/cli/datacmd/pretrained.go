@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -52,6 +53,6 @@ func printResolved(out io.Writer, spec *job.Spec) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "\nthe job with its defaults:\n  %s\n", strings.ReplaceAll(strings.TrimSpace(string(short.Canonical())), "\n", "\n  "))
+	_, err = fmt.Fprintf(out, "\nthe job with its defaults:\n  %s\n", strings.ReplaceAll(strings.TrimSpace(string(resolve.File(short))), "\n", "\n  "))
 	return err
 }

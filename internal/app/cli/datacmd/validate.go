@@ -90,7 +90,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 				return printExplained(out, c.Spec)
 			case resolved:
 				printSideEffects(f.Warnings(), c.Spec)
-				_, err := display.Raw(out).Write(resolve.Text(c.Spec))
+				_, err := display.Raw(out).Write(resolve.File(c.Spec))
 				return err
 			}
 			return errors.Join(PrintTypes(&f, out), printChecked(c, out, layers))
@@ -225,7 +225,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	}
 	var resolved string
 	if len(c.Spec.Pretrained) > 0 || c.Automatic || c.Spec.Scale != nil || c.Spec.Net.Optimizer.Kind == "muon" {
-		resolved = string(resolve.Text(c.Spec))
+		resolved = string(resolve.File(c.Spec))
 	}
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),

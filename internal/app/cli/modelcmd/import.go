@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
@@ -141,10 +142,11 @@ func (i *importing) run(out io.Writer, path string) error {
 		scaling = "note: " + scalingNote(n.Input) + "\n"
 		comment = "# Note: " + scalingNote(n.Input) + ".\n"
 	}
+	name := strings.TrimPrefix(job.Setting{Value: jobName(i.to)}.Override(), "=") // in quotes if it resembles a number
 	text, weights := i.files()
 	if err := outfile.Replace(text, func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\n%sname: %s\n%sstart: {weights: %s}\n",
-			filepath.Base(path), display.Shape(n.Input.Shape), tokensOf(n.Input.Tokens), comment, jobName(i.to), job.Model(n.Model), filepath.Base(weights))
+			filepath.Base(path), display.Shape(n.Input.Shape), tokensOf(n.Input.Tokens), comment, jobtext.Portable([]byte(name)), jobtext.Portable(job.Model(n.Model)), filepath.Base(weights))
 		return err
 	}); err != nil {
 		return err

@@ -1,0 +1,62 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// resolveForOlderLeader puts the resolved job into a request if the leader's release does not know its version.
+// That leader takes a resolved job as it is, so the hash is the same as on any other cluster.
+func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) error {
+	if defaults.Of(spec).Version != defaults.Newest || request.ValidateOnly {
+		return nil
+	}
+	leader := connect.OlderLeader(ctx, c.Nodes)
+	if leader == nil {
+		return nil
+	}
+
+	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
+		fmt.Fprintf(c.on.Log, "lockstep: warning: the leader %s runs lockstep %s and resolves the job from its own files, so the hash may be that of its version; "+
+			"for version %s, upgrade all coordinators\n", leader.GetId(), leader.GetVersion(), defaults.Newest.Release())
+		return nil
+	}
+
+	submitted, err := c.on.Reader.Decode(request.FileName, request.JobYaml, request.Overrides)
+	if err != nil {
+		return usererr.Usage(err)
+	}
+	reading, end := display.Reading(ctx, c.on.Log)
+	j, err := prepare.Resolve(reading, submitted, request.DataRoot)
+	end()
+	if err != nil {
+		return usererr.Usage(err)
+	}
+
+	printChoices(c.on.Log, spec, j)
+	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
+	return nil
+}
+
+// printChoices says what resolving has chosen for a job, which its coordinator then gets as named.
+func printChoices(log io.Writer, given *job.Spec, j *prepare.Job) {
+	for _, note := range defaults.Of(j.Spec).Notes {
+		if !slices.Contains(defaults.Of(given).Notes, note) { // Read has shown those
+			fmt.Fprintln(log, "warning:", note)
+		}
+	}
+	if note := j.PrecisionNote(); note != "" {
+		fmt.Fprintln(log, note)
+	}
+}

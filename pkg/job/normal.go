@@ -1,0 +1,235 @@
+package job
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Model files hold the normal form, so it must never change for a job that a release has accepted.
+
+// Normalized returns the job in its normal form, so that jobs with equal settings have one Canonical text. Keys are
+// in a fixed order, numbers have the type of their field, and short and long forms become one.
+//
+// Fields that state the default of the schema are left out, unless keep, which may be nil, reports true for their path.
+// A job that is not resolved may get other values for them.
+func (s *Spec) Normalized(keep func(path string) bool) (*Spec, error) {
+	from := *s.source
+	from.root = from.root.clone()
+	deferred := takePaths(from.root)
+
+	z := normalizer{spec: s, catalogue: from.reader.Catalogue(), keep: keep}
+	z.aliases(from.root)
+	z.mapping("", from.root, Schema())
+	from.root.entries = append(from.root.entries, deferred...)
+
+	normal, err := from.decode(newProblems(from.file, from.text))
+	if err != nil {
+		return nil, err
+	}
+	normal.Auto = s.Auto // not all of its options are fields
+	return normal, nil
+}
+
+// normalizer rewrites the tree of a job in place. Nodes keep their places in the file.
+type normalizer struct {
+	spec      *Spec
+	catalogue []nn.Entry
+	keep      func(path string) bool
+}
+
+// aliases gives one spelling to the texts that have several.
+func (z normalizer) aliases(root *node) {
+	if format := root.field("data").field("format"); scalarOf(format) == "csv" {
+		format.value = "table"
+	}
+	if network := root.field("scale").field("network"); network != nil {
+		network.value = bitrate.Rate(z.spec.Scale.BitsPerSecond).String()
+	}
+	if latency := root.field("scale").field("latency"); latency != nil {
+		latency.value = strconv.FormatFloat(float64(z.spec.Scale.Latency)/1e6, 'f', -1, 64) + "ms"
+	}
+}
+
+// value normalizes the value of a field. Its cases are those of nn.Check.
+func (z normalizer) value(path string, n *node, f nn.Field) {
+	switch f.Type {
+	case nn.TypeMapping:
+		z.parts(path, n, f.Fields, true)
+	case nn.TypeMappings:
+		for i, item := range n.items {
+			z.parts(fmt.Sprintf("%s[%d]", path, i), item, f.Fields, false)
+		}
+	case nn.TypeFormat:
+		format, _ := scalarOf(n.field("format")).(string)
+		z.mapping(path, n, entryField(z.catalogue, f.Type, format).Fields)
+	case nn.TypeLoss, nn.TypeOptimizer, nn.TypeSchedule, nn.TypeRecipe:
+		z.component(path, n, f.Type, false)
+	case nn.TypeLayers, nn.TypeMetrics, nn.TypeAugmentations:
+		n.open(seg{}, f)
+		for i, item := range n.items {
+			z.component(fmt.Sprintf("%s[%d]", path, i), item, f.Type, item.field(kindPretrained) == nil)
+		}
+	case nn.TypeTextsMap:
+		for _, e := range n.entries {
+			e.value.open(seg{}, nn.Field{Type: nn.TypeTexts})
+		}
+		normalizePlain(n, false)
+	default:
+		if z.spellingCounts(path, n) {
+			return
+		}
+		normalizePlain(n, slices.Contains([]string{nn.TypeNumber, nn.TypeNumbers, nn.TypeWeights}, f.Type))
+		if len(n.items) == 1 && slices.Contains([]string{nn.TypeIntegers, nn.TypeNumbers, nn.TypeTexts}, f.Type) {
+			*n = *n.items[0]
+		}
+	}
+}
+
+// spellingCounts reports whether resolving will read a meaning from the form of a field.
+func (z normalizer) spellingCounts(path string, n *node) bool {
+	switch path {
+	case "data.horizon": // 3 stands for [1, 2, 3]
+		return z.spec.Auto != nil && len(n.items) == 1
+	case "data.columns": // their order is that of a pair of texts, until data.inputs lists it
+		return !z.spec.Pinned()
+	}
+	return false
+}
+
+// component normalizes the use of a catalogue's entry, such as a layer. One without fields is its name alone.
+func (z normalizer) component(path string, n *node, fieldType string, short bool) {
+	if len(n.entries) != 1 {
+		return
+	}
+
+	kind, body := n.entries[0].key, n.entries[0].value
+	z.parts(path+"."+kind, body, entryField(z.catalogue, fieldType, kind).Fields, short)
+	if body.isNull() || body.kind == mappingKind && len(body.entries) == 0 {
+		*n = node{at: n.at, value: kind}
+	}
+}
+
+// parts normalizes a mapping that may be given as its short field alone. With short, it gets that form if it can.
+func (z normalizer) parts(path string, n *node, fields []nn.Field, short bool) {
+	name := shortField(nn.Field{Type: nn.TypeMapping, Fields: fields}).Name
+	if n.kind != mappingKind && !n.isNull() && name != "" {
+		n.wrap(name)
+	}
+
+	z.mapping(path, n, fields)
+	if only := n.field(name); short && len(n.entries) == 1 && only != nil && only.kind != mappingKind {
+		*n = *only
+	}
+}
+
+// mapping normalizes the fields of a mapping, removes those that state their default, and sorts the others.
+func (z normalizer) mapping(path string, n *node, fields []nn.Field) {
+	var kept []entry
+	for _, e := range n.entries {
+		at, f := strings.TrimPrefix(path+"."+e.key, "."), fieldNamed(fields, e.key)
+		z.value(at, e.value, f)
+		if z.keep != nil && z.keep(at) || !z.isDefault(at, e.value, f) {
+			kept = append(kept, e)
+		}
+	}
+
+	order := keyOrder(path)
+	rank := func(key string) int {
+		if i := slices.Index(order, key); i >= 0 {
+			return i
+		}
+		return slices.Index(order, "*")
+	}
+	slices.SortFunc(kept, func(a, b entry) int { return cmp.Or(rank(a.key)-rank(b.key), strings.Compare(a.key, b.key)) })
+	n.entries = kept
+}
+
+// keyOrder returns the order of the keys of a mapping; * stands for all others, in alphabetical order. The last ones
+// may be appended to a job that is normal already.
+func keyOrder(path string) []string {
+	switch path {
+	case "":
+		return strings.Fields("version name seed data augment start model recipe loss outputs metrics optimizer groups schedule " +
+			"epochs steps early_stop global_batch lanes * edition")
+	case "data":
+		return strings.Fields("format name train validation test target * rules")
+	case "start":
+		return strings.Fields("weights * sha256")
+	}
+	return strings.Fields("model name from * layers sha256 config")
+}
+
+// isDefault reports whether a normalized value says what the absence of its field does.
+func (z normalizer) isDefault(path string, n *node, f nn.Field) bool {
+	value := z.defaultOf(path, f)
+	if value == nil {
+		return false
+	}
+
+	usual := treeOf(value)
+	z.value(path, usual, f)
+	return Setting{Value: n}.Override() == Setting{Value: usual}.Override()
+}
+
+// defaultOf returns the value of an absent field, also of those for which the schema names none, or nil.
+func (z normalizer) defaultOf(path string, f nn.Field) any {
+	switch path {
+	case "schedule":
+		return "constant"
+	case "recipe":
+		return "supervised"
+	case "draws":
+		return 1
+	case "score_answers":
+		return 0
+	case "augment", "groups":
+		return []any{}
+	case "data.image", "data.columns", "data.template_arguments":
+		return map[string]any{}
+	case "data.normalise_target": // see decoder.data
+		if needsUnscaled(z.spec.Net.Loss) {
+			return "none"
+		}
+		if slices.ContainsFunc(z.spec.Net.Outputs, func(o nn.Output) bool { return needsUnscaled(o.Loss) }) {
+			return nil
+		}
+	}
+
+	if strings.HasSuffix(path, ".pretrained.lora_dropout") || strings.HasSuffix(path, ".dense.lora_dropout") {
+		return 0
+	}
+	return f.Default
+}
+
+// normalizePlain sorts all keys of a tree. It makes its numbers floats, or else integers if they are whole.
+func normalizePlain(n *node, floats bool) {
+	switch v := n.value.(type) {
+	case int64:
+		if floats {
+			n.value = float64(v)
+		}
+	case uint64:
+		if floats {
+			n.value = float64(v)
+		}
+	case float64:
+		if !floats && v == math.Trunc(v) && math.Abs(v) <= 1<<53 {
+			n.value = int64(v)
+		}
+	}
+
+	slices.SortFunc(n.entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+	for _, e := range n.entries {
+		normalizePlain(e.value, floats)
+	}
+	for _, item := range n.items {
+		normalizePlain(item, floats)
+	}
+}

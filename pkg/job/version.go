@@ -1,0 +1,49 @@
+package job
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+)
+
+// recordOf returns the record of a job file, with the version that a comment states. The field version replaces that.
+func recordOf(text []byte, root *node) defaults.Record {
+	record := defaults.Record{Mark: defaults.MarkOf(text)}
+	if record.Version != 0 || root.field("version") != nil {
+		return record
+	}
+
+	if line, meant := defaults.MisspelledMark(text); line > 0 {
+		record.Notes = []string{fmt.Sprintf("line %d is an ordinary comment, and does not choose the defaults; for that, use %s",
+			line, remedy.Set("version", meant.Release()))}
+	}
+	return record
+}
+
+// readVersion puts the field version into the record, and reports whether the job can be read at all. A job of a
+// later release may have fields that this program does not know, and errors about those would hide the cause.
+func (s *source) readVersion(ps *problems) bool {
+	field := s.root.field("version")
+	if field == nil {
+		return true
+	}
+
+	release, known := fmt.Sprint(field.value), defaults.Releases()
+	switch i := slices.Index(known, release); {
+	case i >= 0:
+		field.value = release // also if it lacks quotes
+		if v := defaults.Release06 + defaults.Version(i); v != s.record.Version {
+			s.record.Mark = defaults.Mark{Version: v}
+		}
+		return true
+	case buildinfo.CompareReleases(release, defaults.Newest.Release()) > 0:
+		ps.add(field.at, "version: the job needs lockstep %.20s, and this is %s; install a newer release", release, buildinfo.Number)
+	default:
+		ps.add(field.at, `version: expected a release of lockstep in quotes, one of "%s", got %s`, strings.Join(known, `", "`), field.describe())
+	}
+	return false
+}

@@ -1,0 +1,79 @@
+package job
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
+)
+
+const automatic = "name: a\ndata: {train: t.csv, target: t}\n"
+
+func TestEveryReleaseIsAVersion(t *testing.T) {
+	if got := defaults.Newest.Release(); got != buildinfo.Number {
+		t.Errorf("the newest version is %s; add %s to package defaults", got, buildinfo.Number)
+	}
+}
+
+func TestVersion(t *testing.T) {
+	for lines, want := range map[string]defaults.Mark{
+		``:               {},
+		`version: "0.9"`: {Version: defaults.Release09},
+		`version: 0.7`:   {Version: defaults.Release07},
+		"version: 0.9\n# lockstep: resolved with defaults 3": {Version: defaults.Release09},
+		"version: 0.8\n# lockstep: resolved with defaults 3": {Version: defaults.Release08, Resolved: true},
+	} {
+		spec, err := Decode("job.yaml", []byte(automatic+lines), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := defaults.Of(spec).Mark; got != want {
+			t.Errorf("%q has %+v, want %+v", lines, got, want)
+		}
+	}
+}
+
+func TestAWrongVersionIsTheOnlyProblem(t *testing.T) {
+	for value, want := range map[string]string{`"0.99"`: "install a newer release", "0.10": "in quotes", "3": `"0.9"`, "[]": "a list", "": "nothing"} {
+		_, err := Decode("job.yaml", []byte("novelty: true\nversion: "+value), nil)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "novelty") {
+			t.Errorf("version %s: got %v, want %q", value, err, want)
+		}
+	}
+}
+
+func TestMisspelledMarksAreNamed(t *testing.T) {
+	for line, named := range map[string]bool{
+		"#lockstep: defaults 2": true, "  # lockstep: defaults 2": true, "# Lockstep defaults: 2": true, "seed: 1 # lockstep: default 2": true,
+		"# lockstep: defaults 2": false, "# lockstep train job.yaml --workers 2": false,
+	} {
+		spec, err := Decode("job.yaml", []byte(automatic+line), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notes := fmt.Sprint(defaults.Of(spec).Notes); (strings.Contains(notes, "line 3") && strings.Contains(notes, "0.7")) != named {
+			t.Errorf("%q has the notes %s", line, notes)
+		}
+	}
+}
+
+func TestFilesMeanTheSameInBothVersionsOfYAML(t *testing.T) {
+	const (
+		stored = "data: {target: y, positive: yes, columns: {NO: text, 7: text, 2020-01-02: date, e5: text, \"a: 1e5\": text}, header: true}\n" +
+			"optimizer: {adam: {lr: 5e-05, epsilon: 1.5e-08}}\nedition: 10\n"
+		portable = `data: {target: "y", positive: "yes", columns: {"NO": text, "7": text, "2020-01-02": date, e5: text, "a: 1e5": text}, header: true}` +
+			"\noptimizer: {adam: {lr: 5.0e-05, epsilon: 1.5e-08}}\n"
+	)
+	for mark, want := range map[string]string{
+		"# lockstep: resolved with defaults 4\n": "version: \"0.9\"\n" + portable,
+		"# lockstep: defaults 3\n":               "version: \"0.8\"\n" + portable + "edition: 10\n",
+		"# lockstep: resolved with defaults 3\n": portable + "edition: 10\n# lockstep: resolved with defaults 3\n",
+	} {
+		if got := string(jobtext.File([]byte(stored + mark))); got != want {
+			t.Errorf("got\n%swant\n%s", got, want)
+		}
+	}
+}
