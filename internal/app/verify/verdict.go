@@ -48,7 +48,7 @@ func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 		}
 	}
 
-	tensors := (&model.File{Weights: file.Weights}).Differences(&model.File{Weights: again.Weights})
+	tensors := tensorDifferences(file, again)
 	if v.Compared == Tensors {
 		v.Differences = append(v.Differences, tensors...)
 	}
@@ -72,6 +72,17 @@ func (v *Verdict) decide(selfTest error) {
 // maxDifferences is the number of differences that an error lists.
 const maxDifferences = 12
 
+// listed returns the first differences, each in an indented line after a line break.
+func listed(differences []string) (text string) {
+	for i, d := range differences {
+		if i == maxDifferences {
+			return text + fmt.Sprintf("\n  and %d more", len(differences)-i)
+		}
+		text += "\n  " + d
+	}
+	return text
+}
+
 // Err returns an error that lists the differences, or nil if there are none. path names the model.
 func (v *Verdict) Err(path string) error {
 	if len(v.Differences) == 0 {
@@ -82,13 +93,7 @@ func (v *Verdict) Err(path string) error {
 	if v.Trained {
 		text = "it differs from the model that its job and data give"
 	}
-	for i, d := range v.Differences {
-		if i == maxDifferences {
-			text += fmt.Sprintf("\n  and %d more", len(v.Differences)-i)
-			break
-		}
-		text += "\n  " + d
-	}
+	text += listed(v.Differences)
 	if !v.Trained {
 		text += "\nif other files than those above hold the data, name them: --set data.train=PATH"
 	}

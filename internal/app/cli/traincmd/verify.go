@@ -22,8 +22,8 @@ func NewVerify(r job.Reader) *cobra.Command {
 	v := verify.Verification{On: runner.Target{Reader: r, Send: "auto", Local: localcluster.Config{Coordinators: 1}}}
 	var asJSON, show bool
 	cmd := &cobra.Command{
-		Use:   "verify MODEL --data-root DIR",
-		Short: "Train a model again, and confirm its hash or name what differs",
+		Use:   "verify MODEL [OTHER]",
+		Short: "Train a model again and confirm its hash, or compare two models",
 		Long: `Check where a model came from. A model file records its resolved job, the hashes
 of its data and base model, and its edition. verify finds the data below
 --data-root by their content, trains the job again, and compares the two files.
@@ -35,10 +35,19 @@ differ, and exits with 1. If a known difference between releases can explain
 them, the result is undecided: it names that difference, and exits with 3.
 It exits with 2 if it lacks an input, such as the batches that a loader has fed.
 With --json, one object is printed: verified, undecided, trained, compared,
-weights_sha256, edition, files, differences, reasons.`,
-		Example: "  lockstep verify model.safetensors --data-root data\n  lockstep verify model.safetensors --set data.train='parts/*.csv'\n  lockstep verify model.safetensors --show",
-		Args:    cobra.ExactArgs(1),
+weights_sha256, edition, files, differences, reasons.
+
+With two model files, it trains nothing. It says whether their tensors are
+equal, and how their jobs and data differ. It exits with 0 if the tensors are
+equal, and otherwise with 1. With --json, one object is printed: identical,
+equal_tensors, tensors, settings, only_spelling, notes.`,
+		Example: "  lockstep verify model.safetensors --data-root data\n  lockstep verify model.safetensors --set data.train='parts/*.csv'\n  lockstep verify model.safetensors --show\n  lockstep verify mine.safetensors yours.safetensors",
+		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 {
+				return compareModels(cmd, r, args[0], args[1], asJSON)
+			}
+
 			file, p, err := verify.Read(args[0])
 			if err != nil {
 				return err

@@ -1,0 +1,108 @@
+package verify
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Comparison says how two model files differ.
+type Comparison struct {
+	Identical    bool `json:"identical"`
+	EqualTensors bool `json:"equal_tensors"`
+	// Tensors describes the tensors in which the second file differs from the first.
+	Tensors []string `json:"tensors,omitempty"`
+	// Settings has the fields in which their jobs differ. A value is empty if it is the default.
+	Settings []runs.Difference `json:"settings,omitempty"`
+	// OnlySpelling means that the jobs have equal settings, but not the same text.
+	OnlySpelling bool `json:"only_spelling"`
+	// Notes name the other differences, and what could not be compared.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// Compare compares two model files, without training.
+func Compare(r job.Reader, pathA, pathB string) (*Comparison, error) {
+	var files [2]*model.File
+	for i, path := range []string{pathA, pathB} {
+		file, err := model.ReadFileFor(path, "") // a model in int8 may be larger than memory
+		if err != nil {
+			return nil, usererr.Usage(err)
+		}
+		defer file.Close() // read only: nothing can be lost
+		files[i] = file
+	}
+
+	a, b := files[0], files[1]
+	if a.SHA256 == b.SHA256 {
+		return &Comparison{Identical: true, EqualTensors: true}, nil
+	}
+	c := &Comparison{Tensors: tensorDifferences(b, a)}
+	c.EqualTensors = len(c.Tensors) == 0
+
+	if data, err := a.Data(); err == nil && !b.CodedAs(data) {
+		c.Notes = append(c.Notes, "they encode records differently, or name other classes")
+	}
+	if err := c.compareTraining(r, files); err != nil {
+		c.Notes = append(c.Notes, fmt.Sprint("the jobs are not compared: ", err))
+	}
+	return c, nil
+}
+
+func tensorDifferences(got, want *model.File) []string {
+	return (&model.File{Weights: got.Weights}).Differences(&model.File{Weights: want.Weights})
+}
+
+// compareTraining compares the jobs and the data that two files record.
+func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err error) {
+	var recorded [2]*model.Provenance
+	var normal [2][]byte
+	for i, file := range files {
+		if recorded[i], err = file.Provenance(); err != nil {
+			return err
+		}
+		spec, err := r.Decode(file.Path, []byte(recorded[i].Job), nil)
+		if err != nil {
+			return err
+		}
+		normal[i] = jobtext.Portable(resolve.Comparable(file.KeepRules(spec)).Canonical())
+	}
+
+	a, b := recorded[0], recorded[1]
+	if c.Settings, err = runs.Compare(normal[:]); err != nil {
+		return err
+	}
+	c.OnlySpelling = slices.Equal(normal[0], normal[1]) && a.Job != b.Job
+
+	for _, split := range []shard.Split{shard.Train, shard.Validation, shard.Test} {
+		if x, y := a.Data[split], b.Data[split]; x.SHA256 != y.SHA256 {
+			c.Notes = append(c.Notes, fmt.Sprintf("the records of data.%s differ; there are %d and %d", split, x.Records, y.Records))
+		}
+	}
+	if a.BatchesSHA256 != b.BatchesSHA256 {
+		c.Notes = append(c.Notes, "their loaders fed different batches")
+	}
+	if a.Edition != b.Edition {
+		c.Notes = append(c.Notes, fmt.Sprintf("they have the numerics of editions %d and %d", a.Edition, b.Edition))
+	}
+	for i, p := range recorded {
+		if p.UnfinishedAt > 0 {
+			c.Notes = append(c.Notes, fmt.Sprintf("%s is unfinished: it was taken after step %d", files[i].Path, p.UnfinishedAt))
+		}
+	}
+	return nil
+}
+
+// Err returns an error that lists the tensors that differ, or nil if there are none.
+func (c *Comparison) Err() error {
+	if c.EqualTensors {
+		return nil
+	}
+	return fmt.Errorf("the tensors of the second file differ from those of the first%s", listed(c.Tensors))
+}
