@@ -58,7 +58,7 @@ func allJobs(t *testing.T) map[string]string {
 		text, err := os.ReadFile(file)
 		noError(t, err)
 		name := filepath.Base(filepath.Dir(file))
-		jobs["examples/"+name] = string(decode(t, local.Replace(string(text)), overrides[name]...).Canonical())
+		jobs["examples/"+name] = string(decode(t, local.Replace(string(text)), append(overrides[name], "version=null")...).Canonical())
 	}
 	return jobs
 }

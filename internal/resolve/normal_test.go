@@ -239,3 +239,14 @@ func TestCompleteJobsKeepTheirText(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstEditionKeepsItsRules(t *testing.T) {
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.jsonl", strings.Repeat(`{"a": 1, "b": 2, "y": 1.5}`+"\n"+`{"a": 2, "y": 2.5}`+"\n", 30))
+	for set, want := range map[string]int{"seed=0": 6, "edition=9": 5} {
+		file := resolve.File(resolved(t, root, "data: {train: t.jsonl, target: y}", set).Spec)
+		if got := resolved(t, root, string(file)).Spec.Data.Rules(); got != want {
+			t.Errorf("with %s, the resolved job has rules %d:\n%s", set, got, file)
+		}
+	}
+}

@@ -28,6 +28,8 @@ func TestResolvedJobsSurviveOtherTools(t *testing.T) {
 
 	root, jobs := newRoot(t), allJobs(t)
 	hubtest.Write(t, root, "odd.csv", "NO,2020,2020-01-02,1_0.5,null,Größe 😀,it's: #1,on\n"+strings.Repeat("1,2,3,4,5,6,7,yes\n2,1,4,3,7,5,1,no\n3,1,2,2,1,1,2,no\n", 20))
+	hubtest.Write(t, root, "survey.csv", "08,1e3,\"wind\n(m/s)\","+strings.Repeat("How often do you ", 9)+"walk?,y\n"+strings.Repeat("1,2,3,4,5.5\n2,1,4,3,7.5\n3,1,2,2,1.5\n", 20))
+	jobs["long names"] = "data: {train: survey.csv, header: true, target: y}\n"
 	jobs["odd names"] = "data: {train: odd.csv, header: true, target: on, positive: yes}\noptimizer: {adamw: 5e-5}\n"
 
 	for name, text := range jobs {

@@ -67,13 +67,14 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 		return r.spec, nil
 	}
 
-	if d.Has("edition") && d.Edition == edition.First {
-		wanted = min(wanted, int(rules.Default))
-	}
 	if wanted > int(rules.Default) { // workers of release 0.7 refuse such a job
 		wanted = min(wanted, dataset.NeededRules(ctx, d.Data, r.root))
 	}
-	if implied != wanted {
+	limited := d.Has("edition") && d.Edition == edition.First && wanted > int(rules.Default)
+	if limited {
+		wanted = int(rules.Default)
+	}
+	if implied != wanted || limited && d.Defaults().NormalForm { // that form may leave out the edition
 		d.Set("data.rules", wanted)
 	}
 	return d.Apply()

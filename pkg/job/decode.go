@@ -52,6 +52,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	r.override(root, overrides, ps)
 	defaultFormat(root)
 	autoFormat(root)
+	r.restoreTexts(root)
 	checkStoredSize(root, len(text), ps)
 	return source{file: file, text: text, root: root, reader: r, record: recordOf(text, root)}.decode(ps)
 }

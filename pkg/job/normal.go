@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,10 +88,25 @@ func (z normalizer) value(path string, n *node, f nn.Field) {
 			return
 		}
 		normalizePlain(n, slices.Contains([]string{nn.TypeNumber, nn.TypeNumbers, nn.TypeWeights}, f.Type))
+		if repeatsOneNumber(path, n) {
+			n.items = n.items[:1]
+		}
 		if len(n.items) == 1 && slices.Contains([]string{nn.TypeIntegers, nn.TypeNumbers, nn.TypeTexts}, f.Type) {
 			*n = *n.items[0]
 		}
 	}
+}
+
+// These match the fields in which one number stands for both axes of an image, and for its three channels.
+var (
+	perAxis    = regexp.MustCompile(`(\.(conv2d|conv_transpose2d|max_pool|avg_pool|upsample)\.(kernel|stride|padding|output_padding|dilation|size|factor)|^data\.(image\.)?size)$`)
+	perChannel = regexp.MustCompile(`^data\.(image\.)?(mean|std)$`)
+)
+
+// repeatsOneNumber reports whether a list says what its first number does alone.
+func repeatsOneNumber(path string, n *node) bool {
+	complete := len(n.items) == 2 && perAxis.MatchString(path) || len(n.items) == 3 && perChannel.MatchString(path)
+	return complete && !slices.ContainsFunc(n.items, func(item *node) bool { return item.value != n.items[0].value })
 }
 
 // spellingCounts reports whether resolving will read a meaning from the form of a field.
@@ -124,6 +141,12 @@ func (z normalizer) parts(path string, n *node, fields []nn.Field, short bool) {
 	}
 
 	z.mapping(path, n, fields)
+	if strings.HasSuffix(path, ".max_pool") || strings.HasSuffix(path, ".avg_pool") { // the stride is the size by default
+		size := cmp.Or(n.field("size"), treeOf(fieldNamed(fields, "size").Default))
+		if stride := n.field("stride"); stride != nil && (z.keep == nil || !z.keep(path+".stride")) && sameValue(stride, size) {
+			n.remove("stride")
+		}
+	}
 	if only := n.field(name); short && len(n.entries) == 1 && only != nil && only.kind != mappingKind {
 		*n = *only
 	}
@@ -175,8 +198,10 @@ func (z normalizer) isDefault(path string, n *node, f nn.Field) bool {
 
 	usual := treeOf(value)
 	z.value(path, usual, f)
-	return Setting{Value: n}.Override() == Setting{Value: usual}.Override()
+	return sameValue(n, usual)
 }
+
+func sameValue(a, b *node) bool { return reflect.DeepEqual(plain(a), plain(b)) }
 
 // defaultOf returns the value of an absent field, also of those for which the schema names none, or nil.
 func (z normalizer) defaultOf(path string, f nn.Field) any {
@@ -189,6 +214,8 @@ func (z normalizer) defaultOf(path string, f nn.Field) any {
 		return 1
 	case "score_answers":
 		return 0
+	case "data.smoothing", "data.table", "data.repeats":
+		return false
 	case "augment", "groups":
 		return []any{}
 	case "data.image", "data.columns", "data.template_arguments":
@@ -202,8 +229,13 @@ func (z normalizer) defaultOf(path string, f nn.Field) any {
 		}
 	}
 
-	if strings.HasSuffix(path, ".pretrained.lora_dropout") || strings.HasSuffix(path, ".dense.lora_dropout") {
-		return 0
+	for end, value := range map[string]any{
+		".dense.lora_dropout": 0, ".pretrained.lora_dropout": 0, ".pretrained.target_modules": "all-linear",
+		".pretrained.normalize": false, "loss.quantile.mean": false,
+	} {
+		if strings.HasSuffix(path, end) {
+			return value
+		}
 	}
 	return f.Default
 }
@@ -222,6 +254,8 @@ func normalizePlain(n *node, floats bool) {
 	case float64:
 		if !floats && v == math.Trunc(v) && math.Abs(v) <= 1<<53 {
 			n.value = int64(v)
+		} else if v == 0 { // some tools drop the sign of -0.0
+			n.value = 0.0
 		}
 	}
 

@@ -230,9 +230,9 @@ func (p *yamlParser) convert(n ast.Node) *node {
 		if tk := n.GetToken(); tk.Type == token.SingleQuoteType || tk.Type == token.DoubleQuoteType {
 			return &node{at: at, value: n.Value}
 		}
-		return &node{at: at, value: resolve(n.Value)}
+		return plainScalar(at, n.Value)
 	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		return &node{at: at, value: resolve(n.GetToken().Value)}
+		return plainScalar(at, n.GetToken().Value)
 	}
 	return p.refuse(at, "job files cannot use anchors, aliases or tags; write the value out")
 }
@@ -241,8 +241,9 @@ func (p *yamlParser) mapping(at place, values []*ast.MappingValueNode) *node {
 	m := &node{kind: mappingKind, at: at}
 	seen := map[string]place{}
 	for _, v := range values {
-		key, keyAt := v.Key.GetToken().Value, p.at(first(v.Key))
-		if !wordKey(v.Key) {
+		word := scalarKey(v.Key)
+		key, keyAt := word.GetToken().Value, p.at(first(v.Key))
+		if !wordKey(word) {
 			p.refuse(keyAt, "%.70q cannot be a key; the keys of a job file are plain words", key)
 			continue
 		}
@@ -258,9 +259,21 @@ func (p *yamlParser) mapping(at place, values []*ast.MappingValueNode) *node {
 	return m
 }
 
+// scalarKey returns a key without the question mark with which other programs write a long one, or one of several lines.
+func scalarKey(key ast.MapKeyNode) ast.Node {
+	explicit, ok := key.(*ast.MappingKeyNode)
+	if !ok || explicit.Value == nil {
+		return key
+	}
+	if block, ok := explicit.Value.(*ast.LiteralNode); ok {
+		return block.Value
+	}
+	return explicit.Value
+}
+
 // wordKey reports whether a key is a plain word or number, and not an anchor, a tag, a
 // merge key or a mapping.
-func wordKey(key ast.MapKeyNode) bool {
+func wordKey(key ast.Node) bool {
 	switch key.(type) {
 	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.NullNode:
 		return true

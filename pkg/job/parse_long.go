@@ -148,7 +148,7 @@ func (r *flowReader) value(depth int) *node {
 		r.longest = max(r.longest, before-len(r.rest))
 	default:
 		word := r.word()
-		n.value, ok = resolve(word), word != ""
+		n, ok = plainScalar(n.at, word), word != ""
 	}
 	if !ok {
 		return nil

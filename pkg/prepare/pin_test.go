@@ -58,7 +58,7 @@ func TestDefaultsYieldToTheJob(t *testing.T) {
 		{[]string{"model.mode=lora"}, []string{"rank: 16", "alpha: 32.0", "lr: 0.0003"}},
 		{[]string{"model.rank=4"}, []string{"mode: lora", "alpha: 8.0"}},
 		{[]string{"model=[{pretrained: {model: bert, name: a, rank: 4}}, {pretrained: {model: bert, name: b, tie: a}}, {concat: {from: [a, b]}}, dense]"},
-			[]string{"alpha: 8.0, mode: lora, normalize: false, output: embedding, pooling: mean, rank: 4, tie: a"}},
+			[]string{"alpha: 8.0, mode: lora, output: embedding, pooling: mean, rank: 4, tie: a"}},
 		{[]string{"model.mode=frozen"}, []string{"pooling: mean", "lr: 0.01", "epochs: 100", "shuffle: lane"}},
 		{[]string{"data.target=score", "data.columns={text: text}"}, []string{"loss: mse", "- rmse"}},
 		{[]string{"optimizer={adam: 0.0025}", "steps=50", "global_batch=2"}, []string{"{adam: {clip_norm: 1.0, lr: 0.0025}}", "lr_factor: 2.0", "warmup: 5", "lanes: 2"}},
