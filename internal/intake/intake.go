@@ -91,7 +91,7 @@ func New(kinds nn.Kinds, children child.Config, stall time.Duration, log *zap.Lo
 func Tasks(kinds nn.Kinds) []child.Handler {
 	reader := job.Reader{Kinds: kinds}
 	return []child.Handler{readStep().task(reader), checkStep().task(reader), searchStep().task(reader), baselineStep().task(reader),
-		unsearchedStep().task(reader), locateTask(reader)}
+		sameSettingsStep().task(reader), unsearchedStep().task(reader), locateTask(reader)}
 }
 
 // step is a function that runs in a child.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -95,13 +97,17 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 		return nil, nil
 	}
 
+	spellings := append([]*cluster.Submit{op}, s.earlierSpellings(ctx, op)...)
 	for {
 		l, err := s.leader()
 		if err != nil {
 			return nil, err
 		}
 
-		twins := s.c.fsm.clone().Twins(op)
+		var twins []*cluster.Job
+		for _, spelling := range spellings {
+			twins = append(twins, s.c.fsm.clone().Twins(spelling)...)
+		}
 		if slices.ContainsFunc(twins, func(j *cluster.Job) bool { return op.RequestID != "" && j.RequestID == op.RequestID }) {
 			return nil, nil // a retry
 		}
@@ -122,6 +128,32 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 			return nil, s.c.toStatus(err)
 		}
 	}
+}
+
+// earlierSpellings returns op with the texts that its caller's unfinished and cancelled jobs of earlier versions have
+// for the same settings, so that a call outlasts an upgrade. A job that cannot be compared counts as another.
+func (s *jobs) earlierSpellings(ctx context.Context, op *cluster.Submit) (all []*cluster.Submit) {
+	now, err := s.c.files.Text(ctx, op.Spec, op.Texts.Spec)
+	if err != nil {
+		return nil
+	}
+
+	for _, j := range slices.Backward(s.c.fsm.clone().OfCaller(op.Owner, op.AttachKey)) {
+		if j.Name != op.Name || j.Data != op.Data || j.Phase.Ended() && j.Phase != cluster.Cancelled {
+			continue
+		}
+		then, err := s.c.files.Text(ctx, j.Spec, j.Texts.Spec)
+		if err != nil || defaults.MarkOf(then).Version >= defaults.MarkOf(now).Version {
+			continue
+		}
+
+		if same, _ := s.c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: now}, Resolved: then}); same {
+			earlier := *op
+			earlier.Spec, earlier.Texts.Spec = j.Spec, j.Texts.Spec
+			all = append(all, &earlier)
+		}
+	}
+	return all
 }
 
 // resumption returns the operation that resumes j. It gives up no checkpoint while workers may still be connecting.

@@ -19,6 +19,7 @@ import (
 func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 	dir := t.TempDir()
 	conf := Config{DataDir: filepath.Join(dir, "c1"), PageToken: filepath.Join(dir, "token"), Security: secure.Config{CA: "ca", Cert: "cert", Key: filepath.Join(dir, "key")}}
+	conf.selfTest = intake.SelfTest
 	conf.Authority, conf.Private = dir, []string{filepath.Join(dir, "for-workers")}
 	key := filepath.Join(dir, "ca-key.pem")
 	if err := errors.Join(os.WriteFile(key, nil, 0o600), os.Link(key, filepath.Join(dir, "signing"))); err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // TestSpellingAndHashes swaps two flags of a new job, and of a complete one without and with the field version.
@@ -51,5 +52,23 @@ func TestSpellingAndHashes(t *testing.T) {
 	expect(train+"kept.yaml --set shuffle=global --out b.safetensors --runs none", 0, "")
 	expect(compare+" --json", 0, `"identical":true`)
 	expect(train+"kept.yaml --set seed=0 --out b.safetensors --runs none", 0, "")
-	expect(compare, 1, "seed: 3 and (default)")
+	expect(compare, 1, "seed: 3 and (not set)")
+}
+
+func TestCallAttachesToItsJobOfAnEarlierVersion(t *testing.T) {
+	tier.From(t, tier.CI)
+	t.Parallel()
+	c, dir := newCluster(t, 1, 0), t.TempDir()
+	noError(t, os.WriteFile(filepath.Join(dir, "train.csv"), labelled(0, 200, -1), 0o644))
+	submit := func(overrides ...string) string {
+		answer, err := c.client.Submit(c.context(), &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {train: train.csv, target: label}\n"),
+			Overrides: overrides, DataRoot: dir, AttachKey: "key"})
+		noError(t, err)
+		return answer.GetJobId()
+	}
+
+	first := submit("version=0.8")
+	if changed, repeated := submit("seed=1"), submit(); changed == first || repeated != first {
+		t.Errorf("after %s, another call got %s, and the same call %s", first, changed, repeated)
+	}
 }

@@ -1,0 +1,28 @@
+package intake
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// SameSettings reports whether r.Job and r.Resolved, which are both resolved, differ at most in their spelling.
+func (in *Intake) SameSettings(ctx context.Context, r Request) (bool, error) {
+	return sameSettingsStep().call(ctx, in, in.quick, r)
+}
+
+func sameSettingsStep() step[bool] {
+	return step[bool]{"same-settings", func(_ context.Context, reader job.Reader, r Request) (bool, error) {
+		var normal [2][]byte
+		for i, text := range [][]byte{r.Job.JobYaml, r.Resolved} {
+			spec, err := reader.Decode(r.fileName(), text, nil)
+			if err != nil {
+				return false, err
+			}
+			normal[i] = resolve.Comparable(spec).Canonical()
+		}
+		return bytes.Equal(normal[0], normal[1]), nil
+	}}
+}
