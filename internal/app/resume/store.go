@@ -78,7 +78,7 @@ func (j Job) changes(old Job) string {
 	if len(changed) > 3 {
 		changed = append(changed[:3], "and more")
 	}
-	return "something has changed (" + cmp.Or(strings.Join(changed, ", "), "the job") + ")"
+	return "something has changed (" + cmp.Or(strings.Join(changed, ", "), "the spelling or version of the job") + ")"
 }
 
 // Store is a directory of trainings. It leaves other content of the directory alone.

@@ -141,11 +141,14 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	if t == nil && err == nil {
 		t, err = s.find(ctx, n.Job, func(t *Training) bool { return n.repeats(ctx, t) })
 	}
+	if t != nil && n.changesVersion(t) {
+		return s.continueInVersion(ctx, n, t)
+	}
 	if t != nil && t.ofOtherRelease() {
 		return s.continueInherited(ctx, n, t)
 	}
 
-	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1 || t.hasOtherVersion(n.Spec)) { // its checkpoint may be of another job, or of other workers
+	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) { // its checkpoint may be of another job, or of other workers
 		_ = n.takeOver(ctx, t, func() error { return nil }) // otherwise the workers decide
 	}
 	if t != nil || err != nil {
@@ -202,11 +205,6 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
 		return
 	}
-}
-
-// hasOtherVersion reports whether a training was resolved with another version than a job has, which Job.Spec does not tell.
-func (t *Training) hasOtherVersion(spec *job.Spec) bool {
-	return slices.ContainsFunc(t.Resolved, func(text string) bool { return defaults.MarkOf([]byte(text)).Version != defaults.Of(spec).Version })
 }
 
 // jobText returns a job file that gets the defaults of the training again.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/provenance"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
@@ -160,7 +161,7 @@ func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training)
 	}
 
 	note := "another release began the interrupted training, which keeps the settings that it had then"
-	if t.Job.Spec != n.Job.Spec {
+	if old, err := n.decode(t, t.Job.Spec); err != nil || len(changedFields(old, n.Spec)) > 0 {
 		note += "; for a new one, " + n.Job.changes(t.Job)
 	}
 	s.Say(note)
@@ -168,6 +169,33 @@ func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training)
 
 	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
 	t.Job.Files = n.Job.Files
+	return t, nil
+}
+
+// changesVersion reports whether the user has given another version to the job of a training, which Job.Spec does not tell.
+func (n *Successor) changesVersion(t *Training) bool {
+	if len(t.Resolved) == 0 {
+		return false
+	}
+
+	then := defaults.MarkOf([]byte(t.Resolved[len(t.Resolved)-1])).Version
+	chosen := n.Written != nil && n.Written.Has("version") || !t.ofOtherRelease() && then != 0
+	return chosen && then != defaults.Of(resolve.Versioned(n.Spec)).Version
+}
+
+// continueInVersion returns a training with the version of n, or releases it if that would change its finished steps.
+func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training) (_ *Training, err error) {
+	if t.ofOtherRelease() {
+		err = n.inheritChanged(ctx, t)
+	} else {
+		err = n.takeOver(ctx, t, func() error { return nil })
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: it began with another version: %w\n  undo the change of version, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
+	}
+
+	s.Say("the version has changed, which leaves the finished steps as they are")
+	s.noteDifferences(t)
 	return t, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -159,5 +160,28 @@ func TestAModuleOfRelease06MayGainASeed(t *testing.T) {
 		if got := n.repeats(t.Context(), old); got != want {
 			t.Errorf("with %s: got %t", change, got)
 		}
+	}
+}
+
+func TestAnAddedVersionAppliesToATrainingOfAnEarlierRelease(t *testing.T) {
+	s, _ := newStore(t)
+	k, root := ofEdition8(t, s, "")
+	k.BegunBy, k.Job.Edition = "0.7", 9
+	must(t, k.Save())
+	continueIn := func(version string) (*Training, error) {
+		n := successor(t, root, "")
+		n.Written = successor(t, root, "version="+version).Spec
+		n.Spec = resolve.Versioned(n.Written)
+		return s.Continue(t.Context(), n)
+	}
+
+	if _, err := continueIn("0.6"); err == nil || !strings.Contains(err.Error(), "--fresh") || !k.has(checkpointFile) {
+		t.Fatalf("with other rules for its data: %v", err)
+	}
+	got, err := continueIn("0.9")
+	must(t, err)
+	defer got.Close()
+	if text := string(resolve.File(got.Inherited.Spec)); !strings.HasPrefix(text, `version: "0.9"`) || got.at.Step != 2 {
+		t.Errorf("it goes on from step %d with\n%s", got.at.Step, text)
 	}
 }
