@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -45,7 +46,11 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	}
 
 	printChoices(c.on.Log, spec, j)
-	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
+	resolved := j.Spec
+	if resolved.Has("edition") && resolved.Edition == edition.First { // the leader drops that field, and keeps the mark
+		resolved = resolve.WithVersion(resolved, defaults.Release08)
+	}
+	request.JobYaml, request.Overrides = resolve.Text(resolved), nil
 	return nil
 }
 

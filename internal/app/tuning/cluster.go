@@ -248,13 +248,23 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 		best := report.Best()
 		if winner, err := c.Job(ctx, best.Job); err == nil { // otherwise it was deleted, and its defaults are unknown
 			versions := resolve.SearchVersions(defaults.MarkOf(winner.GetSpecYaml()).Version, false)
-			t.job = *t.job.WithDefaults(versions[0])
+			t.adoptVersion(versions[0])
 		}
 		return t.conclude(&report, best, id)
 	case pb.JobState_JOB_STATE_CANCELLED:
 		return nil, usererr.Hint(fmt.Errorf("search %s was cancelled", id), trials)
 	}
 	return nil, usererr.Hint(fmt.Errorf("search %s failed: %s", id, last.GetReason()), trials)
+}
+
+// adoptVersion gives the best job file the version of the winner. An older leader may have lowered the one that the job names.
+func (t *Tuning) adoptVersion(v defaults.Version) {
+	t.job = *t.job.WithDefaults(v)
+	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides) // conclude reports an error
+	if err == nil && defaults.Of(spec).Version > v {
+		fmt.Fprintf(t.On.Log, "lockstep: warning: the leader knows versions only up to %s, so the trials had that, and the best job names it\n", v.Release())
+		t.File.Overrides = append(slices.Clip(t.File.Overrides), job.Setting{Path: "version", Value: v.Release()}.Override())
+	}
 }
 
 // cancelSearch cancels a search after ctx has ended.
