@@ -2,10 +2,12 @@ package verify
 
 import (
 	"fmt"
+	"maps"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -19,7 +21,7 @@ type Comparison struct {
 	EqualTensors bool `json:"equal_tensors"`
 	// Tensors describes the tensors in which the second file differs from the first.
 	Tensors []string `json:"tensors,omitempty"`
-	// Settings has the fields in which their jobs differ. A value is empty if it is the default.
+	// Settings has the fields in which their jobs differ. A value is empty if the job does not set it.
 	Settings []runs.Difference `json:"settings,omitempty"`
 	// OnlySpelling means that the jobs have equal settings, but not the same text.
 	OnlySpelling bool `json:"only_spelling"`
@@ -47,7 +49,7 @@ func Compare(r job.Reader, pathA, pathB string) (*Comparison, error) {
 	c.EqualTensors = len(c.Tensors) == 0
 
 	if data, err := a.Data(); err == nil && !b.CodedAs(data) {
-		c.Notes = append(c.Notes, "they encode records differently, or name other classes")
+		c.Notes = append(c.Notes, "they describe their columns, classes or tokenizers differently")
 	}
 	if err := c.compareTraining(r, files); err != nil {
 		c.Notes = append(c.Notes, fmt.Sprint("the jobs are not compared: ", err))
@@ -62,7 +64,7 @@ func tensorDifferences(got, want *model.File) []string {
 // compareTraining compares the jobs and the data that two files record.
 func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err error) {
 	var recorded [2]*model.Provenance
-	var normal [2][]byte
+	var normal [2]any
 	for i, file := range files {
 		if recorded[i], err = file.Provenance(); err != nil {
 			return err
@@ -71,14 +73,12 @@ func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err er
 		if err != nil {
 			return err
 		}
-		normal[i] = jobtext.Portable(resolve.Comparable(file.KeepRules(spec)).Canonical())
+		normal[i] = resolve.Comparable(file.KeepRules(spec)).Value("")
 	}
 
 	a, b := recorded[0], recorded[1]
-	if c.Settings, err = runs.Compare(normal[:]); err != nil {
-		return err
-	}
-	c.OnlySpelling = slices.Equal(normal[0], normal[1]) && a.Job != b.Job
+	c.compareValues("", normal[0], normal[1])
+	c.OnlySpelling = len(c.Settings) == 0 && a.Job != b.Job
 
 	for _, split := range []shard.Split{shard.Train, shard.Validation, shard.Test} {
 		if x, y := a.Data[split], b.Data[split]; x.SHA256 != y.SHA256 {
@@ -97,6 +97,36 @@ func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err er
 		}
 	}
 	return nil
+}
+
+// compareValues adds the smallest parts in which two values of a field differ to the settings.
+func (c *Comparison) compareValues(path string, a, b any) {
+	fieldsA, _ := a.(map[string]any)
+	fieldsB, _ := b.(map[string]any)
+	itemsA, _ := a.([]any)
+	itemsB, _ := b.([]any)
+	switch {
+	case reflect.DeepEqual(a, b):
+	case fieldsA != nil && fieldsB != nil:
+		both := maps.Clone(fieldsA)
+		maps.Copy(both, fieldsB)
+		for _, key := range slices.Sorted(maps.Keys(both)) {
+			c.compareValues(path+"."+key, fieldsA[key], fieldsB[key])
+		}
+	case len(itemsA) > 0 && len(itemsA) == len(itemsB):
+		for i := range itemsA {
+			c.compareValues(fmt.Sprintf("%s[%d]", path, i), itemsA[i], itemsB[i])
+		}
+	default:
+		c.Settings = append(c.Settings, runs.Difference{Field: path[1:], Values: []string{asYAML(a), asYAML(b)}})
+	}
+}
+
+func asYAML(value any) string {
+	if value == nil {
+		return ""
+	}
+	return strings.TrimPrefix(job.Setting{Value: value}.Override(), "=")
 }
 
 // Err returns an error that lists the tensors that differ, or nil if there are none.

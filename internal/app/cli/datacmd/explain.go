@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -24,19 +25,19 @@ func printExplained(out io.Writer, spec *job.Spec) error {
 		return err
 	}
 
-	fmt.Fprintln(out, "\n"+versionLine(spec))
+	fmt.Fprintln(out, "\n"+cmp.Or(spellingNote(spec), "the job has version "+defaults.Of(spec).Version.Release()))
 	printSideEffects(out, spec)
 	return nil
 }
 
-// versionLine names the version of a resolved job.
-func versionLine(spec *job.Spec) string {
+// spellingNote says that the version of a resolved job has no normal form; otherwise it is "".
+func spellingNote(spec *job.Spec) string {
 	v := defaults.Of(spec).Version
-	line := "the job has version " + v.Release()
-	if !v.Table().NormalForm {
-		line += ", whose hashes depend on the order and spelling of fields; " + remedy.Set("version", defaults.Newest.Release()) + " ends that"
+	if v.Table().NormalForm {
+		return ""
 	}
-	return line
+	return fmt.Sprintf("the job has version %s, whose hashes depend on the order and spelling of fields; %s ends that",
+		v.Release(), remedy.Set("version", defaults.Newest.Release()))
 }
 
 // printSideEffects says what else the settings that a job names have changed.

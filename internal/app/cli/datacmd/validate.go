@@ -273,7 +273,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range slices.Concat(v.Notes, []string{c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote()}) {
+	for _, note := range slices.Concat(v.Notes, []string{c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote(), spellingNote(c.Spec)}) {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}

@@ -52,7 +52,7 @@ func printComparison(out io.Writer, c *verify.Comparison) error {
 		lines = append(lines, "the jobs differ:")
 	}
 	for _, d := range c.Settings[:min(len(c.Settings), maxShownSettings)] {
-		lines = append(lines, fmt.Sprintf("  %s: %.70s and %.70s", d.Field, cmp.Or(d.Values[0], "(default)"), cmp.Or(d.Values[1], "(default)")))
+		lines = append(lines, fmt.Sprintf("  %s: %.70s and %.70s", d.Field, cmp.Or(d.Values[0], "(not set)"), cmp.Or(d.Values[1], "(not set)")))
 	}
 	if more := len(c.Settings) - maxShownSettings; more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more, which --json lists", more))
