@@ -1,5 +1,6 @@
 # Classifies images of clothes, 28x28 grey, in ten classes with a small convolutional network.
 name: fashion-mnist
+version: "0.9"
 seed: 1
 data:
   format: idx

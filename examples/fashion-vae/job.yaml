@@ -1,5 +1,6 @@
 # A variational autoencoder for images of clothes, 28x28 grey, with a code of 20 numbers.
 name: fashion-vae
+version: "0.9"
 seed: 1
 data:
   format: idx
