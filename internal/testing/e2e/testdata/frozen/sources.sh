@@ -185,3 +185,12 @@ short start-optimizer-stated "data: {$numbers, target: c1}" 'model: [{dense: {na
 short text-pair 'data: {format: csv, train: texts.csv, target: kind, columns: {text: text, reply: text, kind: category, score: ignore}}' 'model: {pretrained: bert}'
 short unsorted-inputs "data: {$flats, train: flats.csv, target: rent, missing: mean, inputs: {z: [city, area], a: sold}}" 'optimizer: adam' 'loss: mse' \
 	'model: [{concat: {from: [z, a]}}, dense]'
+
+# The normal form of version 0.9.
+freeze normal-table 'data: {train: tickets.csv, target: queue}' 'epochs: 2.0' 'seed: 0'
+freeze normal-continued 'data: {train: texts.csv, columns: {reply: ignore, score: ignore}}' 'model: words.safetensors'
+short normal-layers 'version: 0.9' "data: {$idx}" 'loss: {cross_entropy: {label_smoothing: 0}}' 'optimizer: adam' 'schedule: constant' \
+	'model: [flatten, {repeat: {stages: [{units: 8}], layers: [{dense: {units: $units, bias: true}}, {dropout: 0.5}]}}, dense]'
+short normal-lora "$chats" 'model: {pretrained: wider-llama}' 'precision: mixed'
+short normal-classifier "data: {$words, $held}" 'model: {pretrained: bert}' 'calibrate: false' 'optimizer: {adamw: {lr: 5e-5, clip_norm: 0}}'
+short normal-photos 'data: {format: images, train: photos, size: 32}' 'model: {pretrained: resnet}'
