@@ -21,7 +21,7 @@ import (
 const (
 	ownLayers = "data: {format: csv, train: numbers.csv, target: y}\nmodel: [{dense: 256}, batch_norm, relu, {dense: 256}, relu, {dense: 1}]\nloss: mse\n"
 	// tunedLayers names all settings, and is long enough for many machines.
-	tunedLayers = ownLayers + "global_batch: 128\nlanes: 2\nepochs: 2000\noptimizer: {sgd: 0.01}\nschedule: {cosine: {warmup: 100}}\n"
+	tunedLayers = ownLayers + "global_batch: 128\nlanes: 2\nepochs: 2000\noptimizer: {sgd: {lr: 0.01}}\nschedule: {cosine: {warmup: 100}}\n"
 	eight       = "scale={machines: 8, cores: 1}"
 	adjustAll   = "scale.adjust=[global_batch, lanes, lr, warmup, epochs]"
 )

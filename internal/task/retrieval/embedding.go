@@ -44,6 +44,9 @@ func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
 		inputs = names
 		p.Replace("data.inputs", byInput)
 	}
+	if p.Defaults().NormalForm { // as if the job had named them
+		slices.Sort(inputs)
+	}
 	for _, input := range inputs {
 		if err := p.AddTokenizer(e, input, 1<<16); err != nil {
 			return err
