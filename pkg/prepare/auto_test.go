@@ -65,7 +65,7 @@ func TestAutomaticJobs(t *testing.T) {
 		{[]string{"data.target=[paid.sum, age]", "loss={quantile: [0.1, 0.9]}"}, []string{"- coverage"}},
 		{[]string{"loss=mse"}, []string{"churn: number", "- rmse"}},
 		{[]string{"model.auto.image_encoder=" + filepath.Join(models, "resnet"), "model.auto.text_encoder=" + hubtest.Folder(t, "bert")},
-			[]string{"from: image, mode: frozen", "from: text, mode: frozen", "tokenizers:", "std: ["}},
+			[]string{"from: image, mode: frozen", "from: text, mode: frozen", "tokenizers:", "std: 0.5"}},
 		{[]string{"data={train: photos}"}, []string{"format: images", "size: 32", "conv2d", "{muon:", "lr: 0.012", "hold: 0.6", "epochs: 36"}},
 		{[]string{"data={train: photos}", "optimizer.adamw.beta1=0.5"}, []string{"{adamw:", "lr: 0.003", "epochs: 60"}},
 		{[]string{"data={train: photos}", "schedule=constant"}, []string{"{adamw:", "lr: 0.003", "epochs: 60"}},

@@ -42,7 +42,7 @@ func imageJob(t *testing.T, model string, overrides ...string) (*Job, error) {
 
 func TestImagesGetTheModelsPreprocessing(t *testing.T) {
 	imageNet := dataset.Pixels{Unit: true, Mean: []float64{0.485, 0.456, 0.406}, Std: []float64{0.229, 0.224, 0.225}}
-	halves := dataset.Pixels{Unit: true, Mean: []float64{0.5, 0.5, 0.5}, Std: []float64{0.5, 0.5, 0.5}}
+	halves := dataset.Pixels{Unit: true, Mean: []float64{0.5}, Std: []float64{0.5}} // for all channels
 	for _, c := range []struct {
 		model     string
 		overrides []string

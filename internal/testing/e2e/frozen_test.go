@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -99,6 +100,9 @@ func TestFrozenJobsUseEveryKind(t *testing.T) {
 
 		spec, err := job.Decode(file, []byte(text), nil)
 		noError(t, err)
+		if v := defaults.Of(spec).Version; v != 0 { // in whichever spelling
+			texts += "\nversion: " + v.Release() + "\n"
+		}
 		used.add("layer", spec.Net.Model...)
 		used.add("loss", spec.Net.Loss)
 		used.add("optimizer", spec.Net.Optimizer)
