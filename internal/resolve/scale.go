@@ -77,6 +77,9 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 		p.setOptimizer(d, rateGrowth, steps)
 	}
 	ok = p.setSchedule(d, growth, batch, steps) && ok && (!v.local || p.setLocalSteps(d, steps, lane))
+	if growth > 1 && d.Defaults().PlansCounters {
+		ok = p.setCounters(d, batch, steps) && ok
+	}
 	if v.gradients != "" {
 		d.Set("gradients", v.gradients)
 	}

@@ -48,8 +48,13 @@ func (p Scaling) Note() string {
 	if c.local {
 		chosen = append(chosen, fmt.Sprint("local_steps ", localSteps))
 	}
-	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema")...)
-	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma")...)
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema", "lr_decay")...)
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma", "patience")...)
+	if s.Net.EarlyStop != nil {
+		for _, field := range changedFields(*c.base.Spec.Net.EarlyStop, *s.Net.EarlyStop, "patience") {
+			chosen = append(chosen, "early_stop."+field)
+		}
+	}
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")
 	}

@@ -66,6 +66,9 @@ type Table struct {
 	// SkipsUnreadPositions gives edition 10 also to a job without outlier channels, if edition.UnreadPositions touches it.
 	SkipsUnreadPositions bool
 
+	// PlansCounters lets a plan with a larger batch also adjust patience and lr_decay, and keep enough steps for batch_norm.
+	PlansCounters bool
+
 	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
 	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
 	SizesAsIfUnnamed bool
@@ -100,6 +103,7 @@ func (v Version) Table() Table {
 
 	if v.since(Release09) {
 		t.NormalForm = true
+		t.PlansCounters = true
 		t.SkipsUnreadPositions = true
 	}
 	return t

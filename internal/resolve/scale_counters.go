@@ -1,0 +1,58 @@
+package resolve
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// A larger batch leaves fewer steps in an epoch and in the job, which changes the meaning of every field that counts
+// them. scale_rate.go adjusts the warm-up, the schedule and the moving average; this file has the others.
+// TestEveryCounterHasARule lists all of them.
+
+// minNormSpans is how many times a job must renew the running statistics of a batch_norm, which span 1/momentum steps.
+const minNormSpans = 10
+
+// setCounters fits those fields to a larger batch and its steps. It returns false if one cannot follow.
+func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
+	net := p.base.Spec.Net
+	oldSteps, oldEpochs := p.base.Length()
+	perEpoch := p.stepsPerEpoch(batch)
+	epochs := (steps + perEpoch - 1) / perEpoch
+
+	if net.EarlyStop != nil { // evaluations are erratic for a number of steps, whatever the batch
+		patience := nn.Args(net.EarlyStop.Fields).Int("patience")
+		sameSteps := (patience*p.base.StepsPerEpoch() + perEpoch - 1) / perEpoch
+		d.Replace("early_stop.patience", max(min(sameSteps, epochs), patience))
+	}
+	if net.Schedule.Kind == "plateau" && epochs > oldEpochs { // with as many steps, the rate might never fall
+		patience := number("schedule", net.Schedule, "patience")
+		d.Replace("schedule.plateau.patience", int(math.Ceil(patience*float64(epochs)/float64(oldEpochs))))
+	}
+	if net.Optimizer.Fields["lr_decay"] != nil {
+		decay := number("optimizer", net.Optimizer, "lr_decay")
+		d.Replace("optimizer."+net.Optimizer.Kind+".lr_decay", decay*float64(oldSteps)/float64(steps))
+	}
+
+	return !slices.ContainsFunc(net.Groups, countsByItself) && p.renewsStatistics(steps)
+}
+
+// countsByItself reports whether a group has a schedule that counts steps or epochs.
+func countsByItself(g nn.Group) bool {
+	kind := g.Schedule.Kind
+	return kind == "step" || kind == "exponential" || kind == "plateau" || number("schedule", g.Schedule, "warmup") > 0
+}
+
+// renewsStatistics reports whether some steps suffice for the running statistics of every batch_norm that is trained.
+// A plan cannot raise their momentum, because pretrained models have no field for it.
+func (p *planner) renewsStatistics(steps int) bool {
+	_, layers := p.base.Plan.Graph()
+	for _, l := range layers {
+		if l.Kind == "batch_norm" && l.Args.Float("lr_factor") != 0 && float64(steps)*l.Args.Float("momentum") < minNormSpans {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,102 @@
+package resolve_test
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// counterRules says what a plan does with each number that may count steps or epochs.
+func counterRules() map[string]string {
+	return map[string]string{
+		"are the plan":                        "job.epochs job.steps job.global_batch optimizer.lr",
+		"keep their fraction of the training": "optimizer.ema optimizer.lr_decay schedule.warmup schedule.every schedule.gamma schedule.patience",
+		"keep their steps":                    "early_stop.patience local_steps.steps local_steps.outer_momentum recipe.discriminator_steps",
+		"limit the batch":                     "layer.momentum",
+		"average the noise of steps, and stay unless scale_rate.go lowers them": "optimizer.beta1 optimizer.beta2 optimizer.momentum optimizer.rho " +
+			"groups.beta1 groups.beta2 groups.momentum schedule.momentum",
+		"follow the learning rate":      "optimizer.weight_decay optimizer.l1",
+		"are fractions of the training": "schedule.hold schedule.peak schedule.max_warmup schedule.at schedule.length",
+		"change no result":              "checkpoint.every workers.verify workers.features",
+		"describe the data":             "job.draws feed.steps_per_epoch format.stride",
+		"count nothing": "optimizer.epsilon optimizer.clip_norm optimizer.clip_value optimizer.max_norm optimizer.adamw_lr_factor optimizer.initial " +
+			"schedule.start schedule.end schedule.factors schedule.min_delta early_stop.min_delta local_steps.outer_lr " +
+			"layer.stride layer.step layer.lora_rank layer.lora_alpha layer.lora_dropout",
+	}
+}
+
+func TestEveryCounterHasARule(t *testing.T) {
+	var ruled []string
+	for _, fields := range counterRules() {
+		ruled = append(ruled, strings.Fields(fields)...)
+	}
+
+	counts := regexp.MustCompile(`\b(steps?|epochs?|updates?|evaluations?|passes|momentum|running mean|moving|beta\d)\b|^(optimizer|schedule|early_stop|local_steps)\.`)
+	found := map[string]bool{}
+	var check func(owner string, fields []nn.Field)
+	check = func(owner string, fields []nn.Field) {
+		for _, f := range fields {
+			check(f.Name, f.Fields)
+			name := owner + "." + f.Name
+			numeric := slices.Contains([]string{nn.TypeInteger, nn.TypeIntegers, nn.TypeNumber, nn.TypeNumbers}, f.Type)
+			found[name] = true
+			if numeric && counts.MatchString(name+" "+f.Summary) && !slices.Contains(ruled, name) {
+				t.Errorf("%s (%s) may count steps or epochs: give it a rule in scale_counters.go, and list it in counterRules", name, f.Summary)
+			}
+		}
+	}
+	check("job", job.Schema())
+	for _, e := range (job.Reader{}).Catalogue() {
+		check(e.Class, e.Fields)
+	}
+
+	for _, name := range ruled {
+		if !found[name] {
+			t.Errorf("%s is not a field", name)
+		}
+	}
+}
+
+func TestPlansAdjustCounters(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	text := tunedLayers + "data.validation: {fraction: 0.1}\nearly_stop: {patience: 5}\n"
+	plan := func(sets ...string) (j *prepare.Job, steps, epochs int) {
+		j = resolved(t, root, text, append(sets, eight, adjustAll)...)
+		steps, epochs = j.Length()
+		return j, steps, epochs
+	}
+	plain := resolved(t, root, text)
+	plainSteps, plainEpochs := plain.Length()
+
+	j, steps, epochs := plan("schedule={plateau: {patience: 100}}", "optimizer={adagrad: {lr_decay: 0.001}}")
+	if j.Spec.GlobalBatch < 4*plain.Spec.GlobalBatch || epochs <= plainEpochs {
+		t.Fatalf("the plan is too like the job:\n%s", j.Spec.Canonical())
+	}
+	patience := nn.Args(j.Spec.Net.EarlyStop.Fields).Int("patience")
+	if more := patience*j.StepsPerEpoch() - 5*plain.StepsPerEpoch(); more < 0 || more >= j.StepsPerEpoch() {
+		t.Errorf("early stopping waits for %d more steps", more)
+	}
+	if got, want := j.Spec.Value("schedule.plateau.patience").(int64), int64(100*epochs/plainEpochs); got != want && got != want+1 {
+		t.Errorf("a plateau takes %d epochs, want %d", got, want)
+	}
+	if got, want := j.Spec.Value("optimizer.adagrad.lr_decay").(float64)*float64(steps), 0.001*float64(plainSteps); math.Abs(got-want) > 1e-6 {
+		t.Errorf("the rate decays by %g, want %g", got, want)
+	}
+
+	if old, _, _ := plan("version=0.8"); old.Spec.Value("early_stop.patience") != int64(5) {
+		t.Errorf("version 0.8 has changed:\n%s", old.Spec.Canonical())
+	}
+	if _, steps, _ := plan("model[1].batch_norm.momentum=0.0001"); steps < 100_000 {
+		t.Errorf("%d steps are too few for statistics that span 10,000", steps)
+	}
+	if j, _, _ := plan("groups=[{match: .*bias, schedule: {cosine: {warmup: 500}}}]"); j.Spec.GlobalBatch != plain.Spec.GlobalBatch {
+		t.Errorf("a group with its own warm-up has a batch of %d", j.Spec.GlobalBatch)
+	}
+}
