@@ -41,6 +41,7 @@ type agent struct {
 	probe   probe // nil if the network is not measured
 	tcp     *slowStart
 	id      string
+	threads int
 	orders  <-chan session.Order
 	prepare func(ctx context.Context, a *pb.Assignment) (*task, error)
 	newest  func(job string, decode checkpoint.Decoder) (*checkpoint.State, error) // nil if there is none

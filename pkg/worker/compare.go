@@ -42,7 +42,12 @@ func (g *generation) compareReplicas(ctx context.Context) error {
 		return nil
 	}
 	defer g.times.Enter(g.times.Enter(timeline.Checkpoint))
-	digest, err := g.replica.digest()
+
+	hash := g.replica.digest
+	if g.serialDigests {
+		hash = g.replica.serialDigest
+	}
+	digest, err := hash()
 	if err != nil {
 		return err
 	}

@@ -46,6 +46,8 @@ type generation struct {
 	assignment *pb.Assignment
 	// speaks is set on the rank that reports progress.
 	speaks bool
+	// serialDigests is set if a member knows only replica.serialDigest.
+	serialDigests bool
 	// finished is set when this rank has done its part of the whole job.
 	finished bool
 	verifier verifier

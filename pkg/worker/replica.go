@@ -24,7 +24,8 @@ type replica struct {
 	edition int   // of the job; 0 means edition.First
 	learner learner
 	bytes   int64 // of its tensors in a checkpoint, roughly
-	// progress, if not nil, is called while the state is hashed, written or read.
+	threads int   // that hash the state; 0 means 1
+	// progress, if not nil, is called while the state is hashed, written or read, by any goroutine.
 	progress func()
 	// held is false until the replica has a state: started, copied or restored.
 	held bool

@@ -28,7 +28,7 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 		a.discard(j)
 	}
 	defer a.reporter.work.allow(blobstore.ReadTime(2 * j.task.modelBytes))() // reading and hashing weights show no progress
-	r := cmp.Or(j.replica, &replica{edition: j.task.edition, progress: a.reporter.work.advance})
+	r := cmp.Or(j.replica, &replica{edition: j.task.edition, threads: a.threads, progress: a.reporter.work.advance})
 	if !slices.Equal(r.lanes, lanes) || r.width != len(widest) {
 		l, err := j.task.newLearner(widest, r.learner)
 		if err != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"math/bits"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -107,45 +106,4 @@ func (r *replica) restore(t *task, s *checkpoint.State) error {
 	r.legacy, r.initial, r.history, r.stopped, r.repeats = rec.Sums, rec.Start, rec.History, rec.Stopped, rec.Repeats
 	r.conclusion, r.batches = rec.Conclusion, rec.Batches
 	return nil
-}
-
-// digest returns a hash of the replica. Equal replicas have equal digests, and others have
-// equal ones only by chance; it does not protect against deliberate collisions. It processes
-// a few GB per second.
-func (r *replica) digest() (uint64, error) {
-	text, err := r.describe()
-	if err != nil {
-		return 0, err
-	}
-	h := mix(uint64(r.at.Epoch), uint64(r.at.Step))
-	for _, c := range []byte(text) {
-		h = mix(h, uint64(c))
-	}
-	for _, v := range r.learner.Checkpoint() {
-		if r.progress != nil {
-			r.progress()
-		}
-		h = mix(h, uint64(len(v.F32)))
-		for _, f := range v.F32 {
-			h = mix(h, uint64(canonicalBits(f)))
-		}
-		for _, i := range v.I32 {
-			h = mix(h, uint64(uint32(i)))
-		}
-	}
-	return h, nil
-}
-
-// mix is one round of a multiplicative hash. For each w it is a bijection of h, so a single
-// difference cannot vanish.
-func mix(h, w uint64) uint64 {
-	return bits.RotateLeft64((h^w)*0x9E3779B97F4A7C15, 29)
-}
-
-// canonicalBits gives every NaN the same bits, which instruction sets do not.
-func canonicalBits(f float32) uint32 {
-	if math.IsNaN(float64(f)) {
-		return math.MaxUint32
-	}
-	return math.Float32bits(f)
 }

@@ -194,7 +194,7 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 	c := w.config
 	return &agent{
 		stopTimeout: c.StopTimeout, supervision: newSupervision(w.dialer.Online), use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
-		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
+		world: others, probe: others.probe, id: c.ID, threads: w.config.Threads, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
 		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 		tcp: &slowStart{tuner: &w.tuner, warning: session.NewWarning("keeping TCP's window open", w.outbox)},
 	}

@@ -1,0 +1,118 @@
+package worker
+
+import (
+	"math"
+	"math/bits"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/forkjoin"
+)
+
+// digestChunk is the number of floats that a thread hashes at a time. The digest depends on it, so it is part of the protocol.
+const digestChunk = 1 << 16
+
+// digest returns a hash of the replica. Equal replicas have equal digests, and others have
+// equal ones only by chance; it does not protect against deliberate collisions. Threads hash chunks
+// of the tensors, and the results are combined in order, so the number of threads does not matter.
+func (r *replica) digest() (uint64, error) {
+	h, err := r.recordDigest()
+	if err != nil {
+		return 0, err
+	}
+
+	var chunks [][]float32
+	floats := 0
+	for _, v := range r.learner.Checkpoint() {
+		h = mixIntegers(mix(h, uint64(len(v.F32))), v.I32)
+		chunks = slices.AppendSeq(chunks, slices.Chunk(v.F32, digestChunk))
+		floats += len(v.F32)
+	}
+
+	hashes := make([]uint64, len(chunks))
+	pool := forkjoin.New(max(min(r.threads, floats/digestChunk), 1), func(_, i int) {
+		hashes[i] = hashChunk(chunks[i])
+		if r.progress != nil {
+			r.progress()
+		}
+	})
+	defer pool.Close()
+	pool.Run(len(chunks))
+
+	for _, hash := range hashes {
+		h = mix(h, hash)
+	}
+	return h, nil
+}
+
+// hashChunk hashes v in four interleaved chains, which hide the latency of each other's multiplications.
+func hashChunk(v []float32) uint64 {
+	var a, b, c, d uint64 = 1, 2, 3, 4
+	for ; len(v) >= 4; v = v[4:] {
+		a = mix(a, uint64(canonicalBits(v[0])))
+		b = mix(b, uint64(canonicalBits(v[1])))
+		c = mix(c, uint64(canonicalBits(v[2])))
+		d = mix(d, uint64(canonicalBits(v[3])))
+	}
+	return mixFloats(mix(mix(mix(mix(0, a), b), c), d), v)
+}
+
+// serialDigest is the digest of release 0.8, for rings with such a worker. It is one chain, which threads cannot share.
+func (r *replica) serialDigest() (uint64, error) {
+	h, err := r.recordDigest()
+	if err != nil {
+		return 0, err
+	}
+
+	for _, v := range r.learner.Checkpoint() {
+		if r.progress != nil {
+			r.progress()
+		}
+		h = mix(h, uint64(len(v.F32)))
+		h = mixFloats(h, v.F32)
+		h = mixIntegers(h, v.I32)
+	}
+	return h, nil
+}
+
+// recordDigest hashes all of the replica but its tensors.
+func (r *replica) recordDigest() (uint64, error) {
+	text, err := r.describe()
+	if err != nil {
+		return 0, err
+	}
+	h := mix(uint64(r.at.Epoch), uint64(r.at.Step))
+	for _, c := range []byte(text) {
+		h = mix(h, uint64(c))
+	}
+	return h, nil
+}
+
+func mixFloats(h uint64, v []float32) uint64 {
+	for _, f := range v {
+		h = mix(h, uint64(canonicalBits(f)))
+	}
+	return h
+}
+
+func mixIntegers(h uint64, v []int32) uint64 {
+	for _, i := range v {
+		h = mix(h, uint64(uint32(i)))
+	}
+	return h
+}
+
+// mix is one round of a multiplicative hash. For each w it is a bijection of h, so a single
+// difference cannot vanish.
+func mix(h, w uint64) uint64 {
+	return bits.RotateLeft64((h^w)*0x9E3779B97F4A7C15, 29)
+}
+
+// canonicalBits gives every NaN the same bits, which instruction sets do not.
+func canonicalBits(f float32) uint32 {
+	const sign, infinity = 1 << 31, 0x7F800000
+	b := math.Float32bits(f)
+	if b&^sign > infinity {
+		return math.MaxUint32
+	}
+	return b
+}

@@ -1,0 +1,127 @@
+package worker
+
+import (
+	"fmt"
+	"math"
+	"sync"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// fixedState is a learner with the given weights.
+type fixedState struct {
+	learner
+	weights []float32
+}
+
+func (s fixedState) Checkpoint() []nn.Tensor {
+	return []nn.Tensor{{F32: s.weights}, {I32: []int32{-1, 2}}}
+}
+
+// rampReplica returns a replica and its n weights.
+func rampReplica(n int) (*replica, []float32) {
+	weights := make([]float32, n)
+	for i := range weights {
+		weights[i] = float32(i)
+	}
+	weights[1], weights[2] = float32(math.NaN()), float32(math.Inf(-1))
+	return &replica{learner: fixedState{weights: weights}, held: true}, weights
+}
+
+func TestDigestOfManyChunks(t *testing.T) {
+	r, weights := rampReplica(5*digestChunk + 7)
+	const want = 0xf793f06e31c9223e // the next release must compute it too
+	for _, r.threads = range []int{0, 1, 2, 3, 64} {
+		weights[1] = math.Float32frombits(0xFF800001 + uint32(r.threads))
+		if got, err := r.digest(); got != want || err != nil {
+			t.Errorf("%d threads: got %#x, %v", r.threads, got, err)
+		}
+	}
+
+	for _, i := range []int{0, 2, 3, 5, digestChunk - 1, digestChunk, len(weights) - 1} {
+		weights[i] = -weights[i]
+		if got, _ := r.digest(); got == want {
+			t.Errorf("the digest does not depend on weight %d", i)
+		}
+		weights[i] = -weights[i]
+	}
+}
+
+// digestOf08 hashes a replica as release 0.8 does.
+func digestOf08(r *replica) uint64 {
+	h, _ := r.recordDigest()
+	for _, v := range r.learner.Checkpoint() {
+		h = mix(h, uint64(len(v.F32)))
+		for _, f := range v.F32 {
+			if math.IsNaN(float64(f)) {
+				h = mix(h, math.MaxUint32)
+			} else {
+				h = mix(h, uint64(math.Float32bits(f)))
+			}
+		}
+		for _, i := range v.I32 {
+			h = mix(h, uint64(uint32(i)))
+		}
+	}
+	return h
+}
+
+// Each rank in turn, or none, plays a worker of release 0.8 that has measured the most steps.
+func TestDigestInMixedRing(t *testing.T) {
+	members := []*pb.Member{{WorkerId: "w0"}, {WorkerId: "w1"}, {WorkerId: "w2"}}
+	for old := -1; old < len(members); old++ {
+		shared := &simRing{broken: make(chan struct{}), members: []string{"w0", "w1", "w2"}}
+		var ranks sync.WaitGroup
+		for rank := range members {
+			process, _ := (&simWorker{}).newProcess()
+			r, _ := rampReplica(3 * digestChunk)
+			r.threads = rank + 1
+			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}, times: timeline.New()}
+			check := func(err error) {
+				if err != nil {
+					t.Errorf("rank %d with old rank %d: %v", rank, old, err)
+				}
+			}
+
+			ranks.Go(func() {
+				if rank == old {
+					words := make([]int32, 6*len(members))
+					words[6*rank], words[6*rank+5] = 1, reporterPoints
+					check(g.ring.SumInt32(t.Context(), words))
+					check(g.compare(t.Context(), digestOf08(r)))
+					return
+				}
+
+				_, _, _, err := g.furthest(t.Context())
+				check(err)
+				check(g.compareReplicas(t.Context()))
+				if g.serialDigests != (old >= 0) || g.speaks != (old < 0 && rank == 0) {
+					t.Errorf("rank %d with old rank %d: serial digests %t, speaks %t", rank, old, g.serialDigests, g.speaks)
+				}
+			})
+		}
+		ranks.Wait()
+	}
+}
+
+func BenchmarkDigest(b *testing.B) {
+	r, weights := rampReplica(1 << 24)
+	run := func(name string, digest func() (uint64, error)) {
+		b.Run(name, func(b *testing.B) {
+			b.SetBytes(4 * int64(len(weights)))
+			for b.Loop() {
+				if _, err := digest(); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+
+	run("serial", r.serialDigest)
+	for _, r.threads = range []int{1, 2, 8} {
+		run(fmt.Sprint("threads=", r.threads), r.digest)
+	}
+}
