@@ -99,7 +99,7 @@ type Config struct {
 
 	// ElectionTimeout is how long followers wait for a silent leader before they
 	// elect another. Failover takes this time and that of the election. It is longer if the
-	// disk of DataDir is slow. Default 400ms.
+	// disk of DataDir is slow, or the leader is distant. Default 400ms.
 	ElectionTimeout time.Duration
 	// HeartbeatInterval is the time between the heartbeats of a worker. With many workers it grows, up to
 	// a third of WorkerTTL. Default 500ms.

@@ -37,7 +37,7 @@ func newConnPool(options []grpc.DialOption) *connPool {
 		options: append([]grpc.DialOption{
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 2 * keepaliveEvery, Timeout: keepaliveTimeout}),
-			connectParams(time.Second),
+			connectParams(raftnode.RPCTimeout), // TCP, TLS and HTTP/2 take a round trip each
 		}, options...),
 		conns: map[target]*grpc.ClientConn{},
 	}

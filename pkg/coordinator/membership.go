@@ -121,7 +121,7 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	state, err := a.c.stateOf(ctx, r.Address)
 	switch {
 	case err != nil:
-		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s", r.Address, r.Id, status.Convert(err).Message())
+		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s; if it runs, it may be too far away, as %s", r.Address, r.Id, status.Convert(err).Message(), distanceAdvice())
 	case a.c.incompatible(state) != "":
 		return status.Errorf(codes.FailedPrecondition, "%s cannot join: %s", r.Id, a.c.incompatible(state))
 	case state.Id != r.Id:
@@ -129,7 +129,28 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	case len(state.Members) > 0 && known[r.Id] == "", a.c.identity.Foreign(state.ClusterId):
 		return status.Errorf(codes.FailedPrecondition, "%s belongs to a group of its own (%s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
 	}
-	return nil
+	return a.checkDistance(ctx, r)
+}
+
+// checkDistance refuses a joiner whose round trip is too long in each of a few calls.
+func (a *admin) checkDistance(ctx context.Context, r *pb.AddRequest) error {
+	const calls = 5
+	trip := changeTimeout
+	for range calls {
+		began := time.Now()
+		if _, err := a.c.stateOf(ctx, r.Address); err != nil {
+			return status.Errorf(codes.FailedPrecondition, "%s no longer answers at %s: %s", r.Id, r.Address, status.Convert(err).Message())
+		}
+		trip = min(trip, time.Since(began))
+		if trip <= raftnode.MaxRoundTrip {
+			return nil
+		}
+	}
+	return status.Errorf(codes.FailedPrecondition, "%s cannot join: it answers %s after %s, and %s", r.Id, a.c.conf.ID, trip.Round(time.Millisecond), distanceAdvice())
+}
+
+func distanceAdvice() string {
+	return fmt.Sprintf("coordinators need a round trip of at most %s: choose a machine nearer to the others", raftnode.MaxRoundTrip)
 }
 
 func (c *Coordinator) stateOf(ctx context.Context, address string) (*pb.StateResponse, error) {

@@ -22,6 +22,7 @@ import (
 
 const (
 	pingTimeout = 500 * time.Millisecond
+	pingTrips   = 6 // further round trips for a distant coordinator: to connect, and to ask a few times
 	logTrouble  = "it cannot write its log: "
 )
 
@@ -49,8 +50,6 @@ func (c *Coordinator) jobsWithoutModel() (ids []string) {
 
 // coordinators lists the nodes of the group. It checks concurrently which are alive.
 func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
 	var out []*pb.Coordinator
 	var wg sync.WaitGroup
 	for id, a := range c.raft.Members() {
@@ -86,6 +85,8 @@ func (c *Coordinator) describeSelf(node *pb.Coordinator) {
 // ask finds out whether another coordinator answers and takes part in the decisions of the group:
 // whether it applies within pingTimeout what this one has applied now.
 func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout+pingTrips*c.raft.Distance(node.Id))
+	defer cancel()
 	conn, err := c.conns.get(node.Address)
 	if err != nil {
 		return

@@ -154,7 +154,7 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error 
 	} else if err != nil {
 		return err
 	}
-	return admin.Ask(ctx, func(ctx context.Context, c *client.Client) error {
+	err = admin.Ask(ctx, func(ctx context.Context, c *client.Client) error {
 		nodes, err := c.Nodes(ctx)
 		last := 0
 		count := func(id string) {
@@ -177,6 +177,10 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error 
 		m.Peers[m.ID] = u.advertise
 		return err
 	})
+	if errors.Is(err, client.ErrUnreachable) { // far beyond the limit no connection succeeds, so the leader cannot say it
+		return usererr.Hint(err, "if ping shows a round trip above 500 ms, this machine is too far away for a coordinator: choose one nearer to the others")
+	}
+	return err
 }
 
 // awaitClaims lets claimWait pass from the moment that a new cluster has a leader, however slowly it starts.

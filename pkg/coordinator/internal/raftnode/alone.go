@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -28,7 +29,7 @@ func (n *Node) VerifyLeader() raft.Future {
 	if n.Alone() && n.State() != raft.Shutdown {
 		return confirmed{}
 	}
-	return n.Raft.VerifyLeader()
+	return verification{node: n, term: n.CurrentTerm(), began: time.Now(), byRaft: n.Raft.VerifyLeader()}
 }
 
 type confirmed struct{}

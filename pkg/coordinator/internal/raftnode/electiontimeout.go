@@ -64,7 +64,7 @@ func (n *Node) suitableTimeout() time.Duration {
 // ElectionTimeout returns the timeout at the start: the configured one, or more if the disk is slow.
 func (n *Node) ElectionTimeout() time.Duration { return n.conf.ElectionTimeout }
 
-// AdaptElectionTimeout adapts the election timeout to the disk until ctx ends. It repeats a probe that has
+// AdaptElectionTimeout adapts the election timeout to the disk and the network until ctx ends. It repeats a probe that has
 // failed, because an idle follower writes nothing else that would clear the WriteError.
 func (n *Node) AdaptElectionTimeout(ctx context.Context) {
 	for failure := n.store.failure(); ; {
@@ -73,18 +73,20 @@ func (n *Node) AdaptElectionTimeout(ctx context.Context) {
 			if failure != nil && !n.Alone() {
 				failure = n.probe()
 			}
-			n.adaptToDisk()
+			n.adaptTimeout()
+			n.measureLeader(ctx)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// adaptToDisk changes the election timeout if it no longer suits the disk.
-func (n *Node) adaptToDisk() {
+// adaptTimeout changes the election timeout if it no longer suits the disk and the network.
+func (n *Node) adaptTimeout() {
 	configured, now := n.conf.ElectionTimeout, n.ReloadableConfig()
-	was, want := now.ElectionTimeout, min(n.suitableTimeout(), maxTimeoutFactor*configured)
-	if want < was*5/4 && want > was/2 {
+	forDisk, trip := n.suitableTimeout(), n.electionDistance()
+	was, want := now.ElectionTimeout, min(max(forDisk, tripsPerElection*trip), maxTimeoutFactor*configured)
+	if want == was || want != configured && want < was*5/4 && want > was/2 {
 		return
 	}
 	now.HeartbeatTimeout, now.ElectionTimeout = want, want
@@ -92,8 +94,13 @@ func (n *Node) adaptToDisk() {
 		n.log.Warn("could not change the election timeout", zap.Error(err))
 		return
 	}
-	if was == configured {
+
+	switch {
+	case was != configured:
+	case forDisk >= want:
 		n.warnOfDisk(want)
+	default:
+		n.log.Info("another coordinator is distant, so a lost leader is replaced later", zap.Duration("round_trip", trip), zap.Duration("election_timeout", want))
 	}
 }
 

@@ -202,6 +202,7 @@ type streamLayer struct {
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
 	dismissed     chan dismissal // has room for one
+	contacts      *contacts      // nil if round trips are not recorded
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
@@ -272,6 +273,7 @@ func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 		}
 		text += part
 	}
+	began := time.Now()
 	if _, err := conn.Write(append([]byte{raftMagic, byte(len(text))}, text...)); err != nil {
 		return err
 	}
@@ -281,6 +283,9 @@ func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 	}
 	if err := refusal(answer[0]); err != nil {
 		return fmt.Errorf("it refuses %s: %w", name, err)
+	}
+	if s.contacts != nil && callee != "" {
+		s.contacts.measured(strings.TrimSuffix(callee, movedMark), time.Since(began))
 	}
 	return nil
 }

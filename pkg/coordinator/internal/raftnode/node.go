@@ -84,6 +84,7 @@ type Node struct {
 	network   Network
 	streams   *streamLayer
 	transport transport
+	contacts  *contacts
 }
 
 // Open opens and checks the storage in conf.DataDir. Without a log there, it bootstraps a new group
@@ -103,6 +104,7 @@ func Open(conf Config) (n *Node, err error) {
 	n.store.faults = conf.Faults
 	n.store.disk = machine.DiskWatch{Dirs: append([]string{conf.DataDir}, conf.OtherDirs...), Faults: conf.Faults, NoSync: conf.NoSync}
 	n.measureDisk()
+	n.contacts = newContacts(n.conf.ElectionTimeout)
 	return n, nil
 }
 
@@ -113,7 +115,7 @@ func (n *Node) Start(network Network) (err error) {
 	}
 	n.network = network
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster,
-		logVersion: network.LogVersion, dismissed: make(chan dismissal, 1)}
+		logVersion: network.LogVersion, dismissed: make(chan dismissal, 1), contacts: n.contacts}
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  fence{n.streams, n.Disk()},
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
@@ -121,7 +123,7 @@ func (n *Node) Start(network Network) (err error) {
 		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
 		MaxRPCsInFlight:       1,
 		ServerAddressProvider: &n.members,
-	}), n.store, len(n.conf.Peers))
+	}), n.store, len(n.conf.Peers), n.contacts)
 	n.store.compactable = n.snapshots.compactable
 	n.fsm = &replayFSM{FSM: n.conf.FSM}
 	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport); err != nil {

@@ -150,7 +150,7 @@ func TestElectionTimeoutFollowsTheDisk(t *testing.T) {
 		{configured / 5, 2 * configured}, {time.Hour, maxTimeoutFactor * configured}, {1, configured},
 	} {
 		n.store.latency.average.Store(int64(step.write))
-		n.adaptToDisk()
+		n.adaptTimeout()
 		if got := n.ReloadableConfig().ElectionTimeout; got != step.want {
 			t.Errorf("with writes of %s the timeout is %s, want %s", step.write, got, step.want)
 		}
