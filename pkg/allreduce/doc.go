@@ -65,6 +65,9 @@
 //	wave 1           8 4 2 1 1 2 4 8
 //	wave 2                   8 4 2 1 1 2 4 8
 //
+// One goroutine packs and sends about 2 Gbit/s. After [Ring.AllowPackedStripes], ranks that exceed 1 Gbit/s therefore
+// also try long packed vectors in the four stripes, each on a goroutine of its own (packed_stripes.go).
+//
 // # All-gather
 //
 // [Ring.Gather] runs only the second half of the rounds, on parts that the ranks have computed (gather.go): size-1

@@ -25,6 +25,20 @@ func (r *Ring) PackByHalving(n int) error {
 // PackByRing is PackByHalving for the plain ring.
 func (r *Ring) PackByRing(n int) { r.selector.packedTrials[n] = &trial{over: true, algorithm: byRing} }
 
+// PackInStripes is PackByHalving for stripes, which must be connected.
+func (r *Ring) PackInStripes(n int) {
+	r.PackByRing(n)
+	r.AllowPackedStripes()
+	s := r.selector.striping
+	s.probes, s.fast = rateProbes, true
+	s.trials[n] = &trial{over: true, algorithm: byAlternative}
+}
+
+// TriedStripes reports whether the trial of stripes for packed sums of n numbers has ended.
+func (r *Ring) TriedStripes(n int) bool {
+	return r.selector.striping != nil && r.selector.striping.trials[n].decided()
+}
+
 // Broken is closed when the connection breaks.
 func (c *Conn) Broken() <-chan struct{} { return c.broken }
 

@@ -126,6 +126,9 @@ func (w *wave) message(round, segment, leg int) (Header, Link, fold) {
 
 // startPacked is StartPacked over a route.
 func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
+	if err := r.finishStriped(ctx); err != nil {
+		return err
+	}
 	// On a link that both use, the rest of a longer all-gather would arrive behind the start of this one.
 	if len(r.gathering.folds) > len(by.folds) {
 		if err := r.finishPacked(ctx); err != nil {
@@ -150,7 +153,12 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 }
 
 // finishPacked completes the packed sum that has been started, if there is one.
-func (r *Ring) finishPacked(ctx context.Context) error { return r.follow(ctx, wave{}) }
+func (r *Ring) finishPacked(ctx context.Context) error {
+	if err := r.finishStriped(ctx); err != nil {
+		return err
+	}
+	return r.follow(ctx, wave{})
+}
 
 // follow runs the all-gather of the last wave and the reduce-scatter of the next one, a round of each in turn.
 // Ranks receive in the order in which they send, and are at most a window ahead, so none is stuck for ever.

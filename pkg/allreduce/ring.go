@@ -88,6 +88,7 @@ type Ring struct {
 	selector   *selector      // nil in a ring of one and without a Conn
 	plain      route          // the hops, for packed sums
 	gathering  wave           // of the packed sum that is not complete yet
+	striped    *stripes       // if they have that sum instead
 	packed     []byte         // a message of a packed sum
 }
 

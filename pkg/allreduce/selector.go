@@ -14,6 +14,8 @@ type selector struct {
 	conn                 *Conn // of the ring
 	short, long          alternative
 	shortcuts            *route         // nil unless all ranks are connected
+	stripes              *stripes       // likewise
+	striping             *striping      // nil unless packed sums may use them
 	meshAsked            bool           // the ranks have decided whether to make a mesh of the shortcuts
 	trials, packedTrials map[int]*trial // by the length of the vector
 	gatherTrials         map[int]*trial
@@ -33,6 +35,9 @@ type trial struct {
 	over      bool
 	algorithm int // the result
 }
+
+// decided reports whether a trial, which may be nil, has its result.
+func (t *trial) decided() bool { return t != nil && t.over }
 
 // The algorithms of a trial.
 const (
@@ -67,8 +72,8 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
 }
 
-// startPacked is Ring.StartPacked. Its alternative is halving or the mesh, whatever the length. Sums that are timed travel alone.
-func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
+// startUnstriped is Ring.StartPacked on one goroutine. Its alternative is halving or the mesh, whatever the length.
+func (w *selector) startUnstriped(ctx context.Context, r *Ring, o operands) error {
 	if !w.short.asked {
 		w.short.asked = true
 		if r.broken = w.connectShortcuts(ctx, r); r.broken != nil {
@@ -85,14 +90,19 @@ func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 		return r.startPacked(ctx, &r.plain, o)
 	}
 	routes := [2]*route{byRing: &r.plain, byAlternative: w.shortcuts}
-	if t := w.packedTrials[o.len()]; t != nil && t.over {
-		return r.startPacked(ctx, routes[t.algorithm], o)
+	return choosePacked(ctx, r, w.packedTrials, o.len(), func(algorithm int) error { return r.startPacked(ctx, routes[algorithm], o) })
+}
+
+// choosePacked is choose for a function that starts a packed sum. Sums that are timed travel alone.
+func choosePacked(ctx context.Context, r *Ring, byLength map[int]*trial, n int, start func(algorithm int) error) error {
+	if t := byLength[n]; t.decided() {
+		return start(t.algorithm)
 	}
 	if err := r.finishPacked(ctx); err != nil {
 		return err
 	}
-	return choose(ctx, r, w.packedTrials, o.len(), func(algorithm int) error {
-		if err := r.startPacked(ctx, routes[algorithm], o); err != nil {
+	return choose(ctx, r, byLength, n, func(algorithm int) error {
+		if err := start(algorithm); err != nil {
 			return err
 		}
 		return r.finishPacked(ctx)

@@ -27,15 +27,19 @@ func Stripes(n int) int {
 type stripes struct {
 	conn  *Conn // of the main ring
 	rings [stripeCount]*Ring
-	parts [stripeCount]func() // call sumPart; created only once, because closures allocate
+	parts [stripeCount]func() // call runPart; created only once, because closures allocate
 	ended chan error          // the result of each part
 	// broken gets the error of each connection at once, even while its part is stuck in a Send.
 	broken chan error
 
 	// The sum under way.
-	ctx context.Context
-	v   []int32
+	ctx      context.Context
+	operands operands
+	work     partFunc
 }
+
+// partFunc does the work of stripe i.
+type partFunc func(ctx context.Context, stripe *Ring, o operands, i int) error
 
 // connectStripes connects the alternative for long vectors. perSegment is the time that a segment
 // took on the plain ring. Stripes share the link, not always fairly, so there are none if their
@@ -58,17 +62,29 @@ func (w *selector) connectStripes(ctx context.Context, r *Ring, perSegment time.
 		if s.rings[i], err = New(r.rank, r.size, c, r.opts); err != nil {
 			return err
 		}
-		s.parts[i] = func() { s.ended <- s.sumPart(i) }
+		s.parts[i] = func() { s.ended <- s.runPart(i) }
 		c.notify(s.broken)
 	}
-	w.long.sum = s.sum
+	w.long.sum, w.stripes = s.sum, s
 	return nil
 }
 
-// sum is SumInt32 in stripes. It returns when all of them have ended. The first error breaks the
+// sum is SumInt32 in stripes.
+func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) error {
+	return s.run(ctx, r, operands{v: v}, sumPart)
+}
+
+// sumPart sums stripe i.
+func sumPart(ctx context.Context, stripe *Ring, o operands, i int) error {
+	lo, hi := part(0, len(o.v), stripeCount, i)
+	return stripe.SumInt32(ctx, o.v[lo:hi])
+}
+
+// run calls work for all stripes at once. It returns when all of them have ended. The first error breaks the
 // main ring, and with it all stripes.
-func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) (first error) {
-	s.ctx, s.v = ctx, v
+func (s *stripes) run(ctx context.Context, r *Ring, o operands, work partFunc) (first error) {
+	s.ctx, s.operands = ctx, o
+	s.work = work
 	for _, part := range s.parts {
 		go part()
 	}
@@ -83,18 +99,16 @@ func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) (first error) {
 			first = s.conn.fail(s.asDeparture(err))
 		}
 	}
-	s.ctx, s.v = nil, nil
+	s.ctx, s.operands = nil, operands{}
 	for _, stripe := range s.rings {
 		r.sent, stripe.sent = r.sent+stripe.sent, 0
 	}
 	return first
 }
 
-// sumPart sums stripe i.
-func (s *stripes) sumPart(i int) (err error) {
+func (s *stripes) runPart(i int) (err error) {
 	defer panics.Catch(&err)
-	lo, hi := part(0, len(s.v), stripeCount, i)
-	return s.rings[i].SumInt32(s.ctx, s.v[lo:hi])
+	return s.work(s.ctx, s.rings[i], s.operands, i)
 }
 
 // asDeparture turns the loss of a neighbour into ErrLeft if it has said goodbye on the main ring, which

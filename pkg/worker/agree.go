@@ -19,9 +19,9 @@ import (
 // measured.
 const agreeWords = 6
 
-// digestVote is added to the last word of every rank by each rank that knows replica.digest. It exceeds reporterPoints, so
+// releaseVote is added to the last word of every rank by each rank of release 0.9 or later. It exceeds reporterPoints, so
 // the sum counts those ranks. Release 0.8 only compares these words with each other, and so does not notice it.
-const digestVote = 1 << 16
+const releaseVote = 1 << 16
 
 // agree brings all ranks to the same state: the most advanced one.
 // One sum over the ring, to which each rank contributes only its own words,
@@ -78,19 +78,22 @@ func (g *generation) share(ctx context.Context, at position, holders, behind []i
 }
 
 // furthest returns the highest position of all ranks, the ranks that have it, and the others. Of
-// those that have it, the one that measured most steps speaks. It also chooses the digest that all ranks know.
+// those that have it, the one that measured most steps speaks. It also enables what release 0.8 lacks, if no rank runs that.
 func (g *generation) furthest(ctx context.Context) (best position, holders, behind []int, err error) {
 	words := make([]int32, agreeWords*len(g.members))
 	if r := g.replica; r.held {
 		copy(words[agreeWords*g.rank:], []int32{1, int32(r.at.Epoch), int32(r.at.Step), int32(r.at.Attempt), int32(r.at.Edition), int32(g.reporter.measured(g.task, r.at))})
 	}
 	for rank := range g.members {
-		words[agreeWords*rank+5] += digestVote
+		words[agreeWords*rank+5] += releaseVote
 	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
 		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
 	}
-	g.serialDigests = int(words[5]/digestVote) != len(g.members)
+	g.withRelease08 = int(words[5]/releaseVote) != len(g.members)
+	if !g.withRelease08 && g.allowStripes != nil {
+		g.allowStripes()
+	}
 
 	speaker := 0
 	for rank := range g.members {

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -46,8 +47,10 @@ type generation struct {
 	assignment *pb.Assignment
 	// speaks is set on the rank that reports progress.
 	speaks bool
-	// serialDigests is set if a member knows only replica.serialDigest.
-	serialDigests bool
+	// withRelease08 is set if a member runs that release, which lacks replica.digest and packed stripes.
+	withRelease08 bool
+	// allowStripes is AllowPackedStripes of the ring, or nil if it has no stripes.
+	allowStripes func()
 	// finished is set when this rank has done its part of the whole job.
 	finished bool
 	verifier verifier
@@ -87,6 +90,9 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	defer leave()
 	defer func() { g.log.Info("generation ended", zap.Int64("bytes_sent", r.Sent())) }()
 	g.ring = overlap.Timed(r, g.times, &g.reporter.work.busy)
+	if striped, ok := r.(*allreduce.Ring); ok {
+		g.allowStripes = striped.AllowPackedStripes
+	}
 	g.times.Begin(g.task.job)
 	defer g.times.Enter(timeline.Idle)
 	defer g.reporter.end()
