@@ -34,11 +34,15 @@ func Running(threads int) int {
 	return min(threads, runtime.GOMAXPROCS(0))
 }
 
+// minFinerSpeed is the speed, in percent, from which cutting operations finer pays. It lies between two common CPUs, so
+// that rounding decides for neither: 6 + 8 cores reach 144, and 8 + 12 reach 150.
+const minFinerSpeed = 147
+
 // threadsFor returns the threads for procs processors of Go, a quota in cores (0 if none), and cores of these
 // speeds (none if unknown). A single core keeps its SMT sibling.
 //
 // With one part each, k threads are k times as fast as the slowest of their cores. More parts for the faster cores
-// must gain over a half, because small operations cannot be cut finer and then wait for a slow core.
+// must gain about a half, because small operations cannot be cut finer and then wait for a slow core.
 func threadsFor(procs int, quota int64, speeds []int64) int {
 	limit := int(least(int64(procs), quota))
 	if len(speeds) == 0 {
@@ -48,7 +52,7 @@ func threadsFor(procs int, quota int64, speeds []int64) int {
 	best, bestSpeed := 0, int64(0)
 	for k := 1; k <= min(len(speeds), limit); k++ {
 		slowest := fastest(k, speeds)[0]
-		speed := max(int64(k)*slowest, int64(partsFor(k, speeds))*slowest*2/3)
+		speed := max(int64(k)*slowest, int64(partsFor(k, speeds))*slowest*100/minFinerSpeed)
 		if speed > bestSpeed {
 			best, bestSpeed = k, speed
 		}

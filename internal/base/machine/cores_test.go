@@ -56,6 +56,8 @@ func TestDefaultThreads(t *testing.T) {
 		"quota of one core":           {topology("0-15", smt), quota(100000), 2, 1},
 		"quota above the cores":       {topology("0-15", smt), quota(1200000), 12, 8},
 		"few efficiency cores":        {topology("0-19", cores{6, 2, 1024}, cores{8, 1, 1024}), atoms("12-19"), 20, 6},
+		"8 and 8 efficiency cores":    {topology("0-23", smt, cores{8, 1, 0}), atoms("16-23"), 24, 8},
+		"8 and 12 efficiency cores":   {topology("0-27", smt, cores{12, 1, 0}), atoms("16-27"), 28, 20},
 		"8 and 16 efficiency cores":   {topology("0-31", smt, cores{16, 1, 0}), atoms("16-31"), 32, 24},
 		"many efficiency cores":       {topology("0-11", cores{2, 2, 0}, cores{8, 1, 0}), atoms("4-11"), 12, 10},
 		"many, but not within quota":  {topology("0-11", cores{2, 2, 0}, cores{8, 1, 0}), atoms("4-11"), 4, 2},
