@@ -4,7 +4,11 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -31,4 +35,33 @@ func (p *peers) probe(ctx context.Context, to *pb.Member) error {
 	defer conn.Close()
 	_, err = pb.NewLinksClient(conn).Probe(ctx, &pb.ProbeRequest{Payload: make([]byte, probeBytes)}, grpc.WaitForReady(true))
 	return err
+}
+
+// linkMeter implements the service LinkMeter.
+type linkMeter struct {
+	pb.UnimplementedLinkMeterServer
+	endpoint *tunnel.Endpoint
+}
+
+// Measure probes the route that a ring would take to another worker.
+func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.MeasureLinkResponse, error) {
+	if r.To == nil {
+		return nil, status.Error(codes.InvalidArgument, "the request names no worker")
+	}
+	conn, err := m.endpoint.NewClient(r.To)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	send := func(payload []byte) error {
+		_, err := pb.NewLinksClient(conn).Probe(ctx, &pb.ProbeRequest{Payload: payload})
+		return err
+	}
+
+	latency, err := survey.Latency(send)
+	answer := &pb.MeasureLinkResponse{LatencyNanos: int64(latency)}
+	if err == nil && r.Rate {
+		answer.BitsPerSecond, err = survey.Rate(send, latency)
+	}
+	return answer, err
 }

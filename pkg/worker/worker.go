@@ -205,6 +205,7 @@ func (w *worker) register(server *grpc.Server, others *peers) {
 	pb.RegisterFilesServer(server, w.disk.Server())
 	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w), times: w.times}).register(server)
 	pb.RegisterEncodingServer(server, w.newEncodingServer())
+	pb.RegisterLinkMeterServer(server, linkMeter{endpoint: others.endpoint})
 	pb.RegisterTunnelsServer(server, w.dialer.endpoint)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.dialer.connected})
 	reflection.Register(server)

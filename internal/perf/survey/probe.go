@@ -1,0 +1,66 @@
+package survey
+
+import (
+	"math"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// Pings go on for pingFor, because a busy machine delays most of them.
+	minPings, maxPings = 3, 200
+	pingFor            = 500 * time.Millisecond
+	// A transfer doubles from minBytes until it takes minTransfer longer than a ping, or has maxBytes.
+	minBytes, maxBytes = 64 << 10, 128 << 20
+	minTransfer        = 300 * time.Millisecond
+	// The fastest of such transfers counts. They end after maxSamples, or once they have taken sampleFor.
+	maxSamples, sampleFor = 3, 1500 * time.Millisecond
+	// A transfer is sent in concurrent chunks, so that encoding and round trips overlap with sending.
+	chunkBytes, maxChunks = 1 << 20, 32
+)
+
+// Send returns once the other end of a link has confirmed a payload. It is called concurrently.
+type Send func(payload []byte) error
+
+// Latency returns half of the shortest of several round trips. It is positive even with a coarse clock.
+func Latency(send Send) (time.Duration, error) {
+	shortest := time.Duration(math.MaxInt64)
+	end := time.Now().Add(pingFor)
+	for i := 0; i < minPings || i < maxPings && time.Now().Before(end); i++ {
+		began := time.Now()
+		if err := send(nil); err != nil {
+			return 0, err
+		}
+		shortest = min(shortest, time.Since(began))
+	}
+	return max(shortest/2, 1), nil
+}
+
+// Rate returns the bits per second of a link. Only long transfers count: the shorter ones open TCP's
+// window, and use up the burst that a traffic shaper allows.
+func Rate(send Send, latency time.Duration) (best float64, err error) {
+	chunk := make([]byte, chunkBytes)
+	samples, sampled := 0, time.Duration(0)
+	for size := minBytes; samples < maxSamples && sampled < sampleFor; {
+		var g errgroup.Group
+		g.SetLimit(maxChunks)
+		began := time.Now()
+		for sent := 0; sent < size; sent += chunkBytes {
+			g.Go(func() error { return send(chunk[:min(size, chunkBytes)]) })
+		}
+		if err := g.Wait(); err != nil {
+			return 0, err
+		}
+
+		took := max(time.Since(began)-2*latency, time.Millisecond)
+		if took < max(minTransfer, 8*latency) && size < maxBytes {
+			size *= 2
+			continue
+		}
+		best = max(best, 8*float64(size)/took.Seconds())
+		samples++
+		sampled += took
+	}
+	return best, nil
+}

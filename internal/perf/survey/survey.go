@@ -1,0 +1,117 @@
+// Package survey describes a real cluster in the terms of the field scale: workers, cores, link rate and latency.
+// It also probes a link, which takes a few seconds and sends at most 512 MiB.
+package survey
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
+)
+
+// Source says where the link rate of a Cluster comes from. The values are those of SurveyResponse.Source.
+type Source int32
+
+const (
+	// Assumed means that nothing is known about the links.
+	Assumed Source = iota
+	// OneMachine means that the workers need no network.
+	OneMachine
+	// Jobs have measured the rate while they trained.
+	Jobs
+	// Probed means that every machine has probed its link to the next.
+	Probed
+	// PartlyProbed means that only some machines have.
+	PartlyProbed
+)
+
+// Cluster describes the workers that a job may use. A plan counts each worker as a machine.
+type Cluster struct {
+	// Memory has the bytes of each worker, or 0 if they are unknown. It is not empty.
+	Memory []int64
+	// Cores is the median of their threads.
+	Cores int
+	// BitsPerSecond is the rate of the slowest link.
+	BitsPerSecond int64
+	Source        Source
+	// Latency is the longest one-way delay; 0 if unknown.
+	Latency time.Duration
+}
+
+// Workers returns the number of workers.
+func (c Cluster) Workers() int { return len(c.Memory) }
+
+// Measured reports whether the link rate is more than an assumption.
+func (c Cluster) Measured() bool { return c.Source != Assumed && c.Source != OneMachine }
+
+// Rounded returns the cluster with usual values, so that noise and small differences rarely change a plan.
+func (c Cluster) Rounded() Cluster {
+	c.Cores = usualCores(c.Cores)
+	c.BitsPerSecond = usual(c.BitsPerSecond)
+	if c.Latency >= time.Millisecond {
+		c.Latency = time.Duration(usual(int64(c.Latency)))
+	} else if c.Latency > 0 { // mostly the time of the calls themselves
+		c.Latency = 200 * time.Microsecond
+	}
+	return c
+}
+
+// usualCores returns the largest of 1, 2, 3, 4, 6, 8, 12 … 1024 that exceeds n by at most a tenth.
+func usualCores(n int) int {
+	limit, power := min(n+n/10, 1024), 1
+	for 2*power <= limit {
+		power *= 2
+	}
+	if between := power + power/2; between <= limit {
+		return between
+	}
+	return power
+}
+
+// usual returns the largest of 10, 25, 50, 100, 250 … that exceeds x by at most 40 %.
+func usual(x int64) int64 {
+	limit, power := min(x, math.MaxInt64/20)*14/10, int64(10)
+	for 10*power <= limit {
+		power *= 10
+	}
+	for _, value := range []int64{5 * power, 5 * power / 2} {
+		if value <= limit {
+			return value
+		}
+	}
+	return power
+}
+
+// String describes the cluster to a user.
+func (c Cluster) String() string {
+	text := count(c.Workers(), "worker") + " with " + count(c.Cores, "core")
+	if least := slices.Min(c.Memory); least > 0 {
+		text += fmt.Sprintf(" and at least %.1f GB", float64(least)/1e9)
+	}
+
+	source := "assumed"
+	switch c.Source {
+	case OneMachine:
+		source = "assumed within one machine"
+	case Jobs:
+		source = "measured by jobs"
+	case Probed:
+		source = "probed"
+	case PartlyProbed:
+		source = "probed on some links, assumed for the others"
+	}
+	text += fmt.Sprintf(", at %s (%s)", placement.Rate(float64(c.BitsPerSecond)), source)
+	if c.Latency >= time.Millisecond {
+		text += fmt.Sprint(" and a latency of ", c.Latency)
+	}
+	return text
+}
+
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
