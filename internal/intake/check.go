@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -96,7 +97,7 @@ func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader,
 // submission checks everything that can be checked before a job starts: the job file, the
 // data, and that the network fits the data. It runs only on the leader, which puts the
 // results into the command, so that the other nodes need not read any file.
-func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, available *job.Scale) (*cluster.Submit, error) {
+func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, available *survey.Cluster) (*cluster.Submit, error) {
 	spec, err := decode(reader, r)
 	if err != nil {
 		return nil, err
@@ -115,7 +116,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if err != nil {
 		return nil, err
 	}
-	notes := append(j.Notes(), j.SuggestScale(spec, available)...)
+	notes := append(j.Notes(), j.ClusterNotes(spec, available)...)
 	spec = j.Spec // resolved
 	_, epochs := j.Length()
 	var test, validation *shard.Manifest

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -38,8 +39,8 @@ type Request struct {
 	// Cache and Threads are the dataset.Decoding of Check.
 	Cache   string
 	Threads int
-	// Cluster describes the workers, for Check to suggest the field scale; nil if they are on one machine.
-	Cluster *Cluster
+	// Cluster describes the workers, for the notes of Check and for Head.ScaleOverride; it may be nil.
+	Cluster *survey.Cluster
 
 	// Search and Resolved are for Search: the search of the job, and the resolved job of its baseline.
 	Search   *pb.SubmitSearchRequest
@@ -51,9 +52,6 @@ type Request struct {
 	// Settings are those of a trial, for IsBaseline.
 	Settings []string
 }
-
-// Cluster is the type of Request.Cluster.
-type Cluster = job.Scale
 
 func (r Request) fileName() string { return cmp.Or(r.Job.FileName, "job.yaml") }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -29,6 +30,9 @@ type Head struct {
 	// Text and Overrides replace those of a request with an Upload message.
 	Text      []byte
 	Overrides []string
+	// AllMachines means that scale.machines is all. With Request.Cluster, ScaleOverride replaces that, and ScaleNote tells the user.
+	AllMachines              bool
+	ScaleOverride, ScaleNote string
 }
 
 // Dataset is a version of a named dataset.
@@ -51,7 +55,10 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	if err != nil {
 		return Head{}, err
 	}
-	h := Head{MinWorkers: spec.Workers.Min, Labels: spec.Workers.Labels, Dataset: spec.Data.Name}
+	h := Head{MinWorkers: spec.Workers.Min, Labels: spec.Workers.Labels, Dataset: spec.Data.Name, AllMachines: spec.AllMachines()}
+	if h.AllMachines && r.Cluster != nil {
+		h.ScaleOverride, h.ScaleNote = resolve.ExpandMachines(spec, *r.Cluster)
+	}
 	if r.Job.Upload != nil {
 		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
 			return Head{}, err

@@ -109,6 +109,9 @@ func (r *resolver) run(ctx context.Context, stages []stage) error {
 
 // runEarly is run on the user's machine. A job that has its layers keeps its spelling, so that a coordinator can get its file.
 func (r *resolver) runEarly(ctx context.Context, stages []stage) error {
+	if err := RefuseAllMachines(r.spec); err != nil {
+		return err
+	}
 	if !r.spec.Pinned() {
 		if err := r.respell(); err != nil {
 			return err
@@ -159,6 +162,10 @@ type Result struct {
 
 // Job fills in every setting that a job leaves open.
 func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, error) {
+	if err := RefuseAllMachines(spec); err != nil {
+		return nil, err
+	}
+
 	ctx, end := parsecache.With(ctx)
 	defer end()
 

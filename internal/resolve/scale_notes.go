@@ -124,7 +124,7 @@ func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 		return nil
 	}
 	s := *cluster
-	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), job.DefaultLatency, openSettings(given)
+	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), cmp.Or(s.Latency, job.DefaultLatency), openSettings(given)
 	if given.Has("workers.max") {
 		s.Machines = min(s.Machines, given.Workers.Max)
 	}

@@ -104,6 +104,15 @@ func (c *Client) drain(ctx context.Context, r *pb.DrainRequest) error {
 	})
 }
 
+// Survey describes the workers that a job of this user may use. Coordinators of release 0.8 answer Unimplemented.
+func (c *Client) Survey(ctx context.Context, r *pb.SurveyRequest) (answer *pb.SurveyResponse, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
+		answer, err = pb.NewPlanningClient(conn).Survey(ctx, r)
+		return false, err
+	})
+	return answer, err
+}
+
 // manage is call for the Group service.
 func (c *Client) manage(ctx context.Context, do func(context.Context, pb.GroupClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {

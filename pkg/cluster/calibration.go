@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
@@ -110,15 +109,4 @@ func highestLink(jobs []*Job, now time.Time) (rate float64) {
 		}
 	}
 	return rate
-}
-
-// Resources returns the number of workers that have some labels, the median of their threads, and the link
-// rate that a new job would count on. The number is 0 unless they are on several machines.
-func Resources(s *State, v View, required string) (workers, threads int, bitsPerSecond float64) {
-	p := newPlanner(s, v)
-	all := slices.DeleteFunc(slices.Clone(p.ranked), func(w Worker) bool { return !s.Serves(w.ID, w.Labels, required) })
-	if !slices.ContainsFunc(all, func(w Worker) bool { return machine(w) != machine(all[0]) }) {
-		return 0, 0, 0
-	}
-	return len(all), max(all[len(all)/2].Threads, 1), cmp.Or(p.clusterLink, placement.AssumedRate)
 }

@@ -243,6 +243,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
+	pb.RegisterPlanningServer(c.server, &planning{jobs: jobs})
 	pb.RegisterRecoveryServer(c.server, &recovery{jobs: jobs})
 	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)

@@ -90,6 +90,7 @@ func forwards(method string) bool {
 	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName || method == pb.Recovery_Report_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName || method == pb.Maintenance_Drain_FullMethodName ||
+		method == pb.Planning_Survey_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Tokens_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Supervision_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Feed_ServiceDesc.ServiceName+"/") ||

@@ -111,10 +111,15 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err := s.c.admits(ctx, r); err != nil {
 		return nil, s.c.toStatus(err)
 	}
+	r, planned, err := s.expandMachines(ctx, r)
+	if err != nil {
+		return nil, err
+	}
 	op, err := s.checkJob(ctx, r)
 	if err != nil {
 		return nil, err
 	}
+	op.Notes = append(planned, op.Notes...)
 	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
 	if l := s.c.leading.Load(); l != nil {
 		advice = append(advice, l.idleWarning(op)...)

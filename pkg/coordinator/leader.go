@@ -44,6 +44,7 @@ type leader struct {
 	places   lastPlaces
 	texts    assignedTexts
 	clients  clientWaits
+	probes   linkProbes
 	paced    atomic.Pointer[pacing]
 
 	mu       sync.Mutex // guards what follows

@@ -22,20 +22,6 @@ func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
 	return c.fsm.admits(user, r.RequestId, head.MinWorkers)
 }
 
-// available describes the workers that have some labels, as the field scale would. It is nil unless they are
-// on several machines.
-func (c *Coordinator) available(required string) *intake.Cluster {
-	l := c.leading.Load()
-	if l == nil {
-		return nil
-	}
-	workers, threads, rate := cluster.Resources(c.fsm.clone(), l.view(time.Now()), required)
-	if workers == 0 {
-		return nil
-	}
-	return &intake.Cluster{Machines: workers, Cores: threads, BitsPerSecond: int64(rate)}
-}
-
 // fits returns an error if the job needs more memory than any worker has. Without workers, or if
 // one does not know its memory, it returns nil: the scheduler lets the job wait for workers that hold it.
 func (l *leader) fits(op *cluster.Submit) error {

@@ -68,7 +68,7 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*cluster.Submit, error) {
 	workers := c.newEncoders(ctx, required)
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
-		Cluster: c.available(required)})
+		Cluster: c.available(ctx, r, required)})
 	if notes := workers.close(); err == nil {
 		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
 		checked.Submit.Base.InPlace = c.conf.BaseInPlace && files.Local
@@ -103,7 +103,8 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	if err != nil {
 		return nil, filestore.Evicted(err)
 	}
-	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root, Feeds: r.Feeds || r.ValidateOnly},
+	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root,
+		OmitClusterNotes: r.OmitClusterNotes, Feeds: r.Feeds || r.ValidateOnly},
 		intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums}, labels.Union(required, c.fsm.clone().DataLabels(dataset)))
 	if err == nil {
 		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)

@@ -74,6 +74,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	if takesStartModel(root) {
 		onlyFiles(fields)
 	}
+	standInForAllMachines(fields)
 	var wrong nn.Errors
 	if isAuto(root) {
 		d.auto, wrong = splitAuto(root, fields)

@@ -94,6 +94,9 @@ func requiredNames(fields []nn.Field) []string {
 
 // value returns the schema of a field's value. That of another type, such as stages, accepts any.
 func (g *schemaGenerator) value(f nn.Field) jsonSchema {
+	if f.Name == "machines" {
+		return anyOf(scalarSchema(f.Type, f), jsonSchema{"enum": []string{allMachines}})
+	}
 	switch f.Type {
 	case nn.TypeInteger, nn.TypeNumber, nn.TypeBoolean:
 		return scalarSchema(f.Type, f)

@@ -34,10 +34,24 @@ func AdjustableSettings() []string {
 // NeedsPlan reports whether the job has the field scale, and its settings have not been chosen yet.
 func (s *Spec) NeedsPlan() bool { return s.Scale != nil && s.Scale.Planned == 0 }
 
+// allMachines is the value of scale.machines that asks a cluster.
+const allMachines = "all"
+
+// AllMachines reports whether scale.machines is "all". Scale.Machines is then only a placeholder: submitting
+// the job replaces it, and until then the job cannot be resolved.
+func (s *Spec) AllMachines() bool { return s.Scale != nil && s.Value("scale.machines") == allMachines }
+
+// standInForAllMachines lets "all" pass the check of an integer.
+func standInForAllMachines(fields map[string]any) {
+	if scale, _ := fields["scale"].(map[string]any); scale["machines"] == allMachines {
+		scale["machines"] = int64(1)
+	}
+}
+
 func scaleFields() []nn.Field {
 	return []nn.Field{
 		{Name: "machines", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1024),
-			Summary: "the number of machines to plan for; the plan uses fewer if more would not finish sooner"},
+			Summary: "the number of machines to plan for, or all for those of the cluster; the plan uses fewer if more would not finish sooner"},
 		{Name: "network", Type: nn.TypeText, Default: "1Gbit", Summary: "the rate of each machine's link, such as 100Mbit or 2.5Gbit"},
 		{Name: "latency", Type: nn.TypeText, Default: "0.2ms", Summary: "the one-way delay between the machines, half of what ping shows"},
 		{Name: "cores", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "the cores of each machine"},

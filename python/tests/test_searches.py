@@ -73,6 +73,12 @@ def test_validate_reads_the_data_and_queues_nothing(client: lockstep.Client) -> 
     assert [status.id for status in client.jobs()] == before
 
 
+def test_all_machines(client: lockstep.Client) -> None:
+    client.submit(JOB, overrides={"data.train": houses(300)}).wait(timeout=TIMEOUT)  # so the worker has connected
+    notes = client.validate(JOB, overrides={"data.train": houses(300), "scale.machines": "all"})
+    assert any("1 worker with 1 core" in note and "same hash" in note for note in notes)
+
+
 def test_nodes(cluster: Cluster, client: lockstep.Client) -> None:
     client.submit(JOB, overrides={"data.train": houses(300)}).wait(timeout=TIMEOUT)  # so the worker has connected
     nodes = pd.DataFrame(client.nodes()).set_index("id")

@@ -13,7 +13,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -44,17 +43,7 @@ func Throughput(rate float64) string {
 func Percent(done float64) string { return fmt.Sprintf("%d%%", int(float64(100*done)+1e-9)) }
 
 // Thousands formats 1234567 as 1,234,567.
-func Thousands(n int64) string {
-	digits := strconv.FormatInt(n, 10)
-	sign := ""
-	if n < 0 {
-		sign, digits = "-", digits[1:]
-	}
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return sign + digits
-}
+func Thousands(n int64) string { return number.Thousands(n) }
 
 // Plural returns a count with its noun: 1 worker, 2 workers.
 func Plural(n int, word string) string {
@@ -165,23 +154,7 @@ func Shape(dims []int) string {
 }
 
 // Roughly formats an estimated number of seconds in one unit, with about two significant digits.
-func Roughly(seconds float64) string {
-	value, unit := seconds, "s"
-	switch {
-	case seconds < 1:
-		return "< 1 s"
-	case seconds >= 48*3600:
-		value, unit = seconds/(24*3600), "days"
-	case seconds >= 100*60:
-		value, unit = seconds/3600, "h"
-	case seconds >= 100:
-		value, unit = seconds/60, "min"
-	}
-	if value < 9.95 {
-		return fmt.Sprintf("%.1f %s", value, unit)
-	}
-	return Thousands(int64(value+0.5)) + " " + unit
-}
+func Roughly(seconds float64) string { return number.Roughly(seconds) }
 
 // MetricTexts formats metrics with their names, in alphabetical order.
 func MetricTexts(prefix string, metrics map[string]float64) []string {

@@ -17,18 +17,20 @@ import (
 
 // Checked is a job file that fits its data.
 type Checked struct {
-	Job         *prepare.Job
-	Spec        *job.Spec
-	Root        string
-	Train       *shard.Manifest
-	Test, Valid *shard.Manifest // nil if there is none
-	Plan        *nn.Plan
-	Start       *weights.Report // nil if the job has no start section
-	Steps       int             // per epoch
-	Warnings    []dataset.Warning
-	Automatic   bool
-	Table       *profile.Table   // of an automatic job; may be nil
-	Duration    *estimate.Report // may be nil
+	Job          *prepare.Job
+	Spec         *job.Spec
+	Given        *job.Spec // as a coordinator would get it
+	Root         string
+	Train        *shard.Manifest
+	Test, Valid  *shard.Manifest // nil if there is none
+	Plan         *nn.Plan
+	Start        *weights.Report // nil if the job has no start section
+	Steps        int             // per epoch
+	Warnings     []dataset.Warning
+	Automatic    bool
+	Table        *profile.Table   // of an automatic job; may be nil
+	Duration     *estimate.Report // may be nil
+	ClusterNotes []string         // compare the job with a running cluster
 }
 
 // Check reads the data of a job and fits the network to them, as a coordinator does
@@ -51,7 +53,7 @@ func CheckData(ctx context.Context, spec *job.Spec, root string) (*Checked, erro
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
-	c := &Checked{Job: j, Spec: j.Spec, Root: j.Root, Train: j.Train.Manifest, Plan: j.Plan, Start: j.Start, Steps: j.StepsPerEpoch(), Warnings: j.Warnings()}
+	c := &Checked{Job: j, Spec: j.Spec, Given: spec, Root: j.Root, Train: j.Train.Manifest, Plan: j.Plan, Start: j.Start, Steps: j.StepsPerEpoch(), Warnings: j.Warnings()}
 	for i, w := range c.Warnings {
 		c.Warnings[i].Message = display.SpellOut(ctx, w.Message)
 	}

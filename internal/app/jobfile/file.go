@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
@@ -39,6 +40,10 @@ type File struct {
 	// Permit asks the cluster that the job is for whether it would take it, before any data are
 	// read. It is nil if the job is for this machine, which has no named datasets.
 	Permit func(context.Context, *pb.SubmitRequest) error
+	// Survey asks that cluster for the workers that a job may use; nil if there is none. Workers is its
+	// answer, once Load has replaced "machines: all".
+	Survey  func(context.Context, *job.Spec) (*survey.Cluster, error)
+	Workers *survey.Cluster
 	// Auto is nil unless Path may name data. Completed says that the job was automatic, and Table
 	// has its columns if it reads a table.
 	Auto      *Auto
@@ -98,6 +103,11 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 	if err := spec.Data.Local(); err != nil && f.Permit == nil {
 		return nil, nil, "", usererr.Usage(spec.Explain(err))
 	}
+	if spec.AllMachines() {
+		if spec, text, err = f.expandMachines(ctx, spec); err != nil {
+			return nil, nil, "", err
+		}
+	}
 	if f.Permit != nil {
 		err = f.Permit(ctx, f.Redacted(spec, text))
 	}
@@ -117,6 +127,21 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 		f.reportSplits()
 	}
 	return spec, text, root, err
+}
+
+// expandMachines adds the override that replaces "machines: all", and decodes the job again.
+func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (_ *job.Spec, text []byte, err error) {
+	if f.Survey == nil {
+		return nil, nil, usererr.Usage(resolve.RefuseAllMachines(spec))
+	}
+	if f.Workers, err = f.Survey(ctx, spec); err != nil {
+		return nil, nil, fmt.Errorf("plan for all machines: %w", err)
+	}
+
+	override, note := resolve.ExpandMachines(spec, *f.Workers)
+	f.Overrides = append(slices.Clip(f.Overrides), override)
+	fmt.Fprintln(f.Warnings(), "lockstep:", note) // the Python package passes this line on by its first words
+	return f.Decode()
 }
 
 // Read loads the job, pins its pretrained models, and returns it with the request that submits it.

@@ -46,6 +46,7 @@ type Target struct {
 // cluster is asked whether it would take the job before any data are read.
 func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	if t.Remote {
+		f.Survey = t.Session.Survey
 		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
 			t.Attach.mark(r)
 			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
@@ -169,6 +170,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 		if err != nil {
 			return nil, err
 		}
+		request.OmitClusterNotes = true
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
 

@@ -4,6 +4,7 @@ package number
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"strconv"
 )
@@ -61,4 +62,36 @@ func All(values []float64) []JSON {
 		all[i] = JSON(v)
 	}
 	return all
+}
+
+// Roughly formats an estimated number of seconds in one unit, with about two significant digits.
+func Roughly(seconds float64) string {
+	value, unit := seconds, "s"
+	switch {
+	case seconds < 1:
+		return "< 1 s"
+	case seconds >= 48*3600:
+		value, unit = seconds/(24*3600), "days"
+	case seconds >= 100*60:
+		value, unit = seconds/3600, "h"
+	case seconds >= 100:
+		value, unit = seconds/60, "min"
+	}
+	if value < 9.95 {
+		return fmt.Sprintf("%.1f %s", value, unit)
+	}
+	return Thousands(int64(value+0.5)) + " " + unit
+}
+
+// Thousands formats 1234567 as 1,234,567.
+func Thousands(n int64) string {
+	digits := strconv.FormatInt(n, 10)
+	sign := ""
+	if n < 0 {
+		sign, digits = "-", digits[1:]
+	}
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return sign + digits
 }

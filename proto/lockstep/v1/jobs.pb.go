@@ -168,9 +168,11 @@ type SubmitRequest struct {
 	// after its last epoch, and ends once the owner has decided or has not polled for 30 seconds.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
 	// The caller sends batches with the service Feed. A job with the field feed is refused otherwise.
-	Feeds         bool `protobuf:"varint,33,opt,name=feeds,proto3" json:"feeds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Feeds bool `protobuf:"varint,33,opt,name=feeds,proto3" json:"feeds,omitempty"`
+	// If true, the notes do not compare the job with the cluster's workers. It is for temporary clusters.
+	OmitClusterNotes bool `protobuf:"varint,41,opt,name=omit_cluster_notes,json=omitClusterNotes,proto3" json:"omit_cluster_notes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -290,6 +292,13 @@ func (x *SubmitRequest) GetWithOptimizer() bool {
 func (x *SubmitRequest) GetFeeds() bool {
 	if x != nil {
 		return x.Feeds
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetOmitClusterNotes() bool {
+	if x != nil {
+		return x.OmitClusterNotes
 	}
 	return false
 }
@@ -2129,7 +2138,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xaa\x04\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xd8\x04\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2147,7 +2156,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"attach_key\x18\x1f \x01(\tR\tattachKey\x12)\n" +
 	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12%\n" +
 	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12\x14\n" +
-	"\x05feeds\x18! \x01(\bR\x05feeds\x1a>\n" +
+	"\x05feeds\x18! \x01(\bR\x05feeds\x12,\n" +
+	"\x12omit_cluster_notes\x18) \x01(\bR\x10omitClusterNotes\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +

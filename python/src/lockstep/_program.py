@@ -23,7 +23,7 @@ _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t
 _NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file|optimizer-file)\b")
 _NOTICE = re.compile(
     r"lockstep: (waiting for the cluster|the cluster answers again|attached to|could not cancel|starting from the"
-    r"|warning: the loader gives other batches|.*precision.* makes the job)\b"
+    r"|the job may use|warning: the loader gives other batches|.*precision.* makes the job)\b"
 )
 _PIPE_BYTES = 1 << 20  # Linux allows that many by default
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files

@@ -67,7 +67,7 @@ func scale(flags *pflag.FlagSet) {
 		}
 		return set("adjust", "["+adjustable+"]")
 	})
-	add("machines", "machines", "plan the job for this number of machines: choose the batch, lanes and communication that finish soonest")
+	add("machines", "machines", "plan the job for this number of machines, or for \"all\" of a running cluster: choose the batch, lanes and communication that finish soonest")
 	add("network", "network", "with --machines: the rate of their links, such as 100Mbit (default: 1Gbit)")
 	add("network-latency", "latency", "with --machines: the one-way delay of their links, such as 50ms (default: 0.2ms)")
 }

@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -61,4 +63,17 @@ func plannedTimesNote(scale *job.Scale, cores int) string {
 			display.Plural(scale.Cores, "core"), cores, remedy.Set("scale.cores", cores))
 	}
 	return note
+}
+
+// clusterNotes compares a job with a running cluster, if the job has asked one or the user has addressed one.
+// The job is valid without that cluster, so a failure is only a warning.
+func clusterNotes(ctx context.Context, f *jobfile.File, c *jobfile.Checked, addressed bool) []string {
+	workers := f.Workers
+	if workers == nil && addressed {
+		var err error
+		if workers, err = f.Survey(ctx, c.Given); err != nil {
+			fmt.Fprintln(f.Warnings(), "lockstep: warning: no estimate for the cluster:", err)
+		}
+	}
+	return c.Job.ClusterNotes(c.Given, workers)
 }

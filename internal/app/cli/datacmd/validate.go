@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
@@ -43,6 +44,9 @@ with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with th
 setting that limits the speedup. For that, a few steps are timed, which takes up
 to some seconds.
 
+With --coordinators or --machines all, it also says how many workers of that cluster
+the job would use, and its time with and without a plan. No data are sent.
+
 With --gradients, nothing is timed. One step is computed in this process instead, on
 the first global_batch training records, without shuffling or augmentation. The
 safetensors file gets the gradient of every trained parameter, before clipping and
@@ -55,7 +59,8 @@ source (the text of the line) for a problem in the file, or set for one in --set
 
 // NewValidate returns the command validate.
 func NewValidate(r job.Reader) *cobra.Command {
-	f := jobfile.File{Reader: r}
+	var session connect.Session
+	f := jobfile.File{Reader: r, Survey: session.Survey}
 	var asJSON, layers, resolved, explain bool
 	var gradients string
 	cmd := &cobra.Command{
@@ -71,6 +76,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			if err == nil && gradients != "" {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
 			} else if err == nil && (asJSON || !resolved && !explain) {
+				c.ClusterNotes = clusterNotes(ctx, &f, c, session.Joined.Addressed())
 				c.Duration, err = estimate.Duration(ctx, c.Job, runner.PredictWorkers(ctx, &f, c.Job))
 			}
 			end()
@@ -96,6 +102,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			return errors.Join(PrintTypes(&f, out), printChecked(c, out, layers))
 		},
 	}
+	cliflag.Session(&session, cmd.Flags())
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
 	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
@@ -156,6 +163,8 @@ type checkedView struct {
 	Table *profile.Table `json:"table,omitempty"`
 
 	Duration *estimate.Report `json:"duration,omitempty"`
+	// ClusterNotes compare the job with the workers of a running cluster.
+	ClusterNotes []string `json:"cluster_notes,omitempty"`
 
 	Start    *weights.Report   `json:"start,omitempty"`
 	Warnings []dataset.Warning `json:"warnings"`
@@ -229,7 +238,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	}
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
-		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Notes: defaults.Of(c.Spec).Notes, Table: c.Table, Duration: c.Duration,
+		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Notes: defaults.Of(c.Spec).Notes, Table: c.Table, Duration: c.Duration, ClusterNotes: c.ClusterNotes,
 		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Mixed: c.Plan.MixedWeights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, RefitSteps: c.Job.RefitSteps(steps), Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
 	}
 }
@@ -285,6 +294,9 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 		if err := display.Text(out, "\n"+plannedTimesNote(c.Spec.Scale, machine.Threads())); err != nil {
 			return err
 		}
+	}
+	for _, note := range v.ClusterNotes {
+		fmt.Fprintln(out, "\n"+note)
 	}
 	if v.RefitSteps > 0 {
 		fmt.Fprintf(out, "\na refit on all %s records follows the training, with up to %s\n", display.Thousands(c.Job.Refit.Manifest.Records), display.Plural(v.RefitSteps, "step"))

@@ -18,6 +18,7 @@ from lockstep.torch._training import Training
 
 _NUMERICAL = re.compile(r'(precision|arithmetic|loss|data\.ignore)[.=](?!"?(float32|exact))')
 _PLANNING = ("machines", "network", "network_latency", "adjust")  # flags
+_ALL_MACHINES = re.compile(r'(machines"?[=:] ?)"?all\b"?')  # the comparison has no cluster, and plans for a typical one
 
 # Fractions of the norm of the whole gradient. Products in int8 change it by some percent.
 _NOTABLE, _WRONG = 0.2, 0.7
@@ -28,7 +29,8 @@ def numerical(job: Path, training: Training) -> list[str]:
     settings = Encoder().overrides(training.overrides) + training.set_flags()
     planning = list(as_flags({name: training.flags.get(name) for name in _PLANNING}))
     if planning or any(setting.startswith("scale") for setting in settings):  # the plan may choose mixed precision
-        resolved = validate(job, "--resolved", *as_flags({"set": settings}), *planning)
+        flags = [*as_flags({"set": settings}), *planning]
+        resolved = validate(job, "--resolved", *(_ALL_MACHINES.sub(r"\g<1>8", flag) for flag in flags))
         settings += map("=".join, re.findall(r"^(precision|edition|global_batch|lanes): (\w+)$", resolved, re.MULTILINE))
     found = [setting for setting in settings if _NUMERICAL.match(setting)]
     return found and found + [setting for setting in settings if setting.startswith(("edition=", "global_batch=", "lanes="))]

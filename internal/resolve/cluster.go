@@ -1,0 +1,193 @@
+package resolve
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	numberfmt "github.com/lockstep-ml/lockstep/internal/base/number"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// A job and a real cluster. Only "machines: all" lets the cluster change a job, and it does so before the first
+// stage, by an override that the user can repeat. Everything else here only writes notes.
+
+// RefuseAllMachines returns an error for a job whose "machines: all" no cluster has replaced.
+func RefuseAllMachines(spec *job.Spec) error {
+	if !spec.AllMachines() {
+		return nil
+	}
+	return spec.Explain(nn.Error{Path: "scale.machines", Msg: "is all, which needs a running cluster: submit or validate it there as a single job, or name a number of machines"})
+}
+
+// ExpandMachines returns the override that replaces "machines: all" by a cluster, and a note for the user.
+// The cores, network and latency that the job names stay.
+func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
+	s := scaleOf(spec, c)
+	if spec.Has("scale.cores") {
+		s.Cores = spec.Scale.Cores
+	}
+	if spec.Has("scale.network") {
+		s.BitsPerSecond = spec.Scale.BitsPerSecond
+	}
+	if spec.Has("scale.latency") {
+		s.Latency = spec.Scale.Latency
+	}
+
+	value := fmt.Sprintf("{machines: %d, network: %s, cores: %d", s.Machines, bitrate.Rate(s.BitsPerSecond), s.Cores)
+	if s.Latency != job.DefaultLatency {
+		value += ", latency: " + strings.Replace(s.Latency.String(), "µ", "u", 1)
+	}
+	if adjust := spec.Scale.Adjust; len(adjust) > 0 {
+		value += ", adjust: [" + strings.Join(adjust, ", ") + "]"
+	}
+	value += "}"
+	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", c, remedy.Set("scale", remedy.Verbatim(value)))
+}
+
+// scaleOf returns the field scale for as much of a cluster as a job allows.
+func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
+	s := job.Scale{Machines: min(c.Workers(), draft.MaxLanes), Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
+	if limit, ok := given.Value("workers.max").(int64); ok { // Workers.Max is also bounded by the lanes, which a plan changes
+		s.Machines = min(s.Machines, int(limit))
+	}
+	return s
+}
+
+// ClusterNotes compares a job and its plan with the workers that it may use. given is the job as the user wrote it.
+func (j *Fitted) ClusterNotes(given *job.Spec, plan Scaling, c survey.Cluster) []string {
+	s := scaleOf(given, c)
+	s.Adjust = openSettings(given)
+	notes := slices.Concat(j.differenceNotes(c, s), j.memoryWarnings(c))
+	if c.Source == survey.OneMachine { // its workers share the cores and the memory bus, which plans do not model
+		return notes
+	}
+	return slices.Concat(notes, j.timeNotes(plan, c, s), j.SuggestScale(given, &s))
+}
+
+// differenceNotes says that the field scale describes other machines than c, whose own scale is actual.
+func (j *Fitted) differenceNotes(c survey.Cluster, actual job.Scale) []string {
+	s := j.Spec.Scale
+	if s == nil {
+		return nil
+	}
+
+	named := survey.Cluster{Cores: s.Cores, BitsPerSecond: s.BitsPerSecond, Latency: max(s.Latency, time.Nanosecond)}.Rounded()
+	var differences []string
+	if s.Machines > c.Workers() || s.Machines < actual.Machines {
+		differences = append(differences, fmt.Sprint("machines: ", s.Machines))
+	}
+	if named.Cores != c.Cores {
+		differences = append(differences, fmt.Sprint("cores: ", s.Cores))
+	}
+	if c.Measured() && named.BitsPerSecond != c.BitsPerSecond {
+		differences = append(differences, fmt.Sprint("network: ", bitrate.Rate(s.BitsPerSecond)))
+	}
+	if c.Latency > 0 && named.Latency != c.Latency {
+		differences = append(differences, fmt.Sprint("latency: ", s.Latency))
+	}
+	if len(differences) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("cluster: scale has {%s}, but the job may use %s; %s takes from them what scale does not name",
+		strings.Join(differences, ", "), c, remedy.Set("scale.machines", "all"))}
+}
+
+// memoryWarnings says that a plan counts on workers that cannot hold their lanes.
+func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
+	if j.Spec.Scale == nil {
+		return nil
+	}
+
+	planned := max(j.Spec.Scale.Planned, 1)
+	need, enough := j.MinMemory((j.Spec.Lanes+planned-1)/planned), 0
+	for _, bytes := range c.Memory {
+		if bytes == 0 || float64(bytes) >= need {
+			enough++
+		}
+	}
+	if enough >= min(planned, c.Workers()) {
+		return nil
+	}
+	return []string{fmt.Sprintf("warning: scale: the plan for %s needs about %.1f GB of memory on each, which %d of %d workers have; select larger workers with workers.labels",
+		machines(planned), need/1e9, enough, c.Workers())}
+}
+
+// timeNotes gives the machines and the time of a job with and without a plan, and with LoRA if that is much sooner.
+func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string {
+	now := j.asItIs(s)
+	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.seconds))
+	base, soonest := j, now.seconds
+	switch {
+	case plan.choice != nil:
+		base = plan.choice.base
+		note += "; without scale, " + base.asItIs(s).duration()
+	case j.Spec.Scale != nil || j.Spec.FeedSteps > 0 || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
+		return []string{note}
+	default:
+		all := newPlanner(j, s).search()
+		with := remedy.Set("scale.machines", "all")
+		if all.adjusted != nil {
+			with += " and " + remedy.Set("scale.adjust", all.named)
+			all = *all.adjusted
+		}
+		note += "; with " + with + ", " + all.duration()
+		soonest = min(soonest, all.seconds)
+	}
+	return append([]string{note}, base.loraNotes(s, soonest)...)
+}
+
+// asItIs estimates the job on some machines without a new plan.
+func (j *Fitted) asItIs(s job.Scale) (best choice) {
+	least, most := max(j.Spec.Workers.Min, j.Spec.Workers.Prefer, 1), min(s.Machines, j.Spec.Workers.Max)
+	if planned := j.Spec.Scale; planned != nil && planned.BitsPerSecond <= 2*s.BitsPerSecond { // the scheduler trusts such a plan
+		least = max(least, planned.Planned)
+	}
+
+	p, cost := newPlanner(j, s), j.Cost()
+	for n := min(least, most); n <= most; n++ {
+		seconds := p.seconds(cost, n)
+		if best.job == nil || placement.Score(seconds, n) < placement.Score(best.seconds, best.machines) {
+			best = choice{variant: variant{machines: n}, job: j, seconds: seconds}
+		}
+	}
+	return best
+}
+
+func (c choice) duration() string {
+	return numberfmt.Roughly(c.seconds) + " on " + machines(c.machines)
+}
+
+// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, which takes some seconds.
+func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
+	models := j.Spec.Pretrained
+	if len(models) != 1 || models[0].Mode != pretrained.Full || seconds < minSuggestedSeconds {
+		return nil
+	}
+	d := &draft.Draft{Spec: j.Spec}
+	d.Replace(models[0].Path+".mode", "lora")
+	d.Replace("groups", nil) // they may name parameters that LoRA freezes
+	lora, err := j.variant(d)
+	if err != nil { // not every model takes adapters
+		return nil
+	}
+
+	c := lora.asItIs(s)
+	if j.Spec.Scale != nil {
+		c = newPlanner(lora, s).best()
+	}
+	if seconds < muchSooner*c.seconds {
+		return nil
+	}
+	return []string{fmt.Sprintf("cluster: LoRA sends far less, and would take an estimated %s; %s selects it, which changes the result",
+		c.duration(), remedy.Set("model.mode", "lora"))}
+}

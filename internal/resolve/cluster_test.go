@@ -1,0 +1,72 @@
+package resolve_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+func TestExpandMachines(t *testing.T) {
+	c := survey.Cluster{Memory: make([]int64, 12), Cores: 4, BitsPerSecond: 100e6, Latency: 25 * time.Millisecond}
+	for set, want := range map[string]string{
+		"seed=1":        "scale={machines: 12, network: 100Mbit, cores: 4, latency: 25ms}",
+		"workers.max=2": "scale={machines: 2, network: 100Mbit, cores: 4, latency: 25ms}",
+		"scale={machines: all, cores: 7, network: 3Gbit, latency: 0.5ms, adjust: [lr], planned: 2}": "scale={machines: 12, network: 3Gbit, cores: 7, latency: 500us, adjust: [lr]}",
+	} {
+		spec := decode(t, tunedLayers, "scale.machines=all", set)
+		got, note := resolve.ExpandMachines(spec, c)
+		if got != want || !strings.Contains(note, want) || !strings.Contains(note, "(assumed)") {
+			t.Errorf("%s: got %s: %s", set, got, note)
+		}
+		if expanded := decode(t, tunedLayers, "scale.machines=all", set, got); expanded.AllMachines() || !expanded.NeedsPlan() {
+			t.Errorf("%s: got %+v", set, expanded.Scale)
+		}
+		if _, err := prepare.Resolve(t.Context(), spec, t.TempDir()); err == nil || !strings.Contains(err.Error(), "needs a running cluster") {
+			t.Errorf("%s without a cluster: %v", set, err)
+		}
+	}
+}
+
+func TestClusterNotes(t *testing.T) {
+	root := scaleRoot(t)
+	for _, c := range []struct {
+		set       string
+		source    survey.Source
+		memory    int64
+		want, not string
+	}{
+		{"seed=1", survey.Probed, 0, "; with `--set scale.machines=all`", "scale has"},
+		{"epochs=1", survey.Probed, 0, "the job would use", "--set"},
+		{eight, survey.Probed, 8e9, "; without scale, ", "scale has"},
+		{eight, survey.Probed, 1e3, "which 0 of 8 workers have", "scale has"},
+		{"scale={machines: 4, network: 10Gbit}", survey.Probed, 8e9, "scale has {machines: 4, cores: 16, network: 10Gbit}", "warning"},
+		{"scale={machines: 8, network: 10Gbit}", survey.OneMachine, 0, "scale has {cores: 16}, but the job may use 8 workers with 1 core", "estimated"},
+	} {
+		spec := decode(t, tunedLayers, c.set)
+		workers := &survey.Cluster{Memory: slices.Repeat([]int64{c.memory}, 8), Cores: 1, BitsPerSecond: 1e9, Source: c.source}
+		notes := strings.Join(resolveScaled(t, root, spec).ClusterNotes(spec, workers), "\n")
+		if !strings.Contains(notes, c.want) || strings.Contains(notes, c.not) {
+			t.Errorf("%+v: got %s", c, notes)
+		}
+	}
+}
+
+func TestClusterNotesRecommendLoRA(t *testing.T) {
+	root := scaleRoot(t)
+	hubtest.Write(t, root, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" the ", 20)))
+	workers := &survey.Cluster{Memory: make([]int64, 8), Cores: 1, BitsPerSecond: 1e6}
+	for mode, want := range map[string]bool{"full": true, "lora": false} {
+		// The tiny encoder needs a tiny rank for its adapters to be smaller than itself.
+		spec := decode(t, sizedJobs()["texts"]+"epochs: 2000\n", "model.mode="+mode, "model.rank=1", "workers.min=4", eight)
+		notes := strings.Join(resolveScaled(t, root, spec).ClusterNotes(spec, workers), "\n")
+		if strings.Contains(notes, "model.mode=lora") != want {
+			t.Errorf("mode %s: %s", mode, notes)
+		}
+	}
+}

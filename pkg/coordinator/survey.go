@@ -1,0 +1,133 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// planning implements the Planning service. Its handler runs only on the leader.
+type planning struct {
+	pb.UnimplementedPlanningServer
+	jobs *jobs
+}
+
+// Survey describes the workers that a job of the caller may use.
+func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
+	c, err := p.jobs.survey(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.SurveyResponse{
+		MemoryBytes: c.Memory, Cores: int32(c.Cores),
+		BitsPerSecond: c.BitsPerSecond, Source: pb.SurveyResponse_Source(c.Source), LatencyNanos: int64(c.Latency),
+	}, nil
+}
+
+// survey describes the workers, once they have had time to find a new leader. Its error is a gRPC status.
+func (s *jobs) survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster, error) {
+	l, err := s.leader()
+	for err == nil && !l.readOnly && !l.view(time.Now()).Settled {
+		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
+			return nil, s.c.toStatus(err)
+		}
+		l, err = s.leader()
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	state := s.c.fsm.clone()
+	required := labels.Union(r.Labels, state.DataLabels(r.Dataset))
+	usable := cluster.UsableBy(state, l.view(time.Now()), userOf(ctx).name, required)
+	if len(usable.Workers) == 0 {
+		if required != "" {
+			required = " with the labels " + required
+		}
+		return nil, status.Errorf(codes.FailedPrecondition, "the cluster has no worker%.200s that this job may use: "+
+			"see `lockstep workers` and `lockstep cluster limit`, or plan for a number of machines", required)
+	}
+	if r.Probe {
+		l.probes.refresh(ctx, usable, l.measureLink)
+	}
+	return describeWorkers(usable, l.probes.get(usable)), nil
+}
+
+// available describes the workers for the notes of a job, without a probe. It is nil if there are none.
+func (c *Coordinator) available(ctx context.Context, r *pb.SubmitRequest, required string) *survey.Cluster {
+	l := c.leading.Load()
+	if l == nil || r.OmitClusterNotes {
+		return nil
+	}
+	usable := cluster.UsableBy(c.fsm.clone(), l.view(time.Now()), userOf(ctx).name, required)
+	if len(usable.Workers) == 0 {
+		return nil
+	}
+	return describeWorkers(usable, l.probes.get(usable))
+}
+
+// describeWorkers prefers a complete probe to what a job has measured since, so that a repeated command gets the same plan.
+func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
+	rate, source := u.AssumedBitsPerSecond, survey.Assumed
+	switch {
+	case len(u.Machines) == 1:
+		rate, source = placement.FastRate, survey.OneMachine
+	case probe.links == len(u.Machines):
+		rate, source = probe.bitsPerSecond, survey.Probed
+	case u.BitsPerSecond > 0:
+		rate, source = u.BitsPerSecond, survey.Jobs
+	case probe.links > 0:
+		rate, source = probe.bitsPerSecond, survey.PartlyProbed
+	}
+
+	c := survey.Cluster{Cores: u.Threads, BitsPerSecond: int64(rate), Source: source, Latency: probe.latency}.Rounded()
+	for _, w := range u.Workers {
+		c.Memory = append(c.Memory, w.Memory)
+	}
+	return &c
+}
+
+// expandMachines returns a request in which a last override replaces "machines: all", with a note for the user.
+// Other requests stay as they are.
+func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRequest, []string, error) {
+	mentions := func(text string) bool { return strings.Contains(text, "machines") } // spares most jobs a child process
+	if r.DataRoot == blobstore.Unsent || !mentions(string(r.JobYaml)) && !slices.ContainsFunc(r.Overrides, mentions) {
+		return r, nil, nil
+	}
+	head, err := s.c.intake.Read(ctx, intake.Request{Job: r})
+	if err != nil || !head.AllMachines { // checkJob reports the error
+		return r, nil, nil
+	}
+
+	r = proto.CloneOf(r)
+	for _, j := range s.c.fsm.clone().Recent() {
+		if r.RequestId != "" && j.RequestID == r.RequestId && j.Owner == userOf(ctx).name && len(j.Settings) > 0 {
+			r.Overrides = append(r.Overrides, j.Settings[len(j.Settings)-1]) // a retry is the same job, even if the workers have changed
+			return r, nil, nil
+		}
+	}
+
+	workers, err := s.survey(ctx, &pb.SurveyRequest{Labels: head.Labels, Dataset: head.Dataset, Probe: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	if head, err = s.c.intake.Read(ctx, intake.Request{Job: r, Cluster: workers}); err != nil {
+		return nil, nil, refusal(err)
+	}
+	r.Overrides = append(r.Overrides, head.ScaleOverride)
+	return r, []string{head.ScaleNote}, nil
+}

@@ -1,0 +1,75 @@
+package coordinator
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func TestSurveyThroughAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		planning := pb.NewPlanningClient(g.dial(g.follower()))
+		if _, err := planning.Survey(g.ctx(), &pb.SurveyRequest{}); status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("without workers: %v", err)
+		}
+
+		g.connect(&pb.Hello{WorkerId: "w1", Threads: 15})
+		got, err := planning.Survey(g.ctx(), &pb.SurveyRequest{Probe: true})
+		if err != nil || len(got.MemoryBytes) != 1 || got.Cores != 16 || got.Source != pb.SurveyResponse_SOURCE_ONE_MACHINE {
+			t.Errorf("got %v: %v", got, err)
+		}
+	})
+}
+
+func TestSurveyNamesTheSourceOfItsRate(t *testing.T) {
+	for _, c := range []struct {
+		links  map[string]float64 // by sender; the others hang
+		byJobs float64
+		rate   int64
+		source survey.Source
+	}{
+		{map[string]float64{"a": 940e6, "b": 94e6}, 0, 100e6, survey.Probed},
+		{map[string]float64{"a": 940e6, "b": 94e6}, 480e6, 500e6, survey.Jobs},
+		{map[string]float64{"a": 9e9}, 0, 10e9, survey.PartlyProbed},
+		{nil, 0, 1e9, survey.Assumed},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int32
+			measure := func(ctx context.Context, from cluster.Worker, _ *pb.MeasureLinkRequest) *pb.MeasureLinkResponse {
+				calls.Add(1)
+				if rate, ok := c.links[from.ID]; ok {
+					return &pb.MeasureLinkResponse{BitsPerSecond: rate, LatencyNanos: 1}
+				}
+				<-ctx.Done()
+				return nil
+			}
+			workers := []cluster.Worker{{ID: "a"}, {ID: "b"}}
+			u := cluster.Usable{Workers: workers, Machines: workers, BitsPerSecond: c.byJobs, AssumedBitsPerSecond: 1e9}
+
+			var probes linkProbes
+			probes.refresh(t.Context(), u, measure)
+			if got := describeWorkers(u, probes.get(u)); got.BitsPerSecond != c.rate || got.Source != c.source {
+				t.Errorf("%+v: got %v", c, got)
+			}
+
+			for _, wait := range []time.Duration{0, linkProbeTTL} {
+				time.Sleep(wait)
+				calls.Store(0)
+				probes.refresh(t.Context(), u, measure)
+				if again := calls.Load() > 0; again != (wait > 0 || c.links == nil) {
+					t.Errorf("%+v: probed again after %s: %t", c, wait, again)
+				}
+			}
+		})
+	}
+}
