@@ -8,9 +8,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -104,5 +107,27 @@ func TestAllMachinesNeedANewCluster(t *testing.T) {
 	defer old.Stop()
 	if _, err := typed(t, "submit", machinesJob, "--machines", "all", "-c", listener.Addr().String()); err == nil || !strings.Contains(err.Error(), "upgrade all coordinators") {
 		t.Errorf("a coordinator without the service: %v", err)
+	}
+}
+
+func TestValidateAsksOnlyAClusterOnTheCommandLine(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var asked atomic.Bool
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
+		asked.Store(true)
+		return status.Error(codes.Unimplemented, "unknown service")
+	}))
+	go func() { _ = server.Serve(listener) }() // until Stop
+	defer server.Stop()
+
+	t.Setenv("LOCKSTEP_COORDINATORS", listener.Addr().String())
+	if _, err := typed(t, "validate", machinesJob); err != nil || asked.Load() {
+		t.Errorf("with the variable: asked %t: %v", asked.Load(), err)
+	}
+	if _, err := typed(t, "validate", machinesJob, "-c", listener.Addr().String()); err != nil || !asked.Load() {
+		t.Errorf("with the flag: asked %t: %v", asked.Load(), err)
 	}
 }

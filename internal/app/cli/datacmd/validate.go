@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
@@ -44,8 +45,9 @@ with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with th
 setting that limits the speedup. For that, a few steps are timed, which takes up
 to some seconds.
 
-With --coordinators or --machines all, it also says how many workers of that cluster
-the job would use, and its time with and without a plan. No data are sent.
+With --machines all, or --coordinators on the command line, it also compares the job
+with that cluster. For workers on several machines, it says how many the job would
+use, and its time with and without a plan. No data are sent.
 
 With --gradients, nothing is timed. One step is computed in this process instead, on
 the first global_batch training records, without shuffling or augmentation. The
@@ -76,7 +78,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			if err == nil && gradients != "" {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
 			} else if err == nil && (asJSON || !resolved && !explain) {
-				c.ClusterNotes = clusterNotes(ctx, &f, c, session.Joined.Addressed())
+				c.ClusterNotes = clusterNotes(ctx, &f, c, config.OnCommandLine(cmd.Flags(), "coordinators"))
 				c.Duration, err = estimate.Duration(ctx, c.Job, runner.PredictWorkers(ctx, &f, c.Job))
 			}
 			end()
