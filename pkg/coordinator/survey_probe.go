@@ -27,15 +27,15 @@ type linkProbe struct {
 	bitsPerSecond float64
 	links         int // whose rate is known
 	latency       time.Duration
-	at            time.Time
+	at            time.Time // when it ended
 }
 
 // linkProbes keeps the recent probes of a leader. The zero value is ready.
 type linkProbes struct {
-	probing sync.Mutex // two probes at once would each see half of the rate
-
-	mu     sync.Mutex // guards recent
+	mu     sync.Mutex // guards what follows
 	recent map[string]linkProbe
+	// probing is closed when the running probe ends; nil if there is none. Two at once would each see half of the rate.
+	probing chan struct{}
 }
 
 // measureLink asks a worker to measure a link. It returns nil if that fails.
@@ -57,16 +57,52 @@ func (p *linkProbes) get(u cluster.Usable) linkProbe {
 	return p.recent[probeKey(u)]
 }
 
-// refresh probes machines that have no recent probe: first the latency, on links without load, and then
-// the rate, unless a job has measured it.
+// refresh probes machines that have no recent probe. Callers that wait for a probe share its result, even a failure.
 func (p *linkProbes) refresh(ctx context.Context, u cluster.Usable, measure measureLink) {
-	p.probing.Lock()
-	defer p.probing.Unlock()
-	if old := p.get(u); len(u.Machines) < 2 || old.links > 0 || old.latency > 0 && u.BitsPerSecond > 0 {
-		return
+	began := time.Now()
+	needed := func() bool {
+		old := p.get(u)
+		known := old.links > 0 || old.latency > 0 && u.BitsPerSecond > 0
+		return len(u.Machines) > 1 && !known && !old.at.After(began)
 	}
 
-	probe := linkProbe{at: time.Now()}
+	for ctx.Err() == nil && needed() {
+		if other := p.acquire(); other != nil {
+			select {
+			case <-other:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if needed() { // another probe may have ended just before acquire
+			p.run(ctx, u, measure)
+		}
+		p.release()
+		return
+	}
+}
+
+// acquire returns nil if the caller may probe, and must then call release. Otherwise it returns the channel to wait for.
+func (p *linkProbes) acquire() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.probing != nil {
+		return p.probing
+	}
+	p.probing = make(chan struct{})
+	return nil
+}
+
+func (p *linkProbes) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(p.probing)
+	p.probing = nil
+}
+
+// run probes first the latency, on links without load, and then the rate, unless a job has measured it.
+func (p *linkProbes) run(ctx context.Context, u cluster.Usable, measure measureLink) {
+	var probe linkProbe
 	for _, link := range measure.ring(ctx, u.Machines, false, latencyProbeTimeout) {
 		probe.latency = max(probe.latency, time.Duration(link.LatencyNanos))
 	}
@@ -87,6 +123,7 @@ func (p *linkProbes) refresh(ctx context.Context, u cluster.Usable, measure meas
 	if p.recent == nil {
 		p.recent = map[string]linkProbe{}
 	}
+	probe.at = time.Now()
 	p.recent[probeKey(u)] = probe
 }
 

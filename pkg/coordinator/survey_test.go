@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -72,4 +73,34 @@ func TestSurveyNamesTheSourceOfItsRate(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSurveysDoNotQueueBehindAFailingProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hang := func(ctx context.Context, _ cluster.Worker, _ *pb.MeasureLinkRequest) *pb.MeasureLinkResponse {
+			<-ctx.Done()
+			return nil
+		}
+		u := cluster.Usable{Machines: make([]cluster.Worker, 100)}
+		var probes linkProbes
+		var callers sync.WaitGroup
+		began := time.Now()
+		for range 10 {
+			callers.Go(func() { probes.refresh(t.Context(), u, hang) })
+		}
+		synctest.Wait()
+
+		probes.refresh(t.Context(), cluster.Usable{Machines: u.Machines[:1]}, hang)
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		probes.refresh(impatient, u, hang)
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("a caller with one machine and a caller with a deadline of 1s took %s", took)
+		}
+
+		callers.Wait()
+		if took := time.Since(began); took != latencyProbeTimeout+rateProbeTimeout {
+			t.Errorf("ten callers took %s", took)
+		}
+	})
 }
