@@ -5,9 +5,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -45,6 +48,9 @@ type linkMeter struct {
 
 // Measure probes the route that a ring would take to another worker.
 func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.MeasureLinkResponse, error) {
+	if callerRole(ctx) != secure.Machine { // the caller chooses the address that this worker dials
+		return nil, status.Error(codes.PermissionDenied, "a worker that has joined with a token may not start a probe")
+	}
 	if r.To == nil {
 		return nil, status.Error(codes.InvalidArgument, "the request names no worker")
 	}
@@ -64,4 +70,14 @@ func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.M
 		answer.BitsPerSecond, err = survey.Rate(send, latency)
 	}
 	return answer, err
+}
+
+// callerRole returns the role in the caller's certificate. In plain mode everybody is a machine.
+func callerRole(ctx context.Context) secure.Role {
+	if p, ok := peer.FromContext(ctx); ok {
+		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.PeerCertificates) > 0 {
+			return secure.CertifiedRole(info.State.PeerCertificates[0])
+		}
+	}
+	return secure.Machine
 }
