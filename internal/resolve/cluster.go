@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	numberfmt "github.com/lockstep-ml/lockstep/internal/base/number"
@@ -42,16 +43,22 @@ func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	if spec.Has("scale.latency") {
 		s.Latency = spec.Scale.Latency
 	}
+	s.Adjust = spec.Scale.Adjust
 
+	value := formatScale(s)
+	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", c, remedy.Set("scale", remedy.Verbatim(value)))
+}
+
+// formatScale returns the value of the field scale in one line.
+func formatScale(s job.Scale) string {
 	value := fmt.Sprintf("{machines: %d, network: %s, cores: %d", s.Machines, bitrate.Rate(s.BitsPerSecond), s.Cores)
 	if s.Latency != job.DefaultLatency {
 		value += ", latency: " + strings.Replace(s.Latency.String(), "µ", "u", 1)
 	}
-	if adjust := spec.Scale.Adjust; len(adjust) > 0 {
-		value += ", adjust: [" + strings.Join(adjust, ", ") + "]"
+	if len(s.Adjust) > 0 {
+		value += ", adjust: [" + strings.Join(s.Adjust, ", ") + "]"
 	}
-	value += "}"
-	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", c, remedy.Set("scale", remedy.Verbatim(value)))
+	return value + "}"
 }
 
 // scaleOf returns the field scale for as much of a cluster as a job allows.
@@ -71,7 +78,8 @@ func (j *Fitted) ClusterNotes(given *job.Spec, plan Scaling, c survey.Cluster) [
 	if c.Source == survey.OneMachine { // its workers share the cores and the memory bus, which plans do not model
 		return notes
 	}
-	return slices.Concat(notes, j.timeNotes(plan, c, s), j.SuggestScale(given, &s))
+	search := sync.OnceValue(newPlanner(j, s).search) // it builds many variants of the job
+	return slices.Concat(notes, j.timeNotes(plan, c, s, search), j.suggestScale(s, search))
 }
 
 // differenceNotes says that the field scale describes other machines than c, whose own scale is actual.
@@ -123,7 +131,7 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 }
 
 // timeNotes gives the machines and the time of a job with and without a plan, and with LoRA if that is much sooner.
-func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string {
+func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale, search func() choice) []string {
 	now := j.asItIs(s)
 	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.seconds))
 	base, soonest := j, now.seconds
@@ -134,7 +142,7 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string
 	case j.Spec.Scale != nil || j.Spec.FeedSteps > 0 || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
 		return []string{note}
 	default:
-		all := newPlanner(j, s).search()
+		all := search()
 		with := remedy.Set("scale.machines", "all")
 		if all.adjusted != nil {
 			with += " and " + remedy.Set("scale.adjust", all.named)

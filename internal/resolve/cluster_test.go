@@ -70,3 +70,12 @@ func TestClusterNotesRecommendLoRA(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterNotesSuggestTheProbedLatency(t *testing.T) {
+	spec := decode(t, tunedLayers)
+	workers := &survey.Cluster{Memory: make([]int64, 100), Cores: 1, BitsPerSecond: 10e9, Latency: time.Millisecond, Source: survey.Probed}
+	notes := strings.Join(resolveScaled(t, scaleRoot(t), spec).ClusterNotes(spec, workers), "\n")
+	if !strings.Contains(notes, "cores: 1, latency: 1ms") {
+		t.Errorf("got %s", notes)
+	}
+}

@@ -120,13 +120,21 @@ func machines(n int) string {
 // SuggestScale returns a note with the value of scale that would finish the job much sooner on a cluster, or
 // nil. given is the job as the user wrote it; cluster may be nil.
 func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
-	if cluster == nil || j.Spec.Scale != nil {
+	if cluster == nil {
 		return nil
 	}
 	s := *cluster
 	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), cmp.Or(s.Latency, job.DefaultLatency), openSettings(given)
 	if given.Has("workers.max") {
 		s.Machines = min(s.Machines, given.Workers.Max)
+	}
+	return j.suggestScale(s, newPlanner(j, s).search)
+}
+
+// suggestScale implements SuggestScale for the machines s. search returns the best plan for them.
+func (j *Fitted) suggestScale(s job.Scale, search func() choice) []string {
+	if j.Spec.Scale != nil {
+		return nil
 	}
 	p, now := newPlanner(j, s), math.Inf(1)
 	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
@@ -135,9 +143,9 @@ func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if now < minSuggestedSeconds {
 		return nil
 	}
-	c, adjust := p.search(), ""
+	c, adjust := search(), []string(nil)
 	if c.adjusted != nil {
-		c, adjust = *c.adjusted, ", adjust: ["+strings.Join(c.named, ", ")+"]"
+		c, adjust = *c.adjusted, c.named
 	}
 	if now < muchSooner*c.seconds {
 		return nil
@@ -146,7 +154,7 @@ func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if c.qualityRisk() != "" {
 		effect += " and may lose quality"
 	}
-	scale := fmt.Sprintf("{machines: %d, network: %s, cores: %d%s}", c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust)
+	s.Machines, s.Adjust = c.machines, adjust
 	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with %s, which %s",
-		now/c.seconds, remedy.Set("scale", remedy.Verbatim(scale)), effect)}
+		now/c.seconds, remedy.Set("scale", remedy.Verbatim(formatScale(s))), effect)}
 }
