@@ -39,7 +39,7 @@ type contacts struct {
 type contact struct {
 	trips      []time.Duration // the last tripSamples
 	pending    bool            // a heartbeat is under way in the background
-	accepted   time.Time       // when a heartbeat last succeeded
+	accepted   time.Time       // when the last successful heartbeat was sent; its answer may be outdated on arrival
 	failedTerm uint64          // of the last heartbeat, if it failed
 }
 
@@ -126,7 +126,7 @@ func (c *contacts) sendNow(id string, term uint64, resp *raft.AppendEntriesRespo
 	defer c.mu.Unlock()
 	m := c.memberLocked(id)
 	if err == nil && resp.Success {
-		m.accepted, m.failedTerm = time.Now(), 0
+		m.accepted, m.failedTerm = began, 0
 	} else {
 		m.failedTerm = term
 	}
@@ -140,7 +140,7 @@ func (c *contacts) assumedSince(term uint64) bool {
 	return c.assumedTerm >= term
 }
 
-// quorumSince reports whether self and the voters whose heartbeats have succeeded since a time are a quorum.
+// quorumSince reports whether self and the voters that have accepted a heartbeat sent since a time are a quorum.
 func (c *contacts) quorumSince(since time.Time, self string, voters Peers) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,6 +10,7 @@
 //	change.go                 adds and removes members
 //	addresses.go, move.go     where the members are, and how they change their addresses
 //	electiontimeout.go        adapts the election timeout to the disk's latency
+//	distance.go               keeps the leader's lease with distant members, and confirms reads
 //	fence.go                  disconnects a node whose disk hangs
 //	alone.go                  lets the only voter answer reads while it cannot write
 //	recover.go                continues alone after the quorum is lost for good
