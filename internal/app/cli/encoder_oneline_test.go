@@ -145,6 +145,9 @@ func TestDataTakesTheArgumentsOfTrain(t *testing.T) {
 		return cmd.Flags()
 	}
 	flags("train").VisitAll(func(f *pflag.Flag) { // those that validate has too describe the job
+		if f.Name == "coordinators" { // a number for train, and addresses for validate
+			return
+		}
 		if flags("validate").Lookup(f.Name) != nil && flags("data").Lookup(f.Name) == nil {
 			t.Errorf("data lacks --%s", f.Name)
 		}
