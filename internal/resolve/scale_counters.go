@@ -12,7 +12,7 @@ import (
 // them. scale_rate.go adjusts the warm-up, the schedule and the moving average; this file has the others.
 // TestEveryCounterHasARule lists all of them.
 
-// minNormSpans is how many times a job must renew the running statistics of a batch_norm, which span 1/momentum steps.
+// A plan keeps minNormSpans/momentum steps, because the running statistics of a batch_norm average about 1/momentum.
 const minNormSpans = 10
 
 // setCounters fits those fields to a larger batch and its steps. It returns false if one cannot follow.

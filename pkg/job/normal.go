@@ -59,7 +59,7 @@ func (z normalizer) aliases(root *node) {
 	}
 }
 
-// value normalizes the value of a field. Its cases are those of nn.Check.
+// value normalizes the value of a field. It handles the same types as nn.Check.
 func (z normalizer) value(path string, n *node, f nn.Field) {
 	switch f.Type {
 	case nn.TypeMapping:
@@ -114,7 +114,7 @@ func (z normalizer) spellingCounts(path string, n *node) bool {
 	switch path {
 	case "data.horizon": // 3 stands for [1, 2, 3]
 		return z.spec.Auto != nil && len(n.items) == 1
-	case "data.columns": // their order is that of a pair of texts, until data.inputs lists it
+	case "data.columns": // they order a pair of texts, until data.inputs lists it
 		return !z.spec.Pinned()
 	}
 	return false
