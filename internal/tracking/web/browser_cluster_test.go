@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -168,6 +169,24 @@ func (c slowCluster) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.Submi
 		return &pb.SubmitResponse{JobId: "b"}, err
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	}
+}
+
+func TestBrowserAsksForAllMachines(t *testing.T) {
+	c := slowCluster{jobs: make(chan *pb.SubmitRequest, 1), answers: make(chan error, 1)}
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c,
+		Progress: func(context.Context, string) (*pb.SubmissionProgressResponse, error) { return nil, nil }})
+	b.run(`location.hash = '#/submit'`)
+	b.wait(`!!document.querySelector('#all-machines')`)
+
+	for _, want := range []string{"", "scale.machines=all", ""} {
+		c.answers <- nil
+		b.run(`document.querySelector('button.main').click()`)
+		b.wait(`document.querySelector('.result').textContent === 'Submitted: b'`)
+		if got := strings.Join((<-c.jobs).Overrides, " "); got != want {
+			t.Errorf("the overrides are %q, want %q", got, want)
+		}
+		b.run(`document.querySelector('#all-machines').click()`)
 	}
 }
 

@@ -71,6 +71,8 @@ type submission struct {
 	Upload []blobstore.Entry `json:"upload"`
 	// RequestID lets the page ask for the progress.
 	RequestID string `json:"request_id"`
+	// AllMachines plans the job for the cluster, as --machines all does.
+	AllMachines bool `json:"all_machines"`
 }
 
 // submit checks a job file and queues it.
@@ -93,6 +95,9 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	request := &pb.SubmitRequest{RequestId: job.RequestID, JobYaml: []byte(job.File), FileName: "job.yaml", ValidateOnly: job.Check}
+	if job.AllMachines {
+		request.Overrides = []string{"scale.machines=all"}
+	}
 	if job.Upload != nil {
 		request.Upload = uploadOf(job.Upload)
 	} else {

@@ -61,9 +61,11 @@ class SubmitPage {
     this.data = h('div', { className: 'controls', hidden: true });
     this.result = h('div', { className: 'result', role: 'status' });
     const open = h('input', { type: 'file', accept: '.yaml,.yml', className: 'hidden', onclick: () => { open.value = ''; }, onchange: async () => { if (open.files[0]) this.write(await open.files[0].text()); } });
+    this.allMachines = h('input', { type: 'checkbox', id: 'all-machines' });
+    const plan = h('label', { title: 'Plans the batch and the epochs for this cluster, which changes the result. Check shows the plan.' }, this.allMachines, 'Use all machines');
     const buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), h('button', { type: 'button', className: 'main', onclick: () => this.send(false) }, 'Submit')];
     this.inputs = h('fieldset', {},
-      h('div', { className: 'controls' }, h('h1', { className: 'grow' }, 'Submit a job'), h('label', { className: 'button' }, 'Open a job file…', open), ...buttons),
+      h('div', { className: 'controls' }, h('h1', { className: 'grow' }, 'Submit a job'), plan, h('label', { className: 'button' }, 'Open a job file…', open), ...buttons),
       this.source.element, this.data, h('div', { className: 'editor' }, this.lines, this.text));
     this.element = h('article', { className: 'page stack' }, h('section', { className: 'card' }, this.inputs, this.result));
     this.mark([]);
@@ -159,7 +161,7 @@ class SubmitPage {
     const request = `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
     const stop = this.follow(request, text);
     try {
-      return await ask('api/jobs', { file: this.text.value, request_id: request, check, ...data }, running.signal);
+      return await ask('api/jobs', { file: this.text.value, request_id: request, check, all_machines: this.allMachines.checked, ...data }, running.signal);
     } catch (error) {
       if (!running.signal.aborted) throw error;
       throw new Error(check ? 'Stopped.' : 'Stopped. If the job was queued just before, it is listed under Cluster.');
