@@ -160,10 +160,14 @@ bench-table-start: # compare the time to the first step on a table with LightGBM
 	go build -o dist/lockstep ./cmd/lockstep
 	"$${PYTHON:-python3}" bench/tables/start.py --lockstep dist/lockstep | tee bench/results/table-start.md
 
-.PHONY: bench-photos
-bench-photos: # measure time and memory of training on 50,000 small and 5,000 large JPEGs (Linux; 16 GB of free disk)
-	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/photos --lockstep dist/lockstep
+.PHONY: bench-datasets
+bench-datasets: # measure what 1 and 10 GB of JPEGs, and 30 and 300 million tokens, cost a cluster (Linux; 50 GB of free disk)
+	go build -o dist/ ./cmd/lockstep ./bench/datasets
+	dist/datasets --gigabytes 1
+	dist/datasets --header=false --gigabytes 1 --coordinators 3 --kill 10s
+	dist/datasets --header=false --gigabytes 10 --delete-sent
+	dist/datasets --header=false --million-tokens 30
+	dist/datasets --header=false --million-tokens 300
 
 .PHONY: bench-duration bench-quality bench-scaling quality-tables
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine

@@ -1,0 +1,97 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+// cluster is a group of processes on this machine.
+type cluster struct {
+	settings
+	dir          string
+	addresses    []string // of the coordinators
+	all, workers []*process
+}
+
+// start returns once four workers have registered. Each may cache a number of bytes of shards.
+func (c *cluster) start(ctx context.Context, cache int64) error {
+	var peers []string
+	for i := range c.coordinators {
+		free, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		c.addresses = append(c.addresses, free.Addr().String())
+		peers = append(peers, fmt.Sprintf("c%d=%s", i+1, free.Addr()))
+		free.Close()
+	}
+	empty := filepath.Join(c.dir, "empty")
+	if err := os.Mkdir(empty, 0o755); err != nil {
+		return err
+	}
+
+	daemon := func(id, role string, args ...string) *process {
+		return c.add(id, role, append(args, "--id", id, "--data-dir", filepath.Join(c.dir, id, "data"), "--data-roots", empty, "--log-level=error")...)
+	}
+	for i, address := range c.addresses {
+		daemon(fmt.Sprint("c", i+1), "follower", "coordinator", "--listen", address, "--peers", strings.Join(peers, ","), "--worker-ttl=15s")
+	}
+	for i := range 4 {
+		c.workers = append(c.workers, daemon(fmt.Sprint("w", i+1), "workers", "worker", c.flag(), "--listen=127.0.0.1:0", "--threads=1",
+			"--audit", c.audit(), fmt.Sprintf("--shard-cache=%f", float64(cache)/(1<<30))))
+	}
+	for _, p := range c.all {
+		if err := p.start(); err != nil {
+			return err
+		}
+	}
+
+	if out, err := exec.CommandContext(ctx, c.program, "cluster", "ready", "--workers=4", c.flag()).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+func (c *cluster) add(id, role string, args ...string) *process {
+	p := &process{id: id, role: role, dir: filepath.Join(c.dir, id), args: slices.Concat([]string{c.program}, args)}
+	c.all = append(c.all, p)
+	return p
+}
+
+func (c *cluster) flag() string { return "--coordinators=" + strings.Join(c.addresses, ",") }
+
+// audit returns the file to which all workers append their steps.
+func (c *cluster) audit() string { return filepath.Join(c.dir, "audit") }
+
+func (c *cluster) leader(ctx context.Context) (*process, error) {
+	asking, err := client.New(client.Config{Coordinators: c.addresses})
+	if err != nil {
+		return nil, err
+	}
+	defer asking.Close()
+
+	nodes, err := asking.Nodes(ctx)
+	for _, n := range nodes.GetCoordinators() {
+		if n.Leader {
+			return c.all[slices.IndexFunc(c.all, func(p *process) bool { return p.id == n.Id })], nil
+		}
+	}
+	return nil, errors.Join(errors.New("no coordinator leads"), err)
+}
+
+func (c *cluster) stop() {
+	for _, p := range slices.Backward(c.all) {
+		p.kill()
+	}
+}

@@ -1,0 +1,119 @@
+//go:build linux
+
+// Command datasets measures what a large dataset costs a cluster, from `lockstep submit` to the 50th step of a small
+// network. It generates JPEGs or text, starts coordinators and four workers that may not read those files and whose
+// caches are smaller, and prints a Markdown table with the CPU time, peak memory and peak disk use of each role.
+// It works with every release from 0.8 on, which needs --layout one for JPEGs.
+//
+//	go run ./bench/datasets --lockstep dist/lockstep --gigabytes 1
+//	go run ./bench/datasets --lockstep dist/lockstep --million-tokens 30 --coordinators 3 --kill 2s
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// settings are the flags.
+type settings struct {
+	program, layout     string
+	gigabytes, millions float64
+	size, coordinators  int
+	kill                time.Duration
+	deleteSent, header  bool
+	only                string
+}
+
+// dataset is a generated dataset.
+type dataset struct {
+	title string
+	job   string // the fields data, model and loss
+	bytes int64
+}
+
+const training = `name: bench
+optimizer: {adam: {lr: 0.01}}
+steps: 50
+lanes: 4
+workers: {min: 4}
+`
+
+func main() {
+	var s settings
+	flag.StringVar(&s.program, "lockstep", "dist/lockstep", "the program to measure")
+	flag.Float64Var(&s.gigabytes, "gigabytes", 0, "generate this many GB of JPEGs")
+	flag.Float64Var(&s.millions, "million-tokens", 0, "generate a text of this many million tokens; downloads the tokenizer of GPT-2")
+	flag.StringVar(&s.layout, "layout", "parts", "parts: tar or JSON Lines files of 100 MB; one: one tar or plain text file; loose: a file for each JPEG")
+	flag.IntVar(&s.size, "size", 224, "the side to which images are resized")
+	flag.IntVar(&s.coordinators, "coordinators", 1, "the number of coordinators")
+	flag.DurationVar(&s.kill, "kill", 0, "kill and restart a worker when workers have prepared data for this long, and the leader after twice as long")
+	flag.BoolVar(&s.deleteSent, "delete-sent", false, "delete the generated files once workers prepare them, to save disk space")
+	flag.BoolVar(&s.header, "header", true, "print the header of the table")
+	flag.StringVar(&s.only, "generate-only", "", "write the data and the job to this folder, and measure nothing")
+	flag.Parse()
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := s.run(ctx)
+	stop()
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func (s settings) run(ctx context.Context) error {
+	switch {
+	case (s.gigabytes > 0) == (s.millions > 0):
+		return errors.New("give either --gigabytes or --million-tokens")
+	case !slices.Contains([]string{"parts", "one", "loose"}, s.layout), s.layout == "loose" && s.millions > 0:
+		return errors.New("--layout must be parts or one, or loose for JPEGs")
+	case s.deleteSent && s.kill > 0:
+		return errors.New("a new leader may need the files again: leave out --delete-sent or --kill")
+	case s.only != "":
+		_, err := s.generate(ctx, s.only)
+		return err
+	}
+	dir, err := os.MkdirTemp("", "lockstep-datasets-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+
+	d, err := s.generate(ctx, filepath.Join(dir, "job"))
+	if err != nil {
+		return err
+	}
+	c := &cluster{settings: s, dir: dir}
+	defer c.stop()
+	if err := c.start(ctx, min(d.bytes/4, 1<<30)); err != nil {
+		return err
+	}
+	r, err := c.measure(ctx)
+	if err != nil {
+		return err
+	}
+	return c.print(d, r)
+}
+
+// generate writes job.yaml and the folder data into dir.
+func (s settings) generate(ctx context.Context, dir string) (d dataset, err error) {
+	if err := os.MkdirAll(filepath.Join(dir, "data"), 0o755); err != nil {
+		return d, err
+	}
+	write := s.writeText
+	if s.gigabytes > 0 {
+		write = s.writePhotos
+	}
+	if d, err = write(ctx, dir); err != nil {
+		return d, fmt.Errorf("generate the data: %w", err)
+	}
+	return d, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(training+d.job), 0o644)
+}

@@ -1,0 +1,115 @@
+//go:build linux
+
+package main
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"image"
+	"image/jpeg"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+)
+
+const (
+	classes       = 100
+	photoBytes    = 100_000 // about
+	photosPerPart = 1000
+)
+
+const photoJob = `data: {format: images, train: %q, size: %d}
+model: [{conv2d: {filters: 8, kernel: 8, stride: 8}}, relu, global_avg_pool, dense]
+loss: cross_entropy
+global_batch: 64
+`
+
+// photos makes JPEGs of 500 x 375 pixels, sorted by class. It encodes one image for each class.
+type photos struct {
+	count   int
+	encoded [classes][]byte
+	bytes   int64 // made so far
+}
+
+// get returns the name and the content of an image. The digits of its number in base 4 are added to the
+// lowest frequencies of the quantization table, so no two images have the same pixels.
+func (p *photos) get(n int) (name string, file []byte) {
+	class := n * classes / p.count
+	if p.encoded[class] == nil {
+		p.encoded[class] = encode(class)
+	}
+	file = bytes.Clone(p.encoded[class])
+	table := file[bytes.Index(file, []byte{0xff, 0xdb})+5:] // after the marker, its length and the table's number
+	for digit := range 12 {
+		table[1+digit] += byte(n >> (2 * digit) & 3)
+	}
+	p.bytes += int64(len(file))
+	return fmt.Sprintf("class%02d/%08d.jpg", class, n), file
+}
+
+// encode returns stripes with noise. The class sets the color.
+func encode(class int) []byte {
+	img := image.NewYCbCr(image.Rect(0, 0, 500, 375), image.YCbCrSubsampleRatio420)
+	noise := rand.New(rand.NewPCG(uint64(class), 0))
+	for i := range img.Y {
+		img.Y[i] = byte(32 + i%500%(28+class) + noise.IntN(72))
+	}
+	sin, cos := math.Sincos(2 * math.Pi * float64(class) / classes)
+	for i := range img.Cb {
+		img.Cb[i], img.Cr[i] = byte(128+int(40*sin)), byte(128+int(40*cos))
+	}
+	var file bytes.Buffer
+	_ = jpeg.Encode(&file, img, &jpeg.Options{Quality: 90}) // a buffer takes everything
+	return file.Bytes()
+}
+
+func (s settings) writePhotos(ctx context.Context, dir string) (_ dataset, err error) {
+	p := &photos{count: max(int(s.gigabytes*1e9/photoBytes), classes)}
+	train, perFile := "data/train-*.tar", photosPerPart
+	switch s.layout {
+	case "one":
+		train, perFile = "data/train-00000.tar", p.count
+	case "loose":
+		train, perFile = "data", 1
+	}
+
+	for n := 0; n < p.count && err == nil; n += perFile {
+		if s.layout == "loose" {
+			name, file := p.get(n)
+			path := filepath.Join(dir, "data", name)
+			err = errors.Join(ctx.Err(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, file, 0o644))
+			continue
+		}
+		path := filepath.Join(dir, fmt.Sprintf("data/train-%05d.tar", n/perFile))
+		err = writeFile(ctx, path, func(w *bufio.Writer) error { return p.writeTar(w, n, min(n+perFile, p.count)) })
+	}
+	return dataset{fmt.Sprintf("%d JPEGs, %.2f GB", p.count, float64(p.bytes)/1e9), fmt.Sprintf(photoJob, train, s.size), p.bytes}, err
+}
+
+func (p *photos) writeTar(w *bufio.Writer, from, to int) error {
+	archive := tar.NewWriter(w)
+	for n := from; n < to; n++ {
+		name, file := p.get(n)
+		if err := archive.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(file))}); err != nil {
+			return err
+		}
+		if _, err := archive.Write(file); err != nil {
+			return err
+		}
+	}
+	return archive.Close()
+}
+
+func writeFile(ctx context.Context, path string, write func(*bufio.Writer) error) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriterSize(file, 1<<20)
+	return errors.Join(write(w), w.Flush(), file.Close(), ctx.Err())
+}
