@@ -219,7 +219,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 		}
 		j.task = t
 		j.saver = &saver{Saver: disk.NewSaver(j.id, func(s *checkpoint.State, written func()) (checkpoint.Entry, error) {
-			return a.keep(j, t, s, written)
+			return a.keepQuickly(j, t, s, written)
 		}, a.outbox, log)}
 	}
 	if j.first.Store(rank == 0); want.Invited {

@@ -24,6 +24,7 @@ type budget struct {
 	job       string     // that has a trainer; empty if none
 	training  float64    // bytes
 	examining float64
+	copying   float64 // a state that is being saved
 }
 
 // exceeds reports whether a number of bytes is more than the limit.
@@ -67,7 +68,7 @@ func (b *budget) examine(ctx context.Context, job string, need float64) (release
 	_ = b.await(ctx, func() bool { return b.job != job }) // otherwise both must fit
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.exceeds(b.training + need) {
+	if b.exceeds(b.training + b.copying + need) {
 		return nil, fmt.Errorf("the model needs about %.1f GB, and job %s leaves less of this worker's memory", need/1e9, b.job)
 	}
 	b.examining = need
@@ -86,7 +87,29 @@ func (b *budget) spare(bytes int64) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !b.exceeds(b.training + b.examining + float64(bytes))
+	return !b.exceeds(b.training + b.examining + b.copying + float64(bytes))
+}
+
+// reserveCopy reserves bytes for a copy of the state, if all reservations then fit into a fraction of a known limit.
+func (b *budget) reserveCopy(bytes int64, fraction float64) bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.copying > 0 || b.training+b.examining+float64(bytes) > fraction*float64(b.limit) {
+		return false
+	}
+	b.copying = float64(bytes)
+	return true
+}
+
+// releaseCopy returns the memory of that copy, which must be unreachable, to the system.
+func (b *budget) releaseCopy() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	machine.Reclaim(b.copying)
+	b.copying = 0
 }
 
 // await calls ok with the lock held until it returns true or ctx ends.

@@ -14,7 +14,10 @@ const digestChunk = 1 << 16
 // digest returns a hash of the replica. Equal replicas have equal digests, and others have
 // equal ones only by chance; it does not protect against deliberate collisions. Threads hash chunks
 // of the tensors, and the results are combined in order, so the number of threads does not matter.
-func (r *replica) digest() (uint64, error) {
+func (r *replica) digest() (uint64, error) { return r.digestWith(hashChunk) }
+
+// digestWith lets a benchmark time the part that threads do not share.
+func (r *replica) digestWith(hashChunk func([]float32) uint64) (uint64, error) {
 	h, err := r.recordDigest()
 	if err != nil {
 		return 0, err

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"fmt"
 	"math"
 	"sync"
 	"testing"
@@ -106,24 +105,5 @@ func TestDigestInMixedRing(t *testing.T) {
 			})
 		}
 		ranks.Wait()
-	}
-}
-
-func BenchmarkDigest(b *testing.B) {
-	r, weights := rampReplica(1 << 24)
-	run := func(name string, digest func() (uint64, error)) {
-		b.Run(name, func(b *testing.B) {
-			b.SetBytes(4 * int64(len(weights)))
-			for b.Loop() {
-				if _, err := digest(); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
-
-	run("serial", r.serialDigest)
-	for _, r.threads = range []int{1, 2, 8} {
-		run(fmt.Sprint("threads=", r.threads), r.digest)
 	}
 }

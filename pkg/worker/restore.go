@@ -110,7 +110,7 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 	case err == nil:
 		a.stores.Add(j.id, u)
 	case !released && a.stores.Idle() && a.memory.spare(disk.BytesOf(s.Tensors)):
-		u.State = clone(s)
+		u.State = clone(s, 1)
 		a.stores.Add(j.id, u)
 	}
 	return entry, err

@@ -37,17 +37,6 @@ func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// clone returns a state with memory of its own.
-func clone(s *checkpoint.State) *checkpoint.State {
-	c := *s
-	c.Progress, c.Sealed = nil, nil // it is written in the background
-	c.Tensors = slices.Clone(s.Tensors)
-	for i, t := range c.Tensors {
-		c.Tensors[i].F32, c.Tensors[i].I32 = slices.Clone(t.F32), slices.Clone(t.I32)
-	}
-	return &c
-}
-
 // decoder returns a function that reads a checkpoint into the memory of the replica, for restore. A checkpoint
 // of another job changes nothing. Otherwise the replica holds no state from then on, until restore succeeds.
 func (r *replica) decoder(t *task) checkpoint.Decoder {
