@@ -44,3 +44,15 @@ func (c *Conn) Broken() <-chan struct{} { return c.broken }
 
 // CloseLink ends the connections of a ring.
 func (r *Ring) CloseLink() error { return r.selector.conn.Close() }
+
+// AroundStripes has the goroutine of each stripe call around, which must call work.
+func (r *Ring) AroundStripes(around func(stripe int, work func())) {
+	s := r.selector.stripes
+	for i := range s.parts {
+		s.parts[i] = func() {
+			var err error
+			around(i, func() { err = s.runPart(i) })
+			s.ended <- err
+		}
+	}
+}

@@ -2,13 +2,10 @@ package allreduce_test
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
@@ -133,41 +130,5 @@ func TestPackedStripesAllocateNothing(t *testing.T) {
 	})
 	if n != 0 {
 		t.Errorf("a sum allocates %v times", n)
-	}
-}
-
-// BenchmarkSumPacked sums a bucket over two ranks with TLS. Stripes need idle cores to gain.
-func BenchmarkSumPacked(b *testing.B) {
-	const n = 1 << 20
-	server, client := mutualTLS(b)
-	own, _ := denseTerms(2, n, 8)
-	for _, stripes := range []bool{false, true} {
-		b.Run(fmt.Sprint("stripes=", stripes), func(b *testing.B) {
-			conns := connect(b, newPeers(b, 2, allreduce.HubOptions{NoSharedMemory: true}, server), 1, client)
-			defer closeConns(b, conns)
-			b.SetBytes(4 * n)
-			var ranks errgroup.Group
-			for rank, conn := range conns {
-				ranks.Go(func() error {
-					r, err := conn.Ring(allreduce.Options{Window: allreduce.DefaultWindow})
-					if err != nil {
-						return err
-					}
-					v := make([]int32, n)
-					err = r.SumInt32(b.Context(), v) // connects the stripes
-					if stripes {
-						r.PackInStripes(n)
-					}
-					for i := 0; i < b.N && err == nil; i++ {
-						copy(v, own[rank])
-						err = r.SumPacked(b.Context(), v, 8)
-					}
-					return err
-				})
-			}
-			if err := ranks.Wait(); err != nil {
-				b.Fatal(err)
-			}
-		})
 	}
 }

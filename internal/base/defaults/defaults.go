@@ -66,6 +66,9 @@ type Table struct {
 	// SkipsUnreadPositions gives edition 10 also to a job without outlier channels, if edition.UnreadPositions touches it.
 	SkipsUnreadPositions bool
 
+	// PlansStripes lets a plan count the cores that sum quantized gradients on links above 1 Gbit/s.
+	PlansStripes bool
+
 	// PlansCounters lets a plan with a larger batch also adjust patience and lr_decay, and keep enough steps for batch_norm.
 	PlansCounters bool
 
@@ -102,6 +105,7 @@ func (v Version) Table() Table {
 	}
 
 	if v.since(Release09) {
+		t.PlansStripes = true
 		t.NormalForm = true
 		t.PlansCounters = true
 		t.SkipsUnreadPositions = true

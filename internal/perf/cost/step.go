@@ -23,6 +23,8 @@ const TypicalSpeed = 60e9
 type Link struct {
 	BitsPerSecond float64       // in each direction
 	Latency       time.Duration // one way
+	// IgnoreStripes prices packed gradients as the plans of versions up to 0.8 do: on one core, which is never the limit.
+	IgnoreStripes bool
 }
 
 // Step is the mean time of a step, in seconds.
@@ -66,15 +68,16 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	if j.Packed > 0 && j.LocalSteps == 0 {
 		serial = quantizedSerialFraction
 	}
-	perLane := make([]float64, n)
+	perLane, threads := make([]float64, n), workers[0].Threads
 	for i, w := range workers {
+		threads = min(threads, w.Threads)
 		perLane[i] = w.seconds(work*w.relativeTime(j.Int8, j.Int8Mixed, j.Mixed)/float64(n), serial, j.Kernels) * float64(n) / float64(j.Lanes)
 		s.Update = max(s.Update, w.seconds(j.Update, serialFraction, 1))
 	}
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
-		s.Wait = j.wait(n, link, s.Compute)
+		s.Wait = j.wait(n, threads, link, s.Compute)
 		if link.BitsPerSecond > 0 {
 			s.Wait += float64(s.Compute * jitter * float64(bits.Len(uint(n-1))))
 		}
@@ -165,11 +168,11 @@ func makespan(lanes int, perLane []float64) float64 {
 	return high
 }
 
-// wait returns how long n workers wait for the all-reduces of a step that computes for some seconds.
-func (j Job) wait(n int, link Link, compute float64) float64 {
+// wait returns how long n workers with some threads wait for the all-reduces of a step that computes for some seconds.
+func (j Job) wait(n, threads int, link Link, compute float64) float64 {
 	backward := compute * j.Backward / (j.Forward + j.Backward)
 	pause := max(compute-backward, compute*float64(j.LocalSteps)) // of the links
-	whole := j.allReduce(n, link) + j.slowStart(n, link, pause)
+	whole := j.allReduce(n, threads, link) + j.slowStart(n, link, pause)
 	if j.LocalSteps == 0 && link.BitsPerSecond > 0 { // on one machine, the cores that compute also run the ring
 		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))

@@ -30,19 +30,36 @@ func (j Job) buckets() float64 {
 const (
 	// packSeconds is the time to pack an element, and to unpack one, on one core: see BenchmarkCodec of package bitpack.
 	packSeconds = 0.8e-9
+	// sumSeconds is all that one core does for each element that it sends, with rounding, TLS and system calls: see BenchmarkSumPacked of package allreduce.
+	sumSeconds = 5.5e-9
+	// On links above minStripedRate, package allreduce divides buckets from minStripedLen on into maxStripes, each with a goroutine.
+	minStripedRate, minStripedLen, maxStripes = 1e9, 1 << 17, 4
 	// goodput is the fraction of an Ethernet link that TCP can use.
 	goodput = 0.95
 )
 
-// allReduce returns the seconds in which n workers sum the gradient. Packed vectors of any length can use halving. One
-// thread packs them, and waits for each round of each bucket.
-func (j Job) allReduce(n int, link Link) float64 {
+// stripes returns how many of a worker's threads sum packed buckets on a fast link.
+func (j Job) stripes(threads int) float64 {
+	if BucketSize(int(j.Packed)) < minStripedLen {
+		return 1
+	}
+	return float64(min(max(threads, 1), maxStripes))
+}
+
+// allReduce returns the seconds in which n workers with some threads sum the gradient. Packed vectors of any length can
+// use halving. Each stripe packs its part, and waits for each round of each bucket. On a fast link its core is the limit.
+func (j Job) allReduce(n, threads int, link Link) float64 {
 	if j.Packed == 0 {
 		return link.allReduce(n, j.Bytes)
 	}
 	seconds, messages := float64(j.Packed*packSeconds), 0.0
 	if link.BitsPerSecond > 0 {
-		seconds += 8 * j.Bytes / (goodput * link.BitsPerSecond)
+		sending := 8 * j.Bytes / (goodput * link.BitsPerSecond)
+		if link.BitsPerSecond > minStripedRate && !link.IgnoreStripes {
+			seconds = max(seconds/j.stripes(threads)+sending, j.Packed*sumSeconds/j.stripes(threads))
+		} else {
+			seconds += sending
+		}
 		messages = float64(j.buckets() * float64(2*bits.Len(uint(n-1))))
 	}
 	return 2*seconds*float64(n-1)/float64(n) + float64(messages*messageSeconds) + j.transfer(n, link, 0)
