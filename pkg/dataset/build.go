@@ -60,7 +60,7 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	if err != nil {
 		return Manifests{}, nil, core.Public(err)
 	}
-	ctx, end := parsecache.With(ctx)
+	ctx, end := parsecache.With(images.WithListings(ctx))
 	defer end()
 	p := &preparation{spec: spec, root: root, tokenizers: tokenizers, adapt: adapt}
 	all, seen, err := p.reuseOrRun(ctx)

@@ -74,6 +74,10 @@ func (s *Spec) filesRead(ctx context.Context, e *core.Env, set core.Split, name 
 		paths, err = s.filesOf(ctx, e, set, name)
 		return paths, nil, err
 	}
+	if paths, err = s.parts(ctx, e, set); paths != nil || err != nil {
+		return paths, nil, err
+	}
+
 	ignored := ignoredUnder(set.Files.Under)
 	all, err := filesAt(ctx, e, set, name, func(name string) bool {
 		if ignored(name) {

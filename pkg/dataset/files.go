@@ -172,6 +172,10 @@ func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string,
 }
 
 func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name string) ([]string, error) {
+	if parts, err := s.parts(ctx, e, from); parts != nil || err != nil {
+		return parts, err
+	}
+
 	h := s.hooks()
 	switch {
 	case h.Ignored != nil:
@@ -185,6 +189,14 @@ func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name s
 	}
 	named, err := h.NamedFiles(ctx, e, from)
 	return append(files, named...), err
+}
+
+// parts calls the hook of that name, if the format has it.
+func (s *Spec) parts(ctx context.Context, e *core.Env, from core.Split) ([]string, error) {
+	if parts := s.hooks().Parts; parts != nil {
+		return parts(ctx, e, from)
+	}
+	return nil, nil
 }
 
 // tableFiles returns the paths of the files of a table.

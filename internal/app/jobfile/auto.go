@@ -39,7 +39,6 @@ type Auto struct {
 }
 
 var (
-	archiveName  = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 	otherArchive = regexp.MustCompile(`(?i)\.(zip|7z|rar|tar\.(bz2|xz))$`)
 	yamlName     = regexp.MustCompile(`(?i)\.ya?ml$`)
 )
@@ -50,7 +49,7 @@ func (f *File) IsData() bool {
 		return false
 	}
 	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
-		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || f.DataRoot != "" && filepath.Ext(f.Path) == ".csv" || f.DataRoot != "" && f.isFolder()
+		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || f.namesArchives() || f.DataRoot != "" && filepath.Ext(f.Path) == ".csv" || f.DataRoot != "" && f.isFolder()
 	}
 	return f.isFolder() || IsTable(f.Path) || f.Auto.Model != "" && filepath.Ext(f.Path) != ".json" // a text may have lines like those of a job
 }
@@ -59,6 +58,9 @@ func (f *File) IsData() bool {
 func (f *File) Text() ([]byte, error) {
 	if f.Content != nil {
 		return f.Content, nil
+	}
+	if err := refuseHubData(f.Path); err != nil {
+		return nil, err
 	}
 	if !f.IsData() {
 		text, err := os.ReadFile(f.Path)
@@ -132,6 +134,7 @@ func (a *Auto) job(data source) []byte {
 	field("name", data.name, true)
 	text = append(text, "data:\n"...)
 	field("  format", "table", a.Anomalies)
+	field("  format", "images", data.imageParts)
 	text = a.appendSplits(text, data)
 	columns("  target", a.Target)
 	field("  user", a.User, a.User != "")

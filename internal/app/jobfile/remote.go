@@ -1,6 +1,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -20,6 +21,10 @@ func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 	defer t.End()
 	copies := &remote.Copies{Update: t.Update}
 	get := func(field, name string) error {
+		if err := cmp.Or(refuseHubData(name), refuseHubData(f.DataRoot)); err != nil {
+			return err
+		}
+
 		address := name
 		switch {
 		case remote.Is(name):

@@ -27,16 +27,18 @@ import (
 // contents describes the data in FILE, if that is a folder or an archive.
 type contents struct {
 	layout.Layout
-	known  bool
-	images bool     // it has images in several subfolders
-	tables bool     // it is read as tables
-	parts  []string // all of its data, whether the job reads them or not
+	known      bool
+	images     bool // it has images in several subfolders, or in parts
+	imageParts bool
+	tables     bool     // it is read as tables
+	parts      []string // all of its data, whether the job reads them or not
 }
 
 // source is the name of an automatic job and its splits, as values of a job file. A split may be nil.
 type source struct {
 	name                    string
 	train, test, validation any
+	imageParts              bool
 }
 
 // source returns the data of the one-line command.
@@ -45,13 +47,13 @@ func (f *File) source() source {
 		switch name := f.folder.Splits[split]; {
 		case name == "":
 			return nil
-		case archiveName.MatchString(f.Path):
+		case layout.IsArchive(f.Path):
 			return map[string]string{"path": f.Path, "under": name}
 		default:
 			return f.within(name)
 		}
 	}
-	s := source{f.jobName(), field(splitname.Train), field(splitname.Test), field(splitname.Validation)}
+	s := source{f.jobName(), field(splitname.Train), field(splitname.Test), field(splitname.Validation), f.folder.imageParts}
 	if s.train == nil {
 		s.train = f.Path
 	}
@@ -92,9 +94,16 @@ func sameFile(a, b string) bool {
 	return os.SameFile(stat(a), stat(b))
 }
 
+// namesArchives reports whether FILE is an archive, or a pattern that matches only archives.
+func (f *File) namesArchives() bool {
+	matches, _ := filepath.Glob(f.localPath()) // it need not be a pattern
+	isOther := func(name string) bool { return !layout.IsArchive(name) }
+	return layout.IsArchive(f.Path) || len(matches) > 0 && !slices.ContainsFunc(matches, isOther)
+}
+
 // isFolder reports whether FILE is a folder or an archive.
 func (f *File) isFolder() bool {
-	return archiveName.MatchString(f.Path) || slices.ContainsFunc([]string{f.Path, f.localPath()}, func(name string) bool {
+	return f.namesArchives() || slices.ContainsFunc([]string{f.Path, f.localPath()}, func(name string) bool {
 		info, err := os.Stat(name)
 		return err == nil && info.IsDir()
 	})
@@ -122,9 +131,12 @@ func (f *File) findSplits(ctx context.Context) error {
 		return ctx.Err()
 	}
 	a := f.Auto
-	f.folder.images = top.HasClasses()
+	f.folder.imageParts = a.Target+a.User+a.Prompt+a.Answer == "" && !a.Anomalies && !f.sets("data.target") && top.HasParts(ctx)
+	f.folder.images = top.HasClasses() || f.folder.imageParts
 	f.folder.tables = top.HasTables() && (a.Target+a.User != "" || f.sets("data.target") || !f.folder.images)
 	switch {
+	case f.folder.imageParts:
+		f.folder.Layout = top.Parts()
 	case !f.folder.tables && a.Target+a.User == "":
 		f.folder.Layout = top.Images()
 	case a.Time+a.User == "" && a.Horizon == 0 && !f.sets("data.time", "data.horizon"): // forecasts and recommenders hold out the newest rows
@@ -223,6 +235,8 @@ func (f *File) reportSplits() {
 	lack := "no subfolder of a training class"
 	if c.tables {
 		lack = "no values of the target"
+	} else if c.imageParts {
+		lack = "no labels"
 	}
 	for _, name := range c.Unlabeled {
 		say("warning: %s is left out, because it has %s; `lockstep predict` can label it afterwards", f.within(name), lack)

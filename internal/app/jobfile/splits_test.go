@@ -74,6 +74,11 @@ func TestFoldersOfSplits(t *testing.T) {
 		{files: "train/ test/", flags: Auto{Test: "other"}, want: "[d/train||other]", warning: "left out test"},
 		{files: "train/ test/", set: "data.test.fraction=0.5", want: "[d/train||]", warning: "left out test"},
 		{files: "train/ test/", set: "data.train.under=train", want: "[d/train||]"},
+		{files: "x-train-00.tar x-train-01.tar x-val-00.tar", want: "[d/x-train-[0-9]*.tar|d/x-val-[0-9]*.tar|]"},
+		{files: "train/0.tar train/1.tar test/0.tar", want: "[d/train||d/test]"},
+		{files: "data/0.tar.zst data/1.tar.zst assets/logo.png", want: "[d/data||]"},
+		{files: "train/ test/ all.tar", want: "[d/train||d/test]"},
+		{files: "train.csv test.csv all.tgz", want: "--target must name"},
 		{files: "train.csv valid.csv test.csv", flags: y, want: "[d/train.csv|d/valid.csv|d/test.csv]"},
 		{files: "train.csv valid.csv test.csv", want: "--target must name"},
 		{files: "train.csv test.csv? sample_submission.csv train/1.png test/1.png", flags: y, want: "[d/train.csv||]", warning: "d/test.csv is left out"},
@@ -116,6 +121,7 @@ func TestArchivesOfSplits(t *testing.T) {
 func TestDataThatAreLeftOutAreGuarded(t *testing.T) {
 	for _, c := range []struct{ target, read, leftOut, others string }{
 		{"", "train/", "test/1.png extra/1.png", "plot.png test/out.csv"},
+		{"", "train-0.tar test-0.tar", "extra-0.tar", "plot.png out.parquet"},
 		{"y", "train.csv", "test-1.csv? test-2.csv? more/a.csv", "d.study.json more/m.safetensors"},
 	} {
 		root := t.TempDir()
@@ -147,6 +153,8 @@ func TestUnreadableArgumentsGetARemedy(t *testing.T) {
 		flags     Auto
 		want      string
 	}{
+		{"hf://datasets/a/b", "", Auto{}, "`hf download a/b --repo-type dataset --local-dir b`, and name b instead"},
+		{"t.csv", "", Auto{Target: "y", Test: "hf://datasets/a/b@v1/data/test-*"}, "a/b --repo-type dataset --revision v1 --include"},
 		{"d.zip", "", Auto{}, "unpack it"},
 		{"d.zip", "", Auto{Model: "./resnet"}, "unpack it"},
 		{"t.csv", "model=m.st", Auto{}, "nor a .safetensors file"},

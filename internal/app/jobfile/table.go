@@ -1,6 +1,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -12,11 +13,11 @@ import (
 // PlainTable returns a job with the data section for FILE if that is a table, and the command line says no more than how to read
 // it and which columns are targets. Otherwise it returns nil, and Read gives the whole job.
 func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
-	if err := f.findSplits(ctx); err != nil {
+	if err := cmp.Or(refuseHubData(f.Path), f.findSplits(ctx)); err != nil {
 		return nil, err
 	}
 	a := f.Auto
-	images := f.isImages() && (f.folder.images || f.sets("data.train.under"))
+	images := f.isImages() && (f.folder.images || f.namesArchives() || f.sets("data.train.under"))
 	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.namesModel() || !a.hasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -85,9 +86,12 @@ func data(s dataset.Spec, root, role string) Input {
 			files := []string{s.Scope.Path(root, name)}
 			if out.mayLieBelow(files[0], s.Format) {
 				below, _ := s.FilesOf(ctx, root, field, name)
-				if s.Format == "images" && role == "" { // new records need no class
+				if s.Format == "images" && role == "" && !isPart(out.Path) { // new records need no class
 					under := map[string]string{"data.train": s.Train.Under, "data.test": s.Test.Under, "data.validation": s.Validation.Under}[field]
 					below = inClasses(below, filepath.Join(files[0], under))
+				}
+				if s.Format == "images" && isPart(out.Path) && slices.ContainsFunc(below, imagefile.IsName) {
+					below = nil // parts beside loose images are not read
 				}
 				files = append(files, below...)
 			}
@@ -111,10 +115,13 @@ func inClasses(files []string, dir string) []string {
 func (e existing) mayLieBelow(path, format string) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.IsDir() { // a pattern or a folder
-		return format != "images" || isImage(e.Path) // the list also has what the reader of images passes over
+		return format != "images" || isImage(e.Path) || isPart(e.Path) // the list also has what the reader of images passes over
 	}
 	return info.Mode().IsRegular() && isImage(e.Path) // a table may name images; a pipe can be read only once
 }
+
+// isPart reports whether a file may be one of the archives or Parquet files of a split of images.
+func isPart(path string) bool { return layout.IsArchive(path) || filepath.Ext(path) == ".parquet" }
 
 func isImage(path string) bool {
 	head := make([]byte, imagefile.HeadBytes)

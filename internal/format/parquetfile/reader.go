@@ -37,6 +37,7 @@ type Reader struct {
 	names   []string
 	columns []*node
 	leaves  []*leaf
+	only    *leaf // unless it is nil, no other leaf is read
 
 	roots       []*node // the top-level fields
 	featuresErr error
@@ -262,6 +263,9 @@ func (r *Reader) nextGroup() error {
 		return nil
 	}
 	for i, l := range r.leaves {
+		if r.only != nil && l != r.only {
+			continue
+		}
 		if err := checkPages(r.raw, r.file.Size(), &meta.Columns[i].MetaData); err != nil {
 			return fmt.Errorf("column %q: %w", l.name, err)
 		}

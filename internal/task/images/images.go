@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -39,13 +40,9 @@ const Side = 32
 // complete fills in a job for a folder of images. With an encoder it is a job of that
 // pretrained model, which has defaults of its own.
 func complete(ctx context.Context, a *draft.AutoJob) error {
-	files, err := a.Data.FilesOf(ctx, a.Root, "data.train", a.Data.Train.Path)
+	images, err := countImages(ctx, a)
 	if err != nil {
 		return err
-	}
-	images := len(files)
-	if images <= 1 { // an archive, which is not read just to count
-		images = draft.MaxHeldOut
 	}
 	images = a.SetSplits(images, true)
 	if encoder := a.Auto.ImageEncoder; encoder != "" {
@@ -65,6 +62,19 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	}
 	a.SetTraining(t, images)
 	return nil
+}
+
+// countImages estimates the number of images in the training files.
+func countImages(ctx context.Context, a *draft.AutoJob) (int, error) {
+	if n, err := dataset.ImagesInParts(ctx, a.Data, a.Root); n > 0 || err != nil {
+		return n, err
+	}
+
+	files, err := a.Data.FilesOf(ctx, a.Root, "data.train", a.Data.Train.Path)
+	if len(files) <= 1 { // an archive, which is not read just to count
+		return draft.MaxHeldOut, err
+	}
+	return len(files), nil
 }
 
 // ConvNet returns a small convolutional network that makes a vector of an image. from may be empty.

@@ -11,6 +11,7 @@ import (
 
 var (
 	tableExtension = regexp.MustCompile(`(?i)\.(csv|tsv|txt|jsonl?|ndjson|parquet|pq|xls[xm]|conll\w*|iob2?|bio)(\.(gz|zstd?))?$`)
+	anyExtension   = regexp.MustCompile(tableExtension.String() + "|" + tarExtensions)
 	documentName   = regexp.MustCompile(`(?i)^(_|readme|licen[sc]e|dataset_infos?\.)`)
 	// shardNumber matches the ends of train-00000-of-00002 and train_1.
 	shardNumber = regexp.MustCompile(`([_.-])\d+(-of-\d+.*)?$`)
@@ -22,7 +23,7 @@ func isTable(name string) bool {
 
 // tableStem returns the name of a table without its extension and the number or wildcard of its shards.
 func tableStem(name string) string {
-	return strings.TrimRight(shardNumber.ReplaceAllString(strings.TrimSuffix(tableExtension.ReplaceAllString(name, ""), anyShard), ""), "_.-")
+	return strings.TrimRight(shardNumber.ReplaceAllString(strings.TrimSuffix(anyExtension.ReplaceAllString(name, ""), anyShard), ""), "_.-")
 }
 
 // anyShard is the glob pattern for the number of a shard.
@@ -59,13 +60,13 @@ func (f *Folder) Tables() Layout {
 func (f *Folder) tableNames() []string {
 	shards := map[string][]string{}
 	for _, name := range f.tables {
-		extension := tableExtension.FindString(name)
+		extension := anyExtension.FindString(name)
 		pattern := shardNumber.ReplaceAllString(strings.TrimSuffix(name, extension), "${1}"+anyShard) + extension
 		shards[pattern] = append(shards[pattern], name)
 	}
 	names := f.names((*Folder).HasTables)
 	for pattern, files := range shards {
-		if len(files) == 1 {
+		if len(files) == 1 && !IsArchive(pattern) { // a single archive has other rules for classes
 			pattern = files[0]
 		}
 		names = append(names, pattern)

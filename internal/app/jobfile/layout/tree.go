@@ -24,6 +24,10 @@ type Folder struct {
 	tables  []string // the names of its own
 	// hasImages and hasTables also cover the subfolders.
 	hasImages, hasTables bool
+
+	// Only the top has these.
+	root              string
+	archives, parquet []string
 }
 
 // Read outlines a folder or a tar archive.
@@ -32,7 +36,7 @@ func Read(ctx context.Context, name string) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	top := &Folder{}
+	top := &Folder{root: name}
 	if info.IsDir() {
 		return top, top.addFolder(ctx, name, "")
 	}
@@ -56,6 +60,11 @@ func (f *Folder) addFolder(ctx context.Context, root, folder string) error {
 		case isHidden(e.Name()):
 		case isDir:
 			err = f.addFolder(ctx, root, name)
+		case IsArchive(name):
+			f.archives = append(f.archives, name)
+		case path.Ext(name) == ".parquet":
+			f.parquet = append(f.parquet, name)
+			f.add(name, false)
 		case imagefile.IsName(name) || isTable(e.Name()):
 			f.add(name, imagefile.IsName(name))
 		case !sniffed && e.Type().IsRegular(): // one file stands for all whose names say nothing
@@ -110,9 +119,15 @@ const maxDepth = 32
 
 // add notes a file, if it is an image or a table.
 func (f *Folder) add(name string, image bool) {
-	parts := strings.SplitN(name, "/", maxDepth)
-	table := !image && isTable(path.Base(name))
-	if !image && !table || slices.ContainsFunc(parts, isHidden) {
+	if image || isTable(path.Base(name)) {
+		f.insert(name, image)
+	}
+}
+
+// insert notes a file as an image, or else as a table.
+func (f *Folder) insert(name string, image bool) {
+	parts, table := strings.SplitN(name, "/", maxDepth), !image
+	if slices.ContainsFunc(parts, isHidden) {
 		return
 	}
 	for i, part := range parts {

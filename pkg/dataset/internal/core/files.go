@@ -95,7 +95,7 @@ func FilesFields(keys ...string) []nn.Field {
 // given keys.
 func splitFields(keys ...string) []nn.Field {
 	all := []nn.Field{
-		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder; for tables also a glob pattern"},
+		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder; for tables and archives of images also a glob pattern"},
 		{Name: "under", Type: nn.TypeText, Summary: "the folder within path that holds a folder for each class; by default path itself"},
 		{Name: "images", Type: nn.TypeText, Summary: "the file of images"},
 		{Name: "labels", Type: nn.TypeText, Summary: "the file of labels; none for records without a target"},

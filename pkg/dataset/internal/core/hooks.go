@@ -16,6 +16,8 @@ type Hooks struct {
 	IsTable func(path string) bool
 	// NamedFiles returns the paths of the files that the records of a split name.
 	NamedFiles func(ctx context.Context, e *Env, s Split) ([]string, error)
+	// Parts returns the paths of the files of a split, if it is a folder or a pattern of archives.
+	Parts func(ctx context.Context, e *Env, s Split) ([]string, error)
 	// Ignored returns a function that reports whether a file of a folder of records is passed over.
 	Ignored func(under string) func(name string) bool
 	// ClassFolders reports that the classes are the names of folders.

@@ -81,7 +81,7 @@ func tablesIn(ctx context.Context, at Folder, folder fs.FS, pattern string) (nam
 		}
 		return nil, e
 	}
-	slices.SortStableFunc(names, compareNatural)
+	slices.SortStableFunc(names, CompareNatural)
 	return names, err
 }
 
@@ -109,8 +109,8 @@ func unescape(text string) string {
 	return text
 }
 
-// compareNatural puts part-2 before part-10.
-func compareNatural(a, b string) int {
+// CompareNatural puts part-2 before part-10.
+func CompareNatural(a, b string) int {
 	for a != "" && b != "" {
 		restA, restB := strings.TrimLeft(a, "0123456789"), strings.TrimLeft(b, "0123456789")
 		if restA == a || restB == b {

@@ -77,6 +77,9 @@ func (s *File) cannotOpen(full string, err error) error {
 		if e.Msg = "no such file"; full != s.Name {
 			e.Msg += ": " + full + "; paths are relative to the data root, which is the job file's directory unless given"
 		}
+		if _, braced, ok := strings.Cut(s.Name, "{"); ok && strings.Contains(braced, "..") {
+			e.Msg += "; write * instead of a range in braces"
+		}
 	}
 	e.Err = err
 	return e

@@ -1,8 +1,6 @@
 package datafile
 
 import (
-	"archive/tar"
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -16,9 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
-// Entry is a file of a folder or archive. It can be read until the next one is visited.
+// Entry is a file of a folder.
 type Entry struct {
-	Name string // within the folder or archive
+	Name string // within the folder
 	Open func() (io.ReadCloser, error)
 }
 
@@ -29,10 +27,6 @@ func (f Entry) Head() []byte {
 		return nil
 	}
 	defer r.Close()
-	if b, ok := r.(*tarEntry); ok {
-		head, _ := b.Peek(imagefile.HeadBytes) // of a short file, what there is
-		return head
-	}
 	head := make([]byte, imagefile.HeadBytes)
 	n, _ := io.ReadFull(r, head)
 	return head[:n]
@@ -94,48 +88,6 @@ func isFile(root fs.FS, name string, d fs.DirEntry) (bool, error) {
 		return false, fmt.Errorf("%s is a link to a folder; put the folder itself there, or remove it", name)
 	}
 	return to.Mode().IsRegular(), nil
-}
-
-// tarEntry reads one file of an archive. It is opened as often as one likes until it is read.
-type tarEntry struct{ *bufio.Reader }
-
-// Close does nothing: the archive stays open.
-func (tarEntry) Close() error { return nil }
-
-// errLink is of a link in an archive, which has no image of its own there.
-var errLink = errors.New("is a link; pack it with tar --dereference --hard-dereference")
-
-// WalkTar visits the files of an archive. What is expected it says of no archive.
-func (s *File) WalkTar(ctx context.Context, expected string, visit func(Entry) error) error {
-	r, err := s.Reader(ctx)
-	if err != nil {
-		return err
-	}
-	archive := tar.NewReader(r)
-	content := &tarEntry{bufio.NewReader(nil)}
-	for n := 0; ; n++ {
-		h, err := archive.Next()
-		switch {
-		case err == io.EOF:
-			return nil
-		case n == 0 && (errors.Is(err, tar.ErrHeader) || s.Compression == "" && errors.Is(err, io.ErrUnexpectedEOF)):
-			return s.Errorf("is neither a tar archive nor a folder; give %s", expected)
-		case err != nil:
-			return s.Unreadable(err)
-		}
-		content.Reset(archive)
-		open := func() (io.ReadCloser, error) { return content, nil }
-		switch h.Typeflag {
-		case tar.TypeReg:
-		case tar.TypeLink, tar.TypeSymlink:
-			open = func() (io.ReadCloser, error) { return nil, errLink }
-		default:
-			continue
-		}
-		if err := visit(Entry{path.Clean(h.Name), open}); err != nil {
-			return err
-		}
-	}
 }
 
 // Folder names a folder as the job does, and the subfolder to read.

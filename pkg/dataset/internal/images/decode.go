@@ -15,9 +15,21 @@ import (
 )
 
 func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	ctx = WithListings(ctx)
 	p := &imagePass{ctx: ctx, o: Fitted(o, m.Fit), s: s, m: m, f: f, decoded: e.Decoded, queue: offload.NewQueue(ctx, e.Threads)}
 	defer p.queue.Close()
 	p.decoded.Begin()
+	p.classes = map[string]int{}
+	for i, name := range slices.Backward(m.Fit.Classes) {
+		p.classes[name] = i
+	}
+
+	if s.Images == 0 && s.Seen != nil {
+		_ = p.o.files(ctx, e, s, func(File) error { // the next pass reports an error
+			p.s.Images++
+			return nil
+		})
+	}
 	err := p.o.files(ctx, e, s, p.add)
 	return cmp.Or(p.queue.Flush(), err) // the queued images precede an error of the walk
 }
@@ -31,19 +43,23 @@ type imagePass struct {
 	f         func(*core.Record) error
 	decoded   *imagecache.Images
 	queue     *offload.Queue
+	classes   map[string]int
 	delivered int64
 }
 
 // add queues an image. It reads the file, unless an earlier preparation has decoded it.
 func (p *imagePass) add(file File) error {
 	reasons := len(p.skipped())
-	class := slices.Index(p.m.Fit.Classes, file.class)
+	class, known := p.classes[file.class]
 	refuse := func(err *core.Error) error {
 		return p.queue.Add(func([]offload.Result) error {
-			return p.deliver(&core.Record{Number: file.number, File: file.Name, Err: err}, "reading", reasons)
+			return p.deliver(&core.Record{Number: file.number, File: file.place(), Err: err}, "reading", reasons)
 		})
 	}
-	if class < 0 && !p.s.Unlabelled {
+	if !known && !p.s.Unlabelled {
+		if _, ok := p.classes[file.label]; ok {
+			return refuse(file.bad(p.s, nil, "class %q is not in the training set; %s", file.class, foldersWin))
+		}
 		return refuse(file.bad(p.s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, p.m.Fit.Classes)))
 	}
 	id := imagecache.ID{Path: p.s.Files.Path, Under: p.s.Files.Under, Number: file.number}
@@ -67,14 +83,14 @@ func (p *imagePass) add(file File) error {
 
 // record returns the record of a decoded image, and notes the image in the summary.
 func (p *imagePass) record(file File, id imagecache.ID, class int, result offload.Result) *core.Record {
-	r := &core.Record{Number: file.number, File: file.Name}
+	r := &core.Record{Number: file.number, File: file.place()}
 	if result.Broken != "" {
 		r.Err = file.bad(p.s, errBroken, "%s", result.Broken)
 		return r
 	}
 	addImage(p.s.Seen, &result.Original)
 	p.decoded.Note(id, result.Original)
-	core.DataOf(r).Planes = [][]byte{result.Pixels, binary.LittleEndian.AppendUint16(nil, uint16(max(class, 0)))}[:len(p.m.Planes)]
+	core.DataOf(r).Planes = [][]byte{result.Pixels, binary.LittleEndian.AppendUint16(nil, uint16(class))}[:len(p.m.Planes)]
 	return r
 }
 

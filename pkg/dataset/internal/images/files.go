@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,10 +29,27 @@ type File struct {
 	datafile.Entry
 	number int64 // among the images under the folder, before skip, take and fraction
 	class  string
+
+	// Of a member of a part, which has content instead of Open. It can be read once, until the next one is visited.
+	content func() ([]byte, error)
+	label   string
+	part    string // "" in a single archive of class folders
+	record  int64  // among the images of the part
+}
+
+// place names the image within its split.
+func (f File) place() string {
+	if f.Name == "" {
+		return fmt.Sprintf("%s#%d", f.part, f.record)
+	}
+	if f.part == "" {
+		return f.Name
+	}
+	return f.part + "/" + f.Name
 }
 
 // files calls f with the images of a split: in the order of their names in a folder, in the
-// order of the archive otherwise.
+// order of the parts otherwise.
 func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
 	belongs, err := o.sample(ctx, e, s)
 	if err != nil {
@@ -51,9 +69,18 @@ func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(Fi
 // allFiles is files without regard to skip, take and fractions. It notes which files are no
 // data.
 func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
+	l, err := list(ctx, e, s)
+	if err != nil {
+		return err
+	}
 	is := rules{first: o.Decoder == FirstDecoder && !s.Unlabelled}
+	under, byLabel := s.Files.Under, false
+	if l != nil {
+		under, byLabel = l.under, l.byLabel
+	}
+
 	ignored := func(name string) bool {
-		rest, ok := NameUnder(name, s.Files.Under)
+		rest, ok := NameUnder(name, under)
 		hidden := ok && is.hidden(rest)
 		if hidden {
 			skipImage(s.Seen, "hidden", name)
@@ -61,22 +88,59 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 		return hidden
 	}
 	var number int64
-	return walkImages(ctx, e, s, ignored, func(file datafile.Entry) error {
-		rest, ok := NameUnder(file.Name, s.Files.Under)
+	visit := func(file File, m member) error {
+		rest, ok := NameUnder(file.Name, under)
 		class, _, inFolder := strings.Cut(rest, "/")
 		switch {
 		case !ok && !s.Unlabelled:
 			return nil
-		case !is.isImage(file):
-			skipImage(s.Seen, "no images", file.Name)
+		case !m.isImage && archiveName.MatchString(file.Name):
+			skipImage(s.Seen, skipArchive, file.place())
 			return nil
-		case !inFolder && !s.Unlabelled:
-			skipImage(s.Seen, SkipOutsideClass, file.Name)
+		case !m.isImage:
+			skipImage(s.Seen, "no images", file.place())
+			return nil
+		case s.Unlabelled:
+		case byLabel && m.label == "":
+			return file.bad(s, nil, "has no class: %s", cmp.Or(m.flaw, "the archive has no .cls or .json file of that name; add one"))
+		case byLabel:
+			class = m.label
+		case !inFolder:
+			skipImage(s.Seen, SkipOutsideClass, file.place())
 			return nil
 		}
+		file.number, file.class = number, class
 		number++
-		return f(File{Entry: file, number: number - 1, class: class})
+		return f(file)
+	}
+
+	if l == nil {
+		return walkLoose(ctx, e, s, ignored, func(file datafile.Entry) error { return visit(File{Entry: file}, member{isImage: is.isImage(file)}) })
+	}
+	for _, name := range l.unread {
+		skipImage(s.Seen, skipArchive, name)
+	}
+	return l.walk(ctx, e, s, func(file File, m member) error {
+		if ignored(m.name) {
+			return nil
+		}
+		if is.first && m.name != "" {
+			m.isImage = is.isImage(file.Entry)
+		}
+		return visit(file, m)
 	})
+}
+
+// CountInParts implements dataset.ImagesInParts.
+func CountInParts(ctx context.Context, e *core.Env, s core.Split) (n int, err error) {
+	if set, err := findParts(ctx, e, s); len(set.names) == 0 && !parquetName.MatchString(s.Files.Path) {
+		return 0, err
+	}
+	err = new(Images).allFiles(ctx, e, s, func(File) error {
+		n++
+		return nil
+	})
+	return n, err
 }
 
 // NameUnder returns the name of a file within a folder.
@@ -122,7 +186,10 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 	everywhere := s
 	everywhere.Files.Under, everywhere.Unlabelled = "", true
 	err := o.allFiles(ctx, e, everywhere, func(f File) error {
-		msg += "; its first image is " + f.Name
+		msg += "; its first image is " + f.place()
+		if f.part != "" {
+			msg += ", and WebDataset needs a .cls or .json file of the same name"
+		}
 		return io.EOF // enough
 	})
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -131,36 +198,28 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: msg}
 }
 
-// walkImages visits the files of a split: those of a folder in the order of their paths, those of
-// an archive in its order, or one image. It passes over names that are ignored.
-func walkImages(ctx context.Context, e *core.Env, s core.Split, ignored func(name string) bool, visit func(datafile.Entry) error) error {
-	full := e.Resolve(s.Files.Path)
-	info, err := e.Scope.Stat(full)
-	if err == nil && info.IsDir() {
-		folder, done, err := e.Scope.Folder(full)
-		if err != nil {
-			return err
-		}
-		return errors.Join(datafile.WalkFolder(ctx, s.Folder(), folder, ignored, visit), done())
+// walkLoose visits one image, or the files of a folder in the order of their paths. It passes over names that are ignored.
+func walkLoose(ctx context.Context, e *core.Env, s core.Split, ignored func(name string) bool, visit func(datafile.Entry) error) error {
+	if !isFolder(e, s.Files.Path) {
+		return visit(namedFile(e, s))
 	}
-	src, err := e.Open(s.Path, s.Files.Path) // says what is wrong with it
+
+	folder, done, err := e.Scope.Folder(e.Resolve(s.Files.Path))
 	if err != nil {
 		return err
 	}
-	expected := "a folder of classes, or a .tar or .tar.gz of it"
-	if s.Unlabelled {
-		expected = "an image, or a folder, .tar or .tar.gz of images"
-		one := datafile.Entry{Name: s.Files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(full) }}
-		if imagefile.IsName(one.Name) || imagefile.KindOf(one.Head()) != "" {
-			return errors.Join(visit(one), src.Close())
-		}
-	}
-	return errors.Join(src.WalkTar(ctx, expected, func(file datafile.Entry) error {
-		if ignored(file.Name) {
-			return nil
-		}
-		return visit(file)
-	}), src.Close())
+	return errors.Join(datafile.WalkFolder(ctx, s.Folder(), folder, ignored, visit), done())
+}
+
+// namedFile returns the file that is the path of a split.
+func namedFile(e *core.Env, s core.Split) datafile.Entry {
+	return datafile.Entry{Name: s.Files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(e.Resolve(s.Files.Path)) }}
+}
+
+// namesImage reports whether the path of a split is an image that exists.
+func namesImage(e *core.Env, s core.Split) bool {
+	info, err := e.Scope.Stat(e.Resolve(s.Files.Path))
+	return err == nil && info.Mode().IsRegular() && rules{}.isImage(namedFile(e, s))
 }
 
 // sample returns which images belong to a split: those that skip and take leave, without
@@ -240,6 +299,11 @@ func (l *leftOut) check(read int64) error {
 
 // explain completes the error of a split with a broken image: there may be more of its kind.
 func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *datafile.Error) error {
+	const advice = "; data.broken leaves out a fraction of such images"
+	if first.HasRecord { // all parts would be read again
+		return first.Append(advice)
+	}
+
 	var all, unreadable int
 	err := o.files(ctx, e, s, func(f File) error {
 		if all++; !imagefile.Readable(f.Head()) {
@@ -253,7 +317,7 @@ func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *
 	if unreadable > 1 {
 		first = first.Append("; %d of %d images are not in a format that lockstep reads", unreadable, all)
 	}
-	return first.Append("; data.broken leaves out a fraction of such images")
+	return first.Append(advice)
 }
 
 // IgnoredFiles returns a function that reports whether a file or folder is passed over. o may be nil.

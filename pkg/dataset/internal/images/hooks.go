@@ -15,6 +15,7 @@ func (o *Images) hooks() core.Hooks {
 		OpenDecoded: func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images {
 			return imagecache.Open(ctx, dir, datacache.Key("images", key, Encoder(o), Rules(o)))
 		},
+		Parts:        partFiles,
 		ClassFolders: true,
 		Stream:       o.stream,
 		Splitter:     o.splitter,

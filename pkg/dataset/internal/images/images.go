@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Images is a folder of images, or a tar archive of one, gzipped or not. The folder
-// has one folder for each class. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
+// Images is a folder with one folder of images for each class, or any number of tar archives of such
+// folders, WebDataset archives or Parquet files. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
 type Images struct {
 	// Height and Width are what every image is brought to.
 	Height, Width int
@@ -55,7 +55,7 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name:    "images",
-			Summary: "a folder with one subfolder of images per class, or a .tar or .tar.gz of it; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
+			Summary: "a folder with one subfolder of images per class, or any number of tar archives of such folders, WebDataset archives or Parquet files; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
 			Fields: append(append(core.FilesFields("path", "under", "stratify", "folds", "fold"), PixelFields()...),
 				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: core.Bound(1), Max: core.Bound(maxSide), Summary: "height and width in pixels, or one number for both"},
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
@@ -105,6 +105,7 @@ func ChannelCount(o *Images) int {
 }
 
 func (o *Images) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	ctx = WithListings(ctx)
 	classes := map[string]bool{}
 	err := o.files(ctx, e, s, func(f File) error {
 		classes[f.class] = true
@@ -157,9 +158,15 @@ func Fitted(o *Images, fit shard.Fit) *Images {
 }
 
 func (o *Images) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	ctx = WithListings(ctx)
+	l, err := list(ctx, e, s)
+	if err != nil {
+		return nil, err
+	}
+
 	t, err := Fitted(o, m.Fit).decodeTable(ctx, e, s, m)
 	if err == nil {
-		warnImages(s.Seen, s.Path)
+		warnImages(s.Seen, s.Path, l)
 	}
 	return t, err
 }
@@ -183,26 +190,49 @@ func (o *Images) decodeTable(ctx context.Context, e *core.Env, s core.Split, m *
 // bad returns an Error about the image.
 func (f File) bad(s core.Split, cause error, format string, args ...any) *core.Error {
 	e := &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf(format, args...), Err: cause}
-	if f.Name != e.File {
+	if f.part != "" {
+		e.File, e.Record, e.HasRecord = f.part, f.record, true
+	}
+	if f.Name != e.File && f.Name != "" {
 		e.Msg = f.Name + ": " + e.Msg
 	}
 	return e
 }
 
+// Head returns how the file begins, or nothing if it cannot be read.
+func (f File) Head() []byte {
+	if f.content == nil {
+		return f.Entry.Head()
+	}
+	content, _ := f.content()
+	return content
+}
+
 // Read returns the whole file.
 func (f File) Read() ([]byte, error) {
+	if f.content != nil {
+		return f.content()
+	}
 	r, err := f.Open()
 	if err != nil {
 		return nil, err
 	}
-	var buf bytes.Buffer
+	defer r.Close() // opened for reading only
+
+	var size int64
 	if file, ok := r.(fs.File); ok {
 		if info, err := file.Stat(); err == nil {
-			buf.Grow(int(min(info.Size(), maxFileBytes)) + bytes.MinRead)
+			size = info.Size()
 		}
 	}
+	return readAll(r, size)
+}
+
+// readAll reads an image file that is expected to have a size.
+func readAll(r io.Reader, size int64) ([]byte, error) {
+	buf := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)+bytes.MinRead))
 	n, err := buf.ReadFrom(io.LimitReader(r, maxFileBytes+1))
-	if err = errors.Join(err, r.Close()); err == nil && n > maxFileBytes {
+	if err == nil && n > maxFileBytes {
 		err = fmt.Errorf("is larger than %d MiB; make it smaller", maxFileBytes>>20)
 	}
 	return buf.Bytes(), err

@@ -18,7 +18,7 @@ func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard
 	defer shards.Close() // opened for reading only
 	var records []core.Record
 	err := Fitted(o, m.Fit).files(ctx, e, s, func(file File) error {
-		records = append(records, core.Record{Number: file.number, File: file.Name})
+		records = append(records, core.Record{Number: file.number, File: file.place()})
 		return nil
 	})
 	if err != nil || int64(len(records)) != m.Records {

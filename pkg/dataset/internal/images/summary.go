@@ -44,17 +44,35 @@ func skipImage(p *core.Part, reason, file string) {
 const (
 	SkipOutsideClass = "in no folder of a class"
 	SkipBroken       = "broken"
+	skipArchive      = "archives"
 )
 
-// warnImages warns of images that are left out, if p is not nil.
-func warnImages(p *core.Part, field string) {
+const foldersWin = "the folders of a single archive are its classes; to use its .cls or .json labels, add * to its path"
+
+// warnImages warns of images and labels that are left out, if p is not nil. l may be nil.
+func warnImages(p *core.Part, field string, l *listing) {
 	if p == nil {
 		return
 	}
-	remedies := map[string]string{SkipOutsideClass: "move them into one", SkipBroken: "replace them"}
+	warn := func(message string) {
+		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: field, File: p.File, Message: message})
+	}
+
+	remedies := map[string]string{SkipOutsideClass: "move them into one", SkipBroken: "replace them",
+		skipArchive: "a split is either loose images, or .tar, .tar.gz and .tar.zst files, which a pattern can name"}
 	for _, s := range p.Skipped {
 		if remedy, meant := remedies[s.Reason]; meant {
-			core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: field, File: p.File, Message: fmt.Sprintf("images are left out: %v; %s", s, remedy)})
+			warn(fmt.Sprintf("images are left out: %v; %s", s, remedy))
 		}
+	}
+
+	switch {
+	case l == nil:
+	case !l.single:
+		for _, message := range l.warnings() {
+			warn(message)
+		}
+	case !l.byLabel && slices.ContainsFunc(l.members[0], func(m member) bool { return m.label != "" }):
+		warn(foldersWin)
 	}
 }

@@ -1,0 +1,34 @@
+package jobfile
+
+import (
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+)
+
+// refuseHubData returns an error with the command that downloads a dataset, if name is hf://datasets/OWNER/NAME[@REVISION][/PATH].
+func refuseHubData(name string) error {
+	rest, ok := strings.CutPrefix(name, "hf://datasets/")
+	if !ok {
+		return nil
+	}
+
+	const converted = "refs/convert/parquet"
+	owner, rest, _ := strings.Cut(strings.Replace(rest, "@"+converted, "@~parquet", 1), "/")
+	repo, inner, _ := strings.Cut(rest, "/")
+	repo, revision, _ := strings.Cut(path.Join(owner, repo), "@")
+	folder := path.Base(repo)
+
+	command := "hf download " + remedy.ShellWord(repo) + " --repo-type dataset"
+	if revision != "" {
+		command += " --revision " + remedy.ShellWord(strings.NewReplacer("~parquet", converted, "%2F", "/").Replace(revision))
+	}
+	if inner != "" {
+		command += " --include " + remedy.ShellWord(strings.TrimSuffix(inner, "*")+"*")
+	}
+	return usererr.Usage(fmt.Errorf("%s: datasets on the Hugging Face Hub are read from a copy; run `%s --local-dir %s`, and name %s instead",
+		name, command, remedy.ShellWord(folder), remedy.ShellWord(path.Join(folder, inner))))
+}

@@ -1,0 +1,104 @@
+package layout
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+)
+
+const tarExtensions = `\.(tar(\.(gz|zstd?))?|tgz)$`
+
+var tarName = regexp.MustCompile(`(?i)` + tarExtensions)
+
+// IsArchive reports whether a name or a pattern is that of tar archives.
+func IsArchive(name string) bool { return tarName.MatchString(name) }
+
+// HasParts reports whether the folder holds its images in archives, or in Parquet files with a column of classes.
+func (f *Folder) HasParts(ctx context.Context) bool {
+	if f.HasClasses() {
+		return false
+	}
+	if len(f.archives) > 0 {
+		return !f.hasTables || f.firstArchiveHasImages(ctx) // tables may lie beside the archive that they came in
+	}
+
+	const probes = 8 // some may be damaged, or lack labels
+	step := max(len(f.parquet)/probes, 1)
+	for i := len(f.parquet) - 1; i >= 0; i -= step {
+		if labeled, _ := f.hasLabels(f.parquet[i]); labeled {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *Folder) firstArchiveHasImages(ctx context.Context) bool {
+	var inner Folder
+	_ = inner.addArchive(ctx, filepath.Join(f.root, f.archives[0])) // the reader of the data reports damage
+	return inner.hasImages
+}
+
+// Parts returns the splits of such a folder. Parts are named as tables are.
+func (f *Folder) Parts() Layout {
+	parts := f.archives
+	if len(parts) == 0 {
+		parts = f.parquet
+	}
+	outline := &Folder{}
+	for _, name := range parts {
+		outline.insert(name, false)
+	}
+
+	l := outline.Tables()
+	for _, split := range []string{splitname.Validation, splitname.Test} {
+		if name := l.Splits[split]; name != "" && len(f.archives) == 0 && f.lacksLabels(name) {
+			l.Unlabeled = append(l.Unlabeled, name)
+			delete(l.Splits, split)
+		}
+	}
+	if names := outline.tableNames(); len(l.Splits) == 0 && len(names) == 1 && f.hasImages { // such as those of a README
+		l.Splits = map[string]string{splitname.Train: names[0]}
+	}
+	return l
+}
+
+// lacksLabels reports whether no image in the Parquet files of a split has a class. Errors are left to the reader of the data.
+func (f *Folder) lacksLabels(split string) bool {
+	return !slices.ContainsFunc(f.parquet, func(name string) bool {
+		if matches, _ := pathscope.Match(split, name); !matches && name != split {
+			return false
+		}
+		labeled, err := f.hasLabels(name)
+		return labeled || err != nil
+	})
+}
+
+// hasLabels reports whether any image of a Parquet file has a class.
+func (f *Folder) hasLabels(name string) (bool, error) {
+	file, err := os.Open(filepath.Join(f.root, name))
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return false, err
+	}
+
+	rows, err := parquetfile.OpenImages(file, size)
+	class := ""
+	for err == nil && class == "" {
+		class, err = rows.NextClass()
+	}
+	if err == io.EOF {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,135 @@
+package dataset
+
+import (
+	"archive/tar"
+	"bytes"
+	"fmt"
+	"image/color"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// tarOf returns an archive of entries NAME=CONTENT, in their order. A name alone is an image.
+func tarOf(tb testing.TB, entries string) []byte {
+	var file bytes.Buffer
+	w := tar.NewWriter(&file)
+	for entry := range strings.SplitSeq(entries, " ") {
+		name, content, ok := strings.Cut(entry, "=")
+		if !ok {
+			content = string(pngOf(tb, 2, 2, plain(color.White)))
+		}
+		_ = w.WriteHeader(&tar.Header{Name: name, Size: int64(len(content))}) // Close reports errors
+		_, _ = w.Write([]byte(content))
+	}
+	if err := w.Close(); err != nil {
+		tb.Fatal(err)
+	}
+	return file.Bytes()
+}
+
+func goldenPart(tb testing.TB, name string) []byte {
+	data, err := os.ReadFile("testdata/parts/" + name)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return data
+}
+
+// readParts returns the class of each record and the warnings, or the error.
+func readParts(t *testing.T, train any, files map[string][]byte) string {
+	root := folder(t, files)
+	spec := decodeSpec(t, map[string]any{"format": "images", "train": train, "size": 2})
+	spec.Decoding.Cache = t.TempDir()
+	m, seen, err := Inspect(t.Context(), spec, root)
+	if err != nil {
+		return err.Error()
+	}
+
+	var classes []string
+	for _, class := range all(t, open(t, spec, root, m.Train, "")).Targets[0].I32 {
+		classes = append(classes, m.Train.Fit.Classes[class])
+	}
+	return fmt.Sprint(classes, seen.Warnings)
+}
+
+func TestImagesInParts(t *testing.T) {
+	type files = map[string][]byte
+	one := func(entries string) files { return files{"p/1.tar": tarOf(t, entries)} }
+	ab, web := tarOf(t, "a/1.png b/1.png"), tarOf(t, "1.png 1.cls=0 2.cls=1 2.png")
+	rows := goldenPart(t, "hub/data/train-00000-of-00003.parquet")
+	for name, c := range map[string]struct {
+		train any
+		files files
+		want  string
+	}{
+		"natural order":      {"p", files{"p/10.tar": tarOf(t, "c/1.png"), "p/2.tgz": packed(ab), "p/.cache/1.tar": nil, "p/logo.png": nil}, "[a b c]"},
+		"pattern":            {"p/train-*", files{"p/train-0.tar": web, "p/train-1.tar": web, "p/test-0.tar": ab}, "[0 1 0 1]"},
+		"under in archives":  {map[string]any{"path": "p", "under": "x"}, one("x/a/1.png x/b/1.png y/c/1.png"), "[a b]"},
+		"under in folder":    {map[string]any{"path": "p", "under": "x"}, files{"p/x/1.tar": ab, "p/y/1.tar": web}, "[a b]"},
+		"single WebDataset":  {"1.tar", files{"1.tar": web}, "[0 1]"},
+		"labels apart":       {"p", one("v1.1.png v1.2.png v1.2.cls=\ufeff07\r\n v1.1.CLS=cat"), "[cat 7]"},
+		"long extensions":    {"p", one("1.input.png 1.output.cls=4 2.input.png 2.cls=5"), "[4 5]"},
+		"JSON":               {"p", one(`1.png 1.json={"label":"x"} 2.png 2.json=3.0 3.png 3.cls=y 3.json={"label":"z"}`), "[x 3 y]"},
+		"metadata":           {"p", files{"p/0.tar": web, "p/0.parquet": nil, "p/0_stats.json": nil}, "[0 1]"},
+		"JSON beside images": {"p", one("a/1.png a/1.json={} b/1.png"), "[a b]"},
+		"keys with folders":  {"p", one("a/1.png a/1.cls=1 b/1.png b/1.cls=0"), "[1 0]"},
+		"as in release 0.8":  {"p/1.tar", one("a/1.png a/1.cls=1 b/1.png b/1.cls=0"), "[a b]…add * to its path"},
+		"loose images win":   {"p", files{"p/1.tar": web, "p/x/1.jpg": savedImage(t, "420.jpg"), "p/y/1.jpg": savedImage(t, "420.jpg")}, "[x y]…left out…1.tar"},
+		"zip":                {"p", files{"p/1.tar": ab, "p/2.zip": nil}, "left out…p/2.zip"},
+		"two splits":         {"p", files{"p/train-0.tar": ab, "p/test-0.tar": ab}, "read as one split"},
+		"missing part":       {"p", files{"p/train-00000-of-00003.parquet": rows}, "[red blue red…only 1 of the 3 parts"},
+		"no match":           {"p/x*", one("1.png"), "matches no tar archive"},
+		"braces":             {"p/{0..1}.tar", one("1.png"), "write * instead"},
+		"no labels":          {"p", one("1.png 1.txt=caption"), "WebDataset needs a .cls"},
+		"missing label":      {"p", one("1.png 1.cls=0 2.png"), "p/1.tar: record 1: 2.png: has no class"},
+		"list of labels":     {"p", one(`1.png 1.json={"label":[1,2]}`), "record 0…is [1 2]"},
+		"mask":               {"p", one("1.png 1.mask.png 1.cls=0"), "the same key"},
+		"broken image":       {"p", files{"p/0.tar": web, "p/1.tar": tarOf(t, "1.png 1.cls=0 2.png=x 2.cls=1")}, "p/1.tar: record 1: 2.png: is not an image"},
+		"cut in a file":      {"p", files{"p/0.tar": ab, "p/1.tar": ab[:1550]}, "p/1.tar: record 1: is cut off at b/1.png"},
+		"cut between files":  {"p", files{"p/0.tar": ab, "p/1.tar": ab[:1024]}, "p/1.tar: record 0: is cut off"},
+		"Git LFS":            {"p", files{"p/1.tar": []byte("version https://git-lfs")}, "p/1.tar: is not a tar archive…git-lfs"},
+		"cut Parquet":        {"p", files{"p/0.parquet": rows, "p/1.parquet": rows[:900]}, "p/1.parquet: is an incomplete"},
+		"unlabeled Parquet":  {"p", files{"p/0.parquet": goldenPart(t, "hub/data/test-00000-of-00001.parquet")}, "p/0.parquet: record 0: has no class"},
+	} {
+		got := readParts(t, c.train, c.files)
+		for want := range strings.SplitSeq(c.want, "…") {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s: got %s, want %s", name, got, want)
+			}
+		}
+	}
+}
+
+func TestLayoutsOfPartsGiveTheSameShards(t *testing.T) {
+	section := map[string]any{"format": "images", "train": "json/train-*", "size": 4, "test": map[string]any{"fraction": 0.25}}
+	_, want, wantTest := build(t, section, "testdata/parts")
+	_, got, gotTest := build(t, with(section, map[string]any{"train": "hub/data/train-*.parquet"}), "testdata/parts")
+	if diff := cmp.Diff(slices.Concat(want.Shards, wantTest.Shards), slices.Concat(got.Shards, gotTest.Shards)); diff != "" || got.Records != 18 {
+		t.Errorf("%d records; %s", got.Records, diff)
+	}
+}
+
+func TestTruncatedPartsAreNamed(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for name, whole := range map[string][]byte{"p/1.tar": tarOf(t, "1.png 1.cls=0 2.png 2.cls=1"), "p/1.tar.gz": goldenPart(t, "cls/train-000000.tar.gz")} {
+		for range 40 {
+			size := random.IntN(len(whole))
+			if got := readParts(t, "p", map[string][]byte{name: whole[:size]}); !strings.HasPrefix(got, name+": ") {
+				t.Errorf("%d bytes of %s: %s", size, name, got)
+			}
+		}
+	}
+}
+
+func FuzzImageParts(f *testing.F) {
+	f.Add(tarOf(f, `1.png 1.cls=0 2.png 2.json={"label":1}`))
+	f.Add(goldenPart(f, "hub/data/train-00000-of-00003.parquet"))
+	f.Fuzz(func(t *testing.T, part []byte) {
+		fuzzRead(t, map[string]any{"format": "images", "train": "*.tar", "size": 2}, map[string][]byte{"1.tar": part})
+	})
+}

@@ -1,0 +1,189 @@
+package images
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+)
+
+// maxLabelFile bounds the bytes of a KEY.cls or KEY.json.
+const maxLabelFile = 16 << 20
+
+// sample is what an archive has under one key of WebDataset.
+type sample struct {
+	label, flaw string
+	fromCLS     bool // which wins over JSON
+	images      int
+}
+
+// listTar lists an archive. A label file that belongs to an image is not a member, and may lie anywhere in the archive.
+func listTar(ctx context.Context, src *datafile.File, checkEnd bool) (members []member, err error) {
+	archive, err := src.Tar(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	samples := map[string]*sample{}
+	var images int64
+	for {
+		name, _, err := archive.Next()
+		if err == io.EOF && checkEnd {
+			err = cmp.Or(archive.CheckEnd(), err)
+		}
+		if err == io.EOF {
+			return attachLabels(members, samples), nil
+		}
+		if bad, ok := errors.AsType[*datafile.Error](err); ok && images > 0 {
+			bad.Record, bad.HasRecord = images-1, true
+		}
+		if err != nil {
+			return members, err
+		}
+
+		m := member{name: name, index: len(members), isImage: imagefile.IsName(name)}
+		if !m.isImage {
+			m.isImage = inspect(archive, name, samples)
+		}
+		if m.isImage {
+			images++
+		}
+		members = append(members, m)
+	}
+}
+
+// inspect adds a label file to samples, and reports whether the file is an image by its content.
+func inspect(file io.Reader, name string, samples map[string]*sample) (isImage bool) {
+	limit := int64(imagefile.HeadBytes)
+	if isLabelFile(name) {
+		limit = maxLabelFile
+	}
+	content, _ := io.ReadAll(io.LimitReader(file, limit)) // the archive reports its damage with the next file
+	if isImage = imagefile.KindOf(content) != ""; isImage || !isLabelFile(name) {
+		return isImage
+	}
+
+	s := &sample{fromCLS: unicode15.EqualFold(path.Ext(name), ".cls")}
+	content = bytes.TrimSpace(bytes.TrimPrefix(content, []byte("\ufeff")))
+	if s.fromCLS {
+		s.label, s.flaw = textLabel(string(content))
+	} else {
+		s.label, s.flaw = jsonLabel(content)
+	}
+	if old := samples[stem(name)]; old == nil || !old.fromCLS {
+		samples[stem(name)] = s
+	}
+	return false
+}
+
+func isLabelFile(name string) bool {
+	extension := unicode15.ToLower(path.Ext(name))
+	return extension == ".cls" || extension == ".json"
+}
+
+func stem(name string) string { return strings.TrimSuffix(name, path.Ext(name)) }
+
+// sampleKey returns a name up to the first dot of its last element.
+func sampleKey(name string) string {
+	folder, base := path.Split(name)
+	key, _, _ := strings.Cut(base, ".")
+	return folder + key
+}
+
+// attachLabels gives each image the label with its name. KEY.input.jpg also finds KEY.cls or KEY.output.cls.
+func attachLabels(members []member, samples map[string]*sample) []member {
+	byKey := map[string]*sample{}
+	for name, s := range samples {
+		if _, several := byKey[sampleKey(name)]; several {
+			s = samples[sampleKey(name)]
+		}
+		byKey[sampleKey(name)] = s
+	}
+
+	for i := range members {
+		m := &members[i]
+		s := cmp.Or(samples[stem(m.name)], byKey[sampleKey(m.name)])
+		if s == nil || !m.isImage {
+			continue
+		}
+		m.label, m.flaw = s.label, s.flaw
+		s.images++
+		if s.images > 1 {
+			m.label, m.flaw = "", "another image has the same key; give each image a key of its own"
+		}
+	}
+	return slices.Clone(slices.DeleteFunc(members, func(m member) bool {
+		return !m.isImage && isLabelFile(m.name) && samples[stem(m.name)].images > 0
+	}))
+}
+
+// textLabel returns a number or a name as a class, or what is wrong with it.
+func textLabel(text string) (label, flaw string) {
+	const maxName = 256
+	if n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 64); err == nil {
+		text = strconv.FormatInt(n, 10)
+	}
+	if text == "" || len(text) > maxName || !utf8.ValidString(text) || strings.ContainsAny(text, "\x00\r\n") {
+		return "", fmt.Sprintf("its label is %.40q; expected one number or name, in UTF-8", text)
+	}
+	return text, ""
+}
+
+// jsonLabel is textLabel for a JSON object with a label, or for a value alone.
+func jsonLabel(content []byte) (label, flaw string) {
+	var value any
+	if err := json.Unmarshal(content, &value); err != nil || !utf8.Valid(content) {
+		return "", "its .json file is not valid JSON in UTF-8; write it again"
+	}
+	if object, ok := value.(map[string]any); ok {
+		value = nil
+		for _, key := range []string{"label", "cls", "class", "category"} {
+			if value == nil {
+				value = object[key]
+			}
+		}
+	}
+
+	switch v := value.(type) {
+	case nil:
+		return "", `its .json file has no "label", "cls", "class" or "category"; add one, or a .cls file`
+	case string:
+		return textLabel(strings.TrimSpace(v))
+	case bool:
+		return strconv.FormatBool(v), ""
+	case float64:
+		if v == math.Trunc(v) && math.Abs(v) < 1<<53 {
+			return strconv.FormatInt(int64(v), 10), ""
+		}
+	}
+	return "", fmt.Sprintf("the label in its .json file is %.40s; expected one integer or name", fmt.Sprint(value))
+}
+
+func seekTar(ctx context.Context, src *datafile.File) (seekFunc, error) {
+	archive, err := src.Tar(ctx)
+	next := 0
+	return func(m member) (_ []byte, err error) {
+		var name string
+		var size int64
+		for ; next <= m.index && err == nil; next++ {
+			name, size, err = archive.Next()
+		}
+		if err != nil || name != m.name {
+			return nil, cmp.Or(err, errChanged)
+		}
+		return readAll(archive, size)
+	}, err
+}

@@ -1,0 +1,220 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+)
+
+// listing has the names and labels of all files in the parts of a split. Counting and splitting need nothing else.
+type listing struct {
+	partSet
+	members [][]member // of each part
+	errs    []error    // of each part, which follow its members
+	single  bool       // the job names one file, not a folder or a pattern
+	byLabel bool       // the classes are labels, not folders
+}
+
+// member is a file of an archive, or a row of a Parquet file.
+type member struct {
+	name    string // "" for a row
+	label   string
+	flaw    string // why it has no label, if that is known
+	index   int    // in its part
+	isImage bool
+}
+
+type listingsKey struct{}
+
+// WithListings returns a context in which the parts of a split are listed only once.
+func WithListings(ctx context.Context) context.Context {
+	if ctx.Value(listingsKey{}) != nil {
+		return ctx
+	}
+	return context.WithValue(ctx, listingsKey{}, new(sync.Map))
+}
+
+// list returns the listing of a split, or nil if that is a folder of loose images or one image.
+func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
+	known := WithListings(ctx).Value(listingsKey{}).(*sync.Map)
+	key := [...]any{e.Resolve(s.Files.Path), s.Files.Under, s.Unlabelled}
+	if l, ok := known.Load(key); ok {
+		return l.(*listing), nil
+	}
+
+	set, err := findParts(ctx, e, s)
+	if err != nil {
+		return nil, err
+	}
+	l := &listing{partSet: set, single: len(set.names) == 0}
+	if l.single {
+		if isFolder(e, s.Files.Path) || s.Unlabelled && namesImage(e, s) {
+			return nil, nil
+		}
+		l.names = []string{s.Files.Path}
+	}
+
+	if err := l.read(ctx, e, s); err != nil && !s.Unlabelled && !l.single { // the images before the damage are still predicted
+		return nil, err
+	}
+	l.byLabel = l.usesLabels()
+	known.Store(key, l)
+	return l, nil
+}
+
+// read lists the parts in parallel. The error is that of the first damaged one.
+func (l *listing) read(ctx context.Context, e *core.Env, s core.Split) error {
+	l.members = make([][]member, len(l.names))
+	l.errs = make([]error, len(l.names))
+	var done atomic.Int64
+	var failed atomic.Bool
+	var g errgroup.Group
+	g.SetLimit(max(e.Threads, 1))
+	for i := 0; i < len(l.names) && !failed.Load(); i++ {
+		g.Go(func() error {
+			if l.members[i], l.errs[i] = l.readPart(ctx, e, s, l.names[i]); l.errs[i] != nil {
+				failed.Store(true)
+			}
+			progress.Report(ctx, "listing the parts of "+s.Files.Path, done.Add(1), int64(len(l.names)))
+			return nil
+		})
+	}
+	_ = g.Wait() // errs has the errors
+	return cmp.Or(l.errs...)
+}
+
+func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name string) ([]member, error) {
+	src, err := e.Open(s.Path, name)
+	if err != nil {
+		return nil, err
+	}
+	defer src.Close() // opened for reading only
+	if isParquet(src) {
+		return listRows(ctx, src, !s.Unlabelled)
+	}
+
+	members, err := listTar(ctx, src, !l.single) // release 0.8 accepts a single archive without its end
+	switch {
+	case !errors.Is(err, datafile.ErrNotTar):
+		return members, err
+	case !l.single:
+		return nil, src.Errorf("%v, it begins with %.40q; copy it again", err, src.Head())
+	case s.Unlabelled:
+		return nil, src.Errorf("is neither a tar archive nor a folder; give an image, or a folder, .tar or .tar.gz of images")
+	}
+	return nil, src.Errorf("is neither a tar archive nor a folder; give a folder of classes, or a .tar or .tar.gz of it")
+}
+
+// usesLabels reports whether labels give the classes. They do if there are any, except in a single archive whose
+// folders may be classes: release 0.8 reads that by its folders.
+func (l *listing) usesLabels() bool {
+	folders, labels := map[string]bool{}, map[string]bool{}
+	flawed := false
+	for _, members := range l.members {
+		for _, m := range members {
+			if m.name == "" {
+				return true
+			}
+			rest, ok := NameUnder(m.name, l.under)
+			if !ok || !m.isImage || (rules{}).hidden(rest) {
+				continue
+			}
+			if folder, _, ok := strings.Cut(rest, "/"); ok {
+				folders[folder] = true
+			}
+			if m.label != "" {
+				labels[m.label] = true
+			}
+			flawed = flawed || m.flaw != ""
+		}
+	}
+
+	switch {
+	case len(folders) == 0:
+		return len(labels) > 0 || flawed
+	case l.single:
+		return len(folders) == 1 && len(labels) > 1
+	}
+	return len(labels) > 0
+}
+
+// walk visits the members in order. A part is opened only when one of its files is read.
+func (l *listing) walk(ctx context.Context, e *core.Env, s core.Split, visit func(File, member) error) error {
+	for i, name := range l.names {
+		r := &partReader{ctx: ctx, open: func() (*datafile.File, error) { return e.Open(s.Path, name) }}
+		var record int64
+		for _, m := range l.members[i] {
+			file := File{Entry: datafile.Entry{Name: m.name}, label: m.label, content: func() ([]byte, error) { return r.read(m) }}
+			if !l.single || l.byLabel {
+				file.part, file.record = name, record
+			}
+			if m.isImage {
+				record++
+			}
+
+			progress.Advance(ctx)
+			if err := cmp.Or(visit(file, m), ctx.Err()); err != nil {
+				r.close()
+				return err
+			}
+		}
+		r.close()
+		if l.errs[i] != nil {
+			return l.errs[i]
+		}
+	}
+	return nil
+}
+
+// partReader reads members of a part, in ascending order.
+type partReader struct {
+	ctx  context.Context
+	open func() (*datafile.File, error)
+
+	src  *datafile.File // nil until the first read
+	seek seekFunc
+	err  error // of opening
+}
+
+// seekFunc skips to a later member of a part, and returns its content.
+type seekFunc func(member) ([]byte, error)
+
+var errChanged = errors.New("has changed while it was read; try again")
+
+func (r *partReader) read(m member) ([]byte, error) {
+	if r.src == nil && r.err == nil {
+		r.src, r.err = r.open()
+		switch {
+		case r.err != nil:
+		case isParquet(r.src):
+			r.seek, r.err = seekRows(r.ctx, r.src)
+		default:
+			r.seek, r.err = seekTar(r.ctx, r.src)
+		}
+	}
+	if r.err != nil {
+		return nil, r.err
+	}
+
+	content, err := r.seek(m)
+	if err == io.EOF {
+		err = errChanged
+	}
+	return content, err
+}
+
+func (r *partReader) close() {
+	if r.src != nil {
+		_ = r.src.Close() // opened for reading only
+	}
+}
