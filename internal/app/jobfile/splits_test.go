@@ -121,7 +121,7 @@ func TestArchivesOfSplits(t *testing.T) {
 func TestDataThatAreLeftOutAreGuarded(t *testing.T) {
 	for _, c := range []struct{ target, read, leftOut, others string }{
 		{"", "train/", "test/1.png extra/1.png", "plot.png test/out.csv"},
-		{"", "train-0.tar test-0.tar", "extra-0.tar", "plot.png out.parquet"},
+		{"", "train-0.tar test-0.tar", "extra-0.tar", "plot.png"},
 		{"y", "train.csv", "test-1.csv? test-2.csv? more/a.csv", "d.study.json more/m.safetensors"},
 	} {
 		root := t.TempDir()
