@@ -51,7 +51,7 @@ type Config struct {
 	// Private lists further files that jobs may never read, such as one that has a token.
 	Private []string
 	// SentData is the largest number of bytes in the blob store, for uploads, checkpoints and
-	// models. 0 means 100 GiB; a negative number does too, but refuses uploads.
+	// models. 0 means the whole disk, with unneeded files trimmed to 100 GiB; a negative number does too, but refuses uploads.
 	SentData int64
 	// SharedCache means that all workers have the same ImageCache, and read the shards of jobs from
 	// there. The blob store then gets no copy of them.

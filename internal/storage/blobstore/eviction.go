@@ -78,7 +78,7 @@ func (s *Store) makeRoomLocked(files []File) error {
 	for _, f := range files {
 		keep[f.SHA256] = true
 	}
-	return s.evictLocked(need, keep)
+	return s.evictLocked(need, 0, keep)
 }
 
 // fitsLocked reports whether need more bytes fit without eviction. Unlike keep, it reads no lists.
@@ -92,14 +92,15 @@ func (s *Store) fitsLocked(need int64) bool {
 const maxReserve = 256 << 20
 
 // evictLocked removes the least recently used files until need more bytes fit into the limit and
-// onto the disk. If that is impossible, it removes none.
-func (s *Store) evictLocked(need int64, keep map[string]bool) error {
+// onto the disk, and linked more into the limit alone. If that is impossible, it removes none.
+func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 	parts, err := s.partsLocked()
 	if err != nil {
 		return err
 	}
 	var short int64
 	used, spare, pending := s.usageLocked(parts, keep)
+	used += linked
 	if used-spare+need > s.limit {
 		return s.full(used-spare+need, len(keep)+len(s.pins))
 	}

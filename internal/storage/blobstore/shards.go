@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -22,7 +23,7 @@ const shardScheme = "shards:"
 
 // PutShards adds the shards of a prepared dataset, and returns the id of their list. A shard is named by
 // its SHA-256, and is in the file that path returns, which must never change. The store keeps the shards
-// until release is called. It gives new ones at most half of its room, since checkpoints and models need the rest.
+// until release is called.
 func (s *Store) PutShards(ctx context.Context, names []string, path func(name string) string) (id string, release func(), err error) {
 	l := &List{Root: "/"}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -33,13 +34,6 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 		l.Files = append(l.Files, Entry{"/" + name, File{name, info.Size()}})
 	}
 	files := l.files()
-	var need int64
-	for _, f := range s.Missing(files) {
-		need += f.Size
-	}
-	if room := s.Room(); need > max(room/2, 0) {
-		return "", nil, fmt.Errorf("%w: the shards take %s, more than half of the %s that are left (flag --sent-data)", ErrFull, Bytes(need), Bytes(max(room, 0)))
-	}
 	text, id, err := l.encode()
 	if err != nil {
 		return "", nil, err
@@ -56,8 +50,49 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
 }
 
-// adoptAll adds those of some files of this machine that are missing or damaged.
+// adoptAll adds those of some held files of this machine that are missing or damaged. They need disk space only if they must be copied.
 func (s *Store) adoptAll(ctx context.Context, files []File, path func(name string) string) error {
+	if err := s.verify(ctx, files...); err != nil {
+		return err
+	}
+	missing := s.Missing(files)
+	if err := s.makeRoomForLinks(missing); err != nil {
+		return err
+	}
+
+	var g errgroup.Group
+	var done atomic.Int64
+	g.SetLimit(maxSyncs)
+	for _, f := range missing {
+		g.Go(func() error {
+			if ctx.Err() == nil && s.link(ctx, f, path(f.SHA256)) == nil {
+				progress.Report(ctx, "storing shards", done.Add(1), int64(len(missing)))
+			}
+			return ctx.Err()
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return errors.Join(s.copyAll(ctx, s.Missing(missing), path), s.syncNames())
+}
+
+// makeRoomForLinks evicts files until some that are on the disk already fit into the limit.
+func (s *Store) makeRoomForLinks(files []File) error {
+	var size int64
+	for _, f := range files {
+		size += f.Size
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if size == 0 || s.fitsLocked(size) {
+		return nil
+	}
+	return s.evictLocked(0, size, s.keep())
+}
+
+func (s *Store) copyAll(ctx context.Context, files []File, path func(name string) string) error {
 	missing, err := s.expect(ctx, files)
 	if err != nil {
 		return err
@@ -67,9 +102,6 @@ func (s *Store) adoptAll(ctx context.Context, files []File, path func(name strin
 	g.SetLimit(maxSyncs)
 	for _, f := range missing {
 		g.Go(func() error {
-			if s.link(ctx, f, path(f.SHA256)) == nil {
-				return nil
-			}
 			file, err := os.Open(path(f.SHA256))
 			if err != nil {
 				return err
@@ -79,7 +111,7 @@ func (s *Store) adoptAll(ctx context.Context, files []File, path func(name strin
 			return s.Put(ctx, f, file)
 		})
 	}
-	return errors.Join(g.Wait(), s.syncNames())
+	return g.Wait()
 }
 
 // link adds a file of this machine without copying it. That fails if it is on another file system.
@@ -102,7 +134,7 @@ func (s *Store) link(ctx context.Context, f File, path string) error {
 		return cmp.Or(err, ErrDiffers)
 	}
 	defer s.lockFile(f)()
-	_ = os.Remove(s.path("parts", f.SHA256)) // the reservation; if it stays, it is evicted
+	_ = os.Remove(s.path("parts", f.SHA256)) // of an earlier transfer; if it stays, it is evicted
 	return nil
 }
 

@@ -3,11 +3,13 @@ package blobstore
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 )
 
 // A deleted job's shards are dropped while a job with the same data stores them.
@@ -39,5 +41,52 @@ func TestShardsAreHeldWhileTheyArePut(t *testing.T) {
 	})
 	for range 100 {
 		put()
+	}
+}
+
+// putShard adds a shard of zeros.
+func putShard(t *testing.T, s *Store, size int) (id string, release func(), err error) {
+	path, content := filepath.Join(t.TempDir(), "shard"), make([]byte, size)
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return s.PutShards(t.Context(), []string{fmt.Sprintf("%x", sha256.Sum256(content))}, func(string) string { return path })
+}
+
+func TestShardsMayFillTheStore(t *testing.T) {
+	s := newStore(t, 10_000)
+	first, release, err := putShard(t, s, 9000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := putShard(t, s, 2000); !errors.Is(err, ErrFull) || !s.Has(first) {
+		t.Errorf("beyond the limit: error %v", err)
+	}
+
+	release()
+	if _, _, err := putShard(t, s, 2000); err != nil || s.Has(first) {
+		t.Errorf("released shards were not evicted; error %v", err)
+	}
+}
+
+func TestAStoreOfTheWholeDiskTrimsOnlyOldUnneededFiles(t *testing.T) {
+	s := newStore(t, 1000)
+	if _, total := s.Faults.DiskSpace(s.dir); total == 0 {
+		t.Skip("needs the size of the disk")
+	}
+	s.UseWholeDisk()
+	id, release, err := putShard(t, s, 9000)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	later := time.Now().Add(2 * trimAge)
+	err = s.Trim(1000, later)
+	release()
+	if err = errors.Join(err, s.Trim(1000, time.Now()), s.Trim(10_000, later)); err != nil || !s.Has(id) {
+		t.Errorf("files were trimmed that are held, new or within the size; error %v", err)
+	}
+	if err := s.Trim(1000, later); err != nil || s.Used() > 1000 {
+		t.Errorf("%d bytes are left; error %v", s.Used(), err)
 	}
 }

@@ -209,6 +209,9 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
 	if id == s.conf.ID {
+		if r.DataRoot != "" && !blobstore.IsID(r.DataRoot) && s.Blobs.Has(r.DataRoot) { // shards, which StoreShards has just verified
+			return nil
+		}
 		_, err := (&storage{Store: s}).Replicate(ctx, r)
 		return err
 	}

@@ -113,6 +113,9 @@ func Open(conf Config) (_ *Store, err error) {
 	}
 	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n), reserving: make(chan struct{}, 1)}
 	n.Blobs.Faults, n.Blobs.Reclaim = conf.Faults, s.clearPrepared
+	if conf.Limit <= 0 {
+		n.Blobs.UseWholeDisk()
+	}
 	n.Blobs.OnDamage = func(f blobstore.File) {
 		n.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))
 		d.recheck()

@@ -22,6 +22,8 @@ const (
 	// maxCopyBackoff is the longest pause after attempts that failed for lack of room, or because no
 	// machine has a dataset. The first is copyEvery, and each is twice as long as the one before.
 	maxCopyBackoff = time.Minute
+	// trimEvery is the time between two calls of blobstore.Store.Trim.
+	trimEvery = time.Hour
 	// maxWorkerSources is the number of workers to ask for a dataset at a time.
 	maxWorkerSources = 16
 )
@@ -38,6 +40,7 @@ type data struct {
 
 	// Only run uses these.
 	tried      map[string]attempt // by data root
+	trimmed    time.Time
 	notes      *datasetMarkers
 	shardLists map[string]bool // the ids that jobs named last
 }
@@ -90,6 +93,7 @@ func (d *data) needs() (all []need) {
 // that were removed.
 func (d *data) run(ctx context.Context) {
 	known := d.conf.Group.LastIndex() // before that, the register is an old one
+	d.trimmed = time.Now()
 	for ctxtime.Sleep(ctx, d.CopyEvery) == nil {
 		if d.damaged.Swap(false) {
 			clear(d.tried)
@@ -115,7 +119,20 @@ func (d *data) run(ctx context.Context) {
 		if d.conf.Group.AppliedIndex() >= known {
 			d.dropRemoved()
 			d.dropUnnamedShards()
+			d.trim()
 		}
+	}
+}
+
+// trim bounds the unneeded files of a store that has no limit.
+func (d *data) trim() {
+	if d.conf.Limit > 0 || time.Since(d.trimmed) < trimEvery {
+		return
+	}
+
+	d.trimmed = time.Now()
+	if err := d.Blobs.Trim(blobstore.DefaultLimit, d.trimmed); err != nil {
+		d.log.Warn("cannot evict unused files", zap.Error(err))
 	}
 }
 
@@ -162,6 +179,9 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		wait = 0
 	}
 	err := d.copies.attempt(ctx, n.root, func(ctx context.Context) error {
+		if n.shards && d.Blobs.Has(n.root) { // Fetch would read all; they are verified whenever they are served
+			return nil
+		}
 		return blobstore.Lost(n.ref, d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait))
 	})
 	if err == nil {
