@@ -34,7 +34,7 @@ func readData(ctx context.Context, spec *job.Spec, root string) (read reading, e
 	if read.origin, err = weights.OriginOf(&spec.Start, root); err != nil {
 		return read, spec.Explain(err)
 	}
-	read.manifests, read.summary, err = dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error {
+	read.manifests, read.summary, err = dataset.Inspect(ctx, Data(spec, root), root, func(m *shard.Manifest) error {
 		read.classes = len(m.ClassNames())
 		return adapt(spec, read.origin, m)
 	})

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -17,7 +18,7 @@ import (
 
 // From version 0.9 on, a job is normalized twice: before the stages, so that its spelling decides none of their
 // choices, and after them, for the model file. The result is an ordinary resolved job of release 0.8, whose
-// coordinators and workers give it the same hash.
+// coordinators and workers give it the same hash, unless it has a field of edition 11.
 
 func (r *resolver) normalizes() bool {
 	return r.defaults().NormalForm && !defaults.Of(r.spec).EndsDefaults()
@@ -78,10 +79,8 @@ func (r *resolver) normalize(ctx context.Context, training []stage) error {
 		return err
 	}
 
-	if !trial.spec.Has("edition") { // all editions compute it alike
-		if full, err = without(full, "edition"); err != nil {
-			return err
-		}
+	if full, err = withNeededEdition(full, trial.spec); err != nil {
+		return err
 	}
 	normal, err := full.Normalized(func(path string) bool { return isStated(path) || trial.spec.Has(path) })
 	if err != nil {
@@ -95,6 +94,17 @@ func (r *resolver) normalize(ctx context.Context, training []stage) error {
 	}
 	r.spec = draft.WithRecord(normal, record)
 	return nil
+}
+
+// withNeededEdition returns a job that states its edition only if that has an effect. trial is the job, resolved without one.
+func withNeededEdition(spec, trial *job.Spec) (*job.Spec, error) {
+	switch {
+	case spec.Edition == edition.First && trial.Edition > edition.First: // it declines something
+		return spec, nil
+	case trial.Has("edition"):
+		return spec.With(trial.Copy("edition"))
+	}
+	return without(spec, "edition")
 }
 
 // stateEssentials adds the fields that a resolved job states even if they have their default, and tells their paths.

@@ -44,6 +44,7 @@ func stages() (completing, pinning, reading, training []stage) {
 	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{
 		{(*resolver).draws, defaults.StartModel, "it has the same training records"},
+		{(*resolver).preshuffle, defaults.Default, "the training records exceed a shuffle window"},
 		{(*resolver).objective, defaults.Default, "suits the kind of target"},
 		{(*resolver).size, defaults.Default, "suits the number of training records"},
 		{(*resolver).optimizer, defaults.Default, "usual for this kind of model"},

@@ -82,7 +82,7 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 
 // edition gives a job the edition of its version, if a lower one would compute it differently.
 func (r *resolver) edition(context.Context) (*job.Spec, error) {
-	if r.spec.Has("edition") || !r.spec.Net.Int8 && !r.spec.Net.Mixed {
+	if r.spec.Has("edition") || r.spec.Edition > edition.OutlierChannels.Since() || !r.spec.Net.Int8 && !r.spec.Net.Mixed {
 		return r.spec, nil
 	}
 	if defaults.Of(r.spec).EndsDefaults() || r.defaults().Edition == edition.First {

@@ -58,13 +58,10 @@ func memorySet(tb testing.TB, n int64, size int) *Set {
 		Planes: []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: size}, {Role: shard.RoleClass, Type: shard.U8, Count: 1}},
 		Fit:    shard.Fit{Columns: []shard.Column{{Name: "grey", Type: "number", Scale: 255}}}}
 	t := &core.Table{Table: &recordstore.Table{Records: n, Columns: []recordstore.Column{{Stride: int64(size), Mem: mem}, {Stride: 1, Mem: labels}}}}
-	var err error
-	for i := range m.Shards {
-		if m.Shards[i].SHA256, _, err = t.Checksum(m.Shards[i], nil); err != nil {
-			tb.Fatal(err)
-		}
+	if _, err := t.Save(tb.Context(), m, recordstore.Target{}); err != nil {
+		tb.Fatal(err)
 	}
-	return sealedSet(m, t)
+	return tableSet(m, t, false)
 }
 
 // What each augmentation costs for a record of 32x32 pixels in three colours.

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -22,7 +23,7 @@ import (
 // names no such set.
 type Manifests struct{ Train, Test, Validation *shard.Manifest }
 
-// maxImageWindow bounds the images, or records of arrays, that are shuffled together. They are often
+// maxImageWindow bounds the images, or records of arrays, that are shuffled together unless they are preshuffled. They are often
 // sorted by class, so the few shards of an ordinary window would give a lane the same classes for many steps.
 const maxImageWindow = 1 << 20
 
@@ -109,7 +110,7 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 		return all, nil, err
 	}
 	fitted := *all.Train
-	if err := p.complete(ctx, train, t, all.Train); err != nil {
+	if err := p.complete(ctx, train, t, all.Train, spec.Preshuffle); err != nil {
 		return all, nil, err
 	}
 	of := func(from core.Split, name shard.Split) (*shard.Manifest, *Part, error) {
@@ -119,7 +120,11 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 		if from.Holdout != nil {
 			core.NotesOf(from.Seen).Expected = from.Holdout.Size(name)
 		}
-		return &m, from.Seen, p.complete(ctx, from, nil, &m)
+		order := PreshuffleNever
+		if name == shard.All && all.Train.Preshuffled {
+			order = PreshuffleAlways
+		}
+		return &m, from.Seen, p.complete(ctx, from, nil, &m, order)
 	}
 	if tested {
 		if all.Test, seen.Test, err = of(test, shard.Test); err != nil {
@@ -158,7 +163,7 @@ func (p *preparation) adaptTable(t *core.Table, fitted *shard.Manifest) (*core.T
 }
 
 // complete completes the manifest of a split. Its table is made if there is none yet.
-func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) (err error) {
+func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) (err error) {
 	if t == nil {
 		announce(ctx, from)
 		if t, err = p.spec.Options.Reader().Load(ctx, p.env(), from, m); err != nil {
@@ -168,16 +173,17 @@ func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Tab
 	if p.spec.Refit && (m.Split == shard.Test || m.Split == shard.Validation) {
 		m.Series = t.Series
 	}
-	watch(from.Seen, t, m)
-	if err = seal(ctx, from, t, m); err == nil {
-		p.store(ctx, t, m)
+	if err = cutShards(from, t, m, order); err == nil {
+		from.Seen.Sorted = m.Split == shard.Train && isSorted(ctx, t, m)
+		watch(from.Seen, t, m)
+		err = p.store(ctx, from, t, m)
 	}
 	from.Seen.Records, core.NotesOf(from.Seen).Naive = m.Records, m.Naive
 	return errors.Join(err, t.Close())
 }
 
-// seal completes the manifest of a table: counts, shards, checksums.
-func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest) (err error) {
+// cutShards completes the manifest of a table, except for the checksums.
+func cutShards(s core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) error {
 	if t.Records == 0 && s.Part.Validation.Fraction > 0 {
 		return &Error{Path: "data.validation.fraction", File: core.MainFile(s.Files), Msg: fmt.Sprintf(
 			"%v leaves no records for the %s set; give another fraction, or more records", s.Part.Validation.Fraction, m.Split)}
@@ -196,23 +202,22 @@ func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest) (
 		}
 	}
 	m.Shards = shard.Cut(m.Records, m.RecordBytes())
-	if m.Window = shard.WindowFor(m.RecordBytes()); m.Format == images.Format().Name || m.Format == arrays.Name {
+	m.Window, m.Preshuffled = shard.WindowFor(m.RecordBytes()), order.appliesTo(m)
+	if !m.Preshuffled && (m.Format == images.Format().Name || m.Format == arrays.Name) {
 		m.Window = max(m.Window, min(m.Records, maxImageWindow))
 	}
-	var scratch []byte
-	for i := range m.Shards {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		progress.Advance(ctx)
-		if m.Shards[i].SHA256, scratch, err = t.Checksum(m.Shards[i], scratch); err != nil {
-			return err
-		}
+	return nil
+}
+
+// seal makes the shards that cutShards has laid out, and adds their checksums to m. It reports whether the cache has them.
+func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest, to recordstore.Target) (stored bool, err error) {
+	if stored, err = t.Save(ctx, m, to); err != nil {
+		return false, err
 	}
 	if err := m.Validate(); err != nil {
-		return &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: err.Error(), Err: err}
+		return false, &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: err.Error(), Err: err}
 	}
-	return nil
+	return stored, nil
 }
 
 // checkManifest refuses a manifest that the loader could not decode.

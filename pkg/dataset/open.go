@@ -30,29 +30,36 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		}
 	}
 	spec.Decoding.Cache = cmp.Or(spec.Decoding.Cache, cacheDir)
-	t, err := withSpill(&spec, func() (*core.Table, error) { return spec.loadSplit(ctx, root, m) })
+	set, err := withSpill(&spec, func() (*Set, error) { return spec.openFiles(ctx, root, m) })
+	return set, core.Public(err)
+}
+
+// openFiles is Open for shards that no cache has.
+func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*Set, error) {
+	t, err := s.loadSplit(ctx, root, m)
 	if err != nil {
-		return nil, core.Public(err)
+		return nil, err
 	}
-	if spec.Rules() != 0 { // other rules may be needed, and Save does not compare shards that the cache has
-		if err := checkedSet(m, t).shards.OpenAll(ctx); err != nil {
-			return nil, errors.Join(core.Public(err), t.Close())
-		}
+
+	// Other rules may be needed, or the first step would wait for reads of the whole table.
+	checkNow := s.Rules() != 0 || m.Preshuffled || m.Window > shard.WindowFor(m.RecordBytes())
+	dir := s.Decoding.dir()
+	if !checkNow && dir == "" {
+		return tableSet(m, t, true), nil
 	}
-	if dir := spec.Decoding.dir(); t.Save(ctx, dir, m, nil) == nil {
-		spec.noteRead(dir, m)
+
+	stored, err := t.Save(ctx, m, recordstore.Target{Cache: dir, Spill: s.Decoding.spill()})
+	if err != nil && checkNow {
+		return nil, errors.Join(core.Public(err), t.Close())
+	}
+	if stored {
+		s.noteRead(dir, m)
 		if set := openCached(ctx, dir, m); set != nil {
 			_ = t.Close() // it is not needed any more
 			return set, nil
 		}
 	}
-	set := checkedSet(m, t)
-	if m.Window > shard.WindowFor(m.RecordBytes()) { // the first step would wait for all shards
-		if err := set.shards.OpenAll(ctx); err != nil {
-			return nil, errors.Join(core.Public(err), set.Close())
-		}
-	}
-	return set, nil
+	return tableSet(m, t, err != nil), nil
 }
 
 // openCached returns the set of a manifest if a cache has all its shards intact, and otherwise nil.

@@ -54,6 +54,7 @@ func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 // settings returns what determines the records besides the files and the pretrained tokenizers.
 func (s Spec) settings() Spec {
 	s.Name, s.TokenizerFile, s.Scope, s.Decoding, s.Splitter = "", "", nil, Decoding{}, s.splitter()
+	s.Preshuffle = PreshuffleNever                              // resolving changes the value but not its effect, which adaptedKey has
 	if without := s.hooks().WithoutTokenizers; without != nil { // resolving a job adds their checksums
 		s.Options = without()
 	}
@@ -133,15 +134,15 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 		return r, err
 	})
 	if err == nil && c != nil && p.fitted != nil && c.unchanged(ctx) && dir.Put(key, p.fitted) == nil {
-		_ = dir.Put(p.adaptedKey(key), result.withColumns(nil)) // a failure only causes a cache miss
+		_ = dir.Put(p.adaptedKey(key, result.Manifests.Train.Preshuffled), result.withColumns(nil)) // a failure only causes a cache miss
 		p.images.Publish()
 	}
 	return result.Manifests, result.Summary, err
 }
 
-func (p *preparation) adaptedKey(key string) string {
+func (p *preparation) adaptedKey(key string, preshuffled bool) string {
 	text, _ := json.Marshal(p.adapted) // a fit that JSON cannot hold makes no valid manifest
-	return datacache.Key("prepared", key, sha256.Sum256(text))
+	return datacache.Key("prepared", key, sha256.Sum256(text), preshuffled)
 }
 
 // find returns the prepared dataset if the cache has it and all its shards, and otherwise nil.
@@ -156,7 +157,12 @@ func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 		return nil, err
 	}
 	var found prepared
-	if !dir.Get(p.adaptedKey(key), &found) || found.Summary == nil || found.Summary.Train == nil {
+	has := func(preshuffled bool) bool {
+		found = prepared{}
+		complete := dir.Get(p.adaptedKey(key, preshuffled), &found) && found.Summary != nil && found.Summary.Train != nil
+		return complete && p.spec.Preshuffle.appliesTo(found.Manifests.Train) == preshuffled
+	}
+	if !has(true) && !has(false) {
 		return nil, nil
 	}
 	found = found.withColumns(p.adapted.Fit.Columns)
@@ -193,11 +199,17 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 	return err
 }
 
-// store adds the shards of a split to the cache. A failure only causes a cache miss.
-func (p *preparation) store(ctx context.Context, t *core.Table, m *shard.Manifest) {
-	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
+// store seals a split, and adds its shards to the cache if that has room. It uses up the table.
+func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) error {
+	const copies = 3 // buckets, shards, and as much again for others
+
+	dir := p.spec.Decoding.dir()
+	tight := dir.FreeBytes() < copies*m.Records*m.RecordBytes()
+	stored, err := seal(ctx, from, t, m, recordstore.Target{Cache: dir, Keep: p.stored, Spill: p.spec.Decoding.spill(), Consume: tight})
+	if stored {
 		p.stored = slices.Concat(p.stored, recordstore.Names(m))
 		p.images.Stored(m)
-		p.spec.noteRead(p.spec.Decoding.dir(), m)
+		p.spec.noteRead(dir, m)
 	}
+	return err
 }

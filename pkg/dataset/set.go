@@ -37,24 +37,9 @@ func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
 	return &Set{m: m, shards: recordstore.Stored(m, from)}, nil
 }
 
-// sealedSet returns the set of a table from which the checksums of m were just made.
-func sealedSet(m *shard.Manifest, t *core.Table) *Set {
-	return &Set{m: m, t: t, shards: recordstore.NewShards(m, func(context.Context, int) (*recordstore.Table, error) { return t.Table, nil })}
-}
-
-// checkedSet returns the set of a table whose shards are compared with m when they are first read.
-func checkedSet(m *shard.Manifest, t *core.Table) *Set {
-	return &Set{m: m, t: t, shards: recordstore.NewShards(m, func(_ context.Context, n int) (*recordstore.Table, error) {
-		s := m.Shards[n]
-		sum, _, err := t.Checksum(s, nil)
-		if err == nil && sum != s.SHA256 {
-			err = &Error{File: t.Columns[0].Name, Msg: fmt.Sprintf(
-				"shard %d (records %d to %d) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; "+
-					"restore the file or submit the job again, also if lockstep was upgraded since and now reads the file correctly",
-				n, s.First, s.First+s.Records-1, sum, s.SHA256)}
-		}
-		return t.Table, err
-	})}
+// tableSet returns the set of a table. With check, its shards are compared with m when they are first read.
+func tableSet(m *shard.Manifest, t *core.Table, check bool) *Set {
+	return &Set{m: m, t: t, shards: t.Shards(m, check)}
 }
 
 // EndAt makes the Loaders that are opened from now on return io.EOF after a number of steps, counted

@@ -36,6 +36,8 @@ type Spec struct {
 	Refit bool
 	// Splitter is the version of the rules by which records are held out at random; 0 is the newest.
 	Splitter int
+	// Preshuffle applies to the records that are trained on. Held-out ones keep the order of their files.
+	Preshuffle Preshuffle
 	// Options are the settings of the format: *IDX, *CSV, …
 	Options Options
 	// TokenizerFile names a model file that holds the pretrained tokenizers. If it is "", they are read

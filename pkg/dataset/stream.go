@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -47,7 +48,7 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 }
 
 // Stream returns the records of a set, without augmentation. They have no place in a file: Number
-// counts them from 0, and Keep has no effect.
+// counts them from 0 in the order of the files, and Keep has no effect. A preshuffled set of OpenShards gives them in the order of its shards.
 func (s *Set) Stream() *Stream {
 	return newStream(s.m, func(ctx context.Context, _ []string, f func(*Record) error) error {
 		return core.EachStored(ctx, s.m, s.shards, f)
@@ -230,13 +231,16 @@ func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifes
 	}
 	if t.Records == 0 {
 		err = &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "has no records"}
-	} else if err = seal(ctx, s, t, m); err == nil {
+	} else if err = cutShards(s, t, m, PreshuffleNever); err == nil {
+		_, err = seal(ctx, s, t, m, recordstore.Target{})
+	}
+	if err == nil {
 		err = checkManifest(spec, m)
 	}
 	if err != nil {
 		return nil, errors.Join(core.Public(err), t.Close())
 	}
-	set := sealedSet(m, t)
+	set := tableSet(m, t, false)
 	set.seen = s.Seen
 	return set, nil
 }

@@ -159,6 +159,7 @@ func (d *decoder) spec() *Spec {
 	if s.Net.Model, s.Pretrained = d.model(); hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
 	}
+	s.Data.Preshuffle = d.preshuffle(s)
 	s.Net.OutlierChannels = s.hasOutlierChannels()
 	s.Net.SkipUnreadPositions = edition.UnreadPositions.In(s.Edition)
 	if stop := d.Mapping("early_stop"); stop != nil {
@@ -176,6 +177,16 @@ func (d *decoder) spec() *Spec {
 	d.check(s)
 	markFinite(s)
 	return s
+}
+
+func (d *decoder) preshuffle(s *Spec) dataset.Preshuffle {
+	if !d.Bool("preshuffle") || s.InOrder {
+		return dataset.PreshuffleNever
+	}
+	if s.Draws > 1 {
+		d.fail("preshuffle", "would mix the records of different draws; remove preshuffle or draws")
+	}
+	return dataset.PreshuffleAlways
 }
 
 func (d *decoder) data() dataset.Spec {

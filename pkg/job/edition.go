@@ -26,15 +26,26 @@ func checkEdition(root *node, ps *problems) bool {
 // edition returns the edition that the job states, or else the oldest whose workers can read it.
 func (d *decoder) edition() int {
 	stated := d.Int("edition")
-	field := d.fieldOfEdition10()
+	field, needed := d.fieldOfEdition11(), 11
+	if field == "" {
+		field, needed = d.fieldOfEdition10(), 10
+	}
 	if field == "" {
 		return cmp.Or(stated, edition.First)
 	}
 
 	if stated == edition.First {
-		d.fail("edition", "is %d, but %s needs edition 10; remove one of them", stated, field)
+		d.fail("edition", "is %d, but %s needs edition %d; remove one of them", stated, field, needed)
 	}
-	return max(stated, 10)
+	return max(stated, needed) // 10 and 11 have the same numerics
+}
+
+// fieldOfEdition11 returns a field of the job that release 0.8 does not know, or "".
+func (d *decoder) fieldOfEdition11() string {
+	if d.root.field("preshuffle") != nil {
+		return "preshuffle"
+	}
+	return ""
 }
 
 // fieldOfEdition10 returns a field of the job that release 0.7 does not know, or "".

@@ -22,7 +22,7 @@ func (d *decoder) checkFeed(s *Spec) {
 		path string
 		used bool
 	}{
-		{"draws", s.Draws > 1}, {"shuffle", s.ShuffleInLane}, {"drop_last", s.DropLast}, {"augment", len(s.Augment) > 0},
+		{"draws", s.Draws > 1}, {"shuffle", s.ShuffleInLane}, {"preshuffle", d.Bool("preshuffle")}, {"drop_last", s.DropLast}, {"augment", len(s.Augment) > 0},
 		{"local_steps", s.Net.LocalSteps != nil}, {"scale", s.Scale != nil}, {"calibrate", s.Calibrate}, {"data.refit", s.Data.Refit},
 	} {
 		if f.used {

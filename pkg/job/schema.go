@@ -35,6 +35,8 @@ func Schema() []nn.Field {
 			Summary: "plans the job for a cluster: chooses the batch, lanes, learning rate, warm-up, length and communication that reach the quality of the one-machine job soonest, as far as the job does not name them"},
 		{Name: "shuffle", Type: nn.TypeText, Default: "global", Values: []string{"global", "lane", "none"},
 			Summary: "global divides the records among the lanes anew in every epoch; lane keeps each in its lane, so that a worker caches the output of frozen layers for its own records only; none keeps the order of the data"},
+		{Name: "preshuffle", Type: nn.TypeBoolean, Default: false,
+			Summary: "stores the training records in a fixed random order, unless `shuffle` is none, because an epoch shuffles only the shards and windows of 64 MiB. From version 0.9 on, data that exceed a window get true"},
 		{Name: "drop_last", Type: nn.TypeBoolean, Default: false, Summary: "skips the last batch of an epoch if it is short"},
 		{Name: "draws", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e6),
 			Summary: "the training data are this many epochs of equal size, such as augmented copies; the job uses them in turn"},

@@ -41,7 +41,7 @@ func (j *Job) checkSet(ctx context.Context, set *dataset.Set) error {
 			return err
 		}
 		if row, err := j.Plan.CheckTargets(b); err != nil {
-			return nn.Error{Path: "data.target", Msg: fmt.Sprintf("record %d: %v", b.Records[row]+1, err)}
+			return nn.Error{Path: "data.target", Msg: fmt.Sprintf("record %d: %v", set.Manifest().FileIndex(b.Records[row])+1, err)}
 		}
 	}
 	return ctx.Err()

@@ -45,7 +45,19 @@ func (j *Job) Warnings() []dataset.Warning {
 	for _, w := range j.Plan.Warnings() {
 		warnings = append(warnings, dataset.Warning{Field: w.Path, Message: w.Msg})
 	}
-	return append(warnings, j.batchNormWarnings()...)
+	return append(warnings, slices.Concat(j.orderWarnings(), j.batchNormWarnings())...)
+}
+
+// orderWarnings warns of sorted records that the windows of all lanes together do not hold.
+func (j *Job) orderWarnings() []dataset.Warning {
+	s, m := j.Spec, j.Train.Manifest
+	together := int64(s.Lanes) * m.Window
+	if j.Data == nil || !j.Data.Train.Sorted || m.Records <= together || s.InOrder || s.Draws > 1 || s.FeedSteps > 0 {
+		return nil
+	}
+	return []dataset.Warning{{Field: "preshuffle", File: j.Data.Train.File, Message: fmt.Sprintf(
+		"the training records are sorted, and only %d of the %d are shuffled at a time, so the model may forget what it saw first; "+
+			"to shuffle all, which changes the hash, use %s", together, m.Records, remedy.Set("preshuffle", true))}}
 }
 
 // withoutSpellings returns the warnings of the data, except those on pairs of classes that a warning of the table sums up.

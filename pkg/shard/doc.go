@@ -3,7 +3,7 @@
 //
 // # Terms
 //
-//	record   one example; records are numbered 0 to N-1 in the order of the files
+//	record   one example; records are numbered 0 to N-1 in the order of the shards
 //	shard    a run of records that is read and checksummed together
 //	stream   the N records of one epoch, shard after shard in the order of that epoch
 //	lane     one of V fixed slices of every global batch
@@ -30,6 +30,9 @@
 //	stream    | shard 4 | shard 0 | shard 3 | shard 1 | shard 2 |
 //	pieces    |   lane 0    |   lane 1   |   lane 2   |  lane 3 |
 //	windows   | w0 | w1 | w2| w0 | w1 |w2| …
+//
+// A window mixes only neighbors. So that the order of the files does not matter, a large training split is
+// preshuffled: its records are permuted once, before they are cut into shards. Every window is then a random sample.
 //
 // SetEpochs can make position p record p, and omit a short last step. With several draws, the N records
 // of an epoch are one of several consecutive parts of the manifest, its draw.

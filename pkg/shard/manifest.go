@@ -26,6 +26,8 @@ type Manifest struct {
 	Refit *Part `json:"refit,omitempty"`
 	// Window is the number of records that are shuffled together.
 	Window int64 `json:"window"`
+	// Preshuffled means that the shards have the records in a fixed random order: see FileIndex.
+	Preshuffled bool `json:"preshuffled,omitempty"`
 	// Planes says how records are stored, in the order that the checksums use.
 	Planes []Plane `json:"planes"`
 	Input  Input   `json:"input"`

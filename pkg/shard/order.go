@@ -51,8 +51,9 @@ func (d *Dealer) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.re
 // orderedShardsLocked is WindowShards for records in order, where all lanes share the windows of the stream.
 func (d *Dealer) orderedShardsLocked(epoch, step int) (shards []int, until int) {
 	lo, hi := d.positions(step)
-	s, end := d.streamLocked(epoch), min((hi+d.window-1)/d.window*d.window, d.records)
-	shards = append(shards, s.order[s.find(lo-lo%d.window):s.find(end-1)+1]...)
+	window := d.unshuffledWindow
+	s, end := d.streamLocked(epoch), min((hi+window-1)/window*window, d.records)
+	shards = append(shards, s.order[s.find(lo-lo%window):s.find(end-1)+1]...)
 	if end == d.records {
 		return shards, d.StepsPerEpoch()
 	}

@@ -13,17 +13,18 @@ import (
 // on the arguments of NewDealer or Sequential; the Dealer just caches the latest
 // permutations. It is safe for concurrent use.
 type Dealer struct {
-	shards   []Shard
-	records  int64 // of one draw
-	draws    int
-	window   int64
-	seed     uint64
-	lanes    int
-	batch    int
-	shuffle  bool
-	sticky   bool // every epoch has the stream of the first
-	ordered  bool // position p is record p
-	dropLast bool
+	shards           []Shard
+	records          int64 // of one draw
+	draws            int
+	window           int64
+	unshuffledWindow int64 // the window without shuffling, which only bounds the shards that are open
+	seed             uint64
+	lanes            int
+	batch            int
+	shuffle          bool
+	sticky           bool // every epoch has the stream of the first
+	ordered          bool // position p is record p
+	dropLast         bool
 
 	mu     sync.Mutex // guards the fields below
 	stream *stream    // the latest epoch
@@ -62,6 +63,7 @@ func NewDealer(m *Manifest, seed uint64, lanes, globalBatch int) (*Dealer, error
 		return nil, err
 	}
 	d.seed, d.shuffle = seed, true
+	d.window = m.Window
 	return d, nil
 }
 
@@ -74,7 +76,8 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	if lanes < 1 || globalBatch < lanes {
 		return nil, fmt.Errorf("global batch %d with %d lanes: a step needs at least one record per lane", globalBatch, lanes)
 	}
-	d := &Dealer{shards: m.Shards, records: m.Records, draws: 1, window: m.Window, lanes: lanes, batch: globalBatch}
+	window := min(m.Window, WindowFor(m.RecordBytes()))
+	d := &Dealer{shards: m.Shards, records: m.Records, draws: 1, window: window, unshuffledWindow: window, lanes: lanes, batch: globalBatch}
 	d.perm = make([]laneWindow, lanes)
 	for i := range d.perm {
 		d.perm[i].number = -1

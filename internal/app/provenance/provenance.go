@@ -128,6 +128,8 @@ func Compare(j *prepare.Job, p *model.Provenance) []string {
 			lines = append(lines, fmt.Sprintf("data.%s has %d records, expected %d", split, got.Records, want.Records))
 		case len(changed) == 0 || len(changed) == len(got.Shards):
 			lines = append(lines, fmt.Sprintf("data.%s has other records; one changed number can do that to all, through normalization", split))
+		case s.Manifest.Preshuffled: // a shard has records from all parts of the files
+			lines = append(lines, fmt.Sprintf("data.%s differs in %d of its %d shards", split, len(changed), len(got.Shards)))
 		default:
 			first := s.Manifest.Shards[changed[0]]
 			lines = append(lines, fmt.Sprintf("data.%s differs in %d of its %d shards, first among records %d to %d",

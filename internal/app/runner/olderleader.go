@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -43,6 +44,11 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	end()
 	if err != nil {
 		return usererr.Usage(err)
+	}
+
+	if j.Spec.Edition > defaults.Release08.Table().Edition {
+		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which lacks settings of this job, such as preshuffle for data above 64 MiB; "+
+			"upgrade the cluster, or for another hash use %s without those settings", leader.GetId(), leader.GetVersion(), remedy.Set("version", defaults.Release08.Release())))
 	}
 
 	printChoices(c.on.Log, spec, j)

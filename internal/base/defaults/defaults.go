@@ -53,6 +53,8 @@ type Table struct {
 	// TestsAllColumns also ignores useless texts and paths of files, and keeps columns that matter only together.
 	// Otherwise only identifiers and rare categories are tested against the target, each alone.
 	TestsAllColumns bool
+	// Preshuffles sets preshuffle for training data that exceed a shuffle window.
+	Preshuffles bool
 
 	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
 	TunesMuon bool
@@ -107,6 +109,7 @@ func (v Version) Table() Table {
 	if v.since(Release09) {
 		t.PlansStripes = true
 		t.NormalForm = true
+		t.Preshuffles = true
 		t.PlansCounters = true
 		t.SkipsUnreadPositions = true
 	}

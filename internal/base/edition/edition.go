@@ -6,6 +6,7 @@
 //	5 to 8   0.3 to 0.6; their jobs are computed as those of edition 9
 //	9        from 0.7 on
 //	10       from 0.8 on
+//	11       from 0.9 on: the numerics of 10, for jobs with fields that 0.8 lacks
 //
 // # Changing a result
 //
@@ -23,7 +24,7 @@ const (
 	// First is the oldest edition that this program computes, and the edition of a resolved job that names none.
 	First = 9
 	// Newest is the newest edition that this program computes.
-	Newest = 10
+	Newest = 11
 )
 
 // Job has the properties of a job that decide which differences touch it.

@@ -33,6 +33,7 @@ const (
 	Noise   Purpose = 6 << 16 // noise fed to a network; low bits: its number
 	Tokens  Purpose = 7 << 16 // which tokens continue a text
 	Round   Purpose = 8 << 16 // rounding of gradients to few bits
+	Records Purpose = 9 << 16 // order of the records of a preshuffled split
 )
 
 const (

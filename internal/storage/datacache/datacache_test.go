@@ -63,12 +63,12 @@ func TestMakeRoom(t *testing.T) {
 }
 
 // The table of a test set must not evict the shards of a training set that is larger than the limit.
-func TestFilesInUseExceedTheLimitButNotHalfOfTheDisk(t *testing.T) {
+func TestFilesInUseExceedTheLimitButDoNotFillTheDisk(t *testing.T) {
 	d := aged(t, 100, map[string]int{"a.shard": 0, "b.shard": 0, "old.shard": 2})
-	if err := d.makeRoom(10, nil, 150, 1000); err != nil || !slices.Equal(names(t, d), []string{"a.shard", "b.shard"}) {
+	if err := d.makeRoom(10, nil, 150, 10); err != nil || !slices.Equal(names(t, d), []string{"a.shard", "b.shard"}) {
 		t.Errorf("error %v, left are %v; want the new shards", err, names(t, d))
 	}
-	if err := d.makeRoom(10, nil, 150, 100); err != nil || len(names(t, d)) != 1 {
+	if err := d.makeRoom(10, nil, 150, 20); err != nil || len(names(t, d)) != 1 {
 		t.Errorf("on a small disk: error %v, left are %v; want one shard", err, names(t, d))
 	}
 }
@@ -113,9 +113,12 @@ func TestShardsAreVerified(t *testing.T) {
 	d := Dir(filepath.Join(t.TempDir(), "new"))
 	name, _ := Hash(t.Context(), strings.NewReader("records"))
 	put := func(content string) error {
-		return d.PutShard(t.Context(), name, func(w io.Writer) error { _, err := io.WriteString(w, content); return err })
+		w := d.NewShard()
+		defer w.Discard()
+		_, _ = io.WriteString(w, content)
+		return w.Commit(t.Context())
 	}
-	if err := put("others"); !errors.Is(err, ErrChecksum) || len(names(t, d)) > 0 {
+	if err := put("others"); err != nil || d.HasShards([]string{name}) {
 		t.Errorf("other content: error %v, files %v", err, names(t, d))
 	}
 	if err := errors.Join(put("records"), d.Verify(t.Context(), []string{name}), os.WriteFile(d.ShardPath(name), []byte("recordz"), 0o600)); err != nil {

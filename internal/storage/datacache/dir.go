@@ -13,7 +13,7 @@
 // under a temporary name and then renamed. It is not synced: readers verify what they read, and a
 // file that is missing or damaged is a cache miss. Before files are added, the least recently used
 // ones are removed, so that the directory stays within Limit and within half of the disk space that
-// it could use. Only the latter bound evicts files of the last hour: a dataset is added in several steps,
+// it could use. Files of the last hour may take nine tenths of that space: a dataset is added in several steps,
 // and its shards must still be there when the last has ended.
 package datacache
 
@@ -75,21 +75,26 @@ func (d Dir) MakeRoom(size int64, keep []string) error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
-	free, total := (machine.Faults{}).DiskSpace(string(d))
-	if total == 0 {
-		free = math.MaxInt64 / 2
+	return d.makeRoom(size, keep, Limit, d.FreeBytes())
+}
+
+// FreeBytes returns the free space of the directory's disk, or a huge number if that is unknown.
+func (d Dir) FreeBytes() int64 {
+	if free, total := (machine.Faults{}).DiskSpace(string(d)); total > 0 {
+		return free
 	}
-	return d.makeRoom(size, keep, Limit, free)
+	return math.MaxInt64 / 2
 }
 
 func (d Dir) makeRoom(size int64, keep []string, limit, free int64) error {
 	kept, others := d.list(keep, time.Now())
-	fixed, half := size+bytesOf(kept), (free+bytesOf(kept)+bytesOf(others))/2
-	if fixed > half {
+	fixed, space := size+bytesOf(kept), free+bytesOf(kept)+bytesOf(others)
+	usual, full := min(limit, space/2), space-space/10
+	if fixed > full {
 		return fmt.Errorf("%w: %d bytes would fill the disk of %s", ErrNoRoom, size, d)
 	}
 	inUse := slices.DeleteFunc(slices.Clone(others), func(f os.FileInfo) bool { return time.Since(f.ModTime()) > useTime })
-	_ = d.evict(others, min(max(limit-fixed, bytesOf(inUse)), half-fixed)) // on Windows another process may have a file open
+	_ = d.evict(others, min(max(usual-fixed, bytesOf(inUse)), full-fixed)) // on Windows another process may have a file open
 	return nil
 }
 

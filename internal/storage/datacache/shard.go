@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 	"runtime"
@@ -84,24 +85,49 @@ func (d Dir) Verify(ctx context.Context, names []string) error {
 	return g.Wait()
 }
 
-// PutShard adds the shard that write makes, unless it is there and intact. Call MakeRoom first.
-func (d Dir) PutShard(ctx context.Context, name string, write func(io.Writer) error) error {
-	if f, err := d.Open(ctx, name); err == nil {
+// ShardWriter hashes a shard while it adds it to a cache. Discard it in the end.
+type ShardWriter struct {
+	hash hash.Hash
+	file *Temp // nil if it could not be created
+	err  error // why the cache will not get the shard
+}
+
+// NewShard starts a shard. Call MakeRoom first.
+func (d Dir) NewShard() *ShardWriter {
+	file, err := d.Create()
+	return &ShardWriter{hash: sha256.New(), file: file, err: err}
+}
+
+// Write never fails, because the name of a shard is needed even if the cache is full. Commit returns the error.
+func (w *ShardWriter) Write(p []byte) (int, error) {
+	if w.err == nil {
+		_, w.err = w.file.Write(p)
+	}
+	return w.hash.Write(p)
+}
+
+// Name returns the checksum of what was written.
+func (w *ShardWriter) Name() string { return hex.EncodeToString(w.hash.Sum(nil)) }
+
+// Commit adds the shard. An intact file of its name stays, because a blob store may have a hard link to it.
+func (w *ShardWriter) Commit(ctx context.Context) error {
+	if w.file == nil {
+		return w.err
+	}
+	if f, err := w.file.dir.Open(ctx, w.Name()); err == nil {
 		return f.Close()
 	}
-	t, err := d.Create()
-	if err != nil {
-		return err
+	if w.err != nil {
+		return w.err
 	}
-	defer t.Discard()
-	h := sha256.New()
-	if err := write(io.MultiWriter(t, h)); err != nil {
-		return err
+	return w.file.rename(w.Name() + shardSuffix)
+}
+
+// Discard removes the file, unless it was committed.
+func (w *ShardWriter) Discard() {
+	if w.file != nil {
+		w.file.Discard()
 	}
-	if hex.EncodeToString(h.Sum(nil)) != name {
-		return fmt.Errorf("shard %s: %w", name, ErrChecksum)
-	}
-	return t.rename(name + shardSuffix)
 }
 
 // Hash returns the hex SHA-256 of all that r gives. It reports progress, and stops when ctx ends.

@@ -51,13 +51,29 @@ func (d Dir) Scratch() (*Temp, error) {
 
 // Write returns ErrNoRoom instead of filling the disk, which may hold a Raft log or checkpoints too.
 func (t *Temp) Write(p []byte) (int, error) {
-	if t.unchecked += int64(len(p)); t.unchecked >= checkBytes {
-		if free, total := t.faults.DiskSpace(string(t.dir)); total > 0 && free-int64(len(p)) < min(total/20, maxReserve) {
-			return 0, fmt.Errorf("%w: the disk of %s is nearly full", ErrNoRoom, t.dir)
-		}
-		t.unchecked = 0
+	if err := t.checkRoom(int64(len(p))); err != nil {
+		return 0, err
 	}
 	return t.File.Write(p)
+}
+
+// WriteAt is Write at an offset. It is not safe for concurrent use.
+func (t *Temp) WriteAt(p []byte, offset int64) (int, error) {
+	if err := t.checkRoom(int64(len(p))); err != nil {
+		return 0, err
+	}
+	return t.File.WriteAt(p, offset)
+}
+
+func (t *Temp) checkRoom(size int64) error {
+	if t.unchecked += size; t.unchecked < checkBytes {
+		return nil
+	}
+	if free, total := t.faults.DiskSpace(string(t.dir)); total > 0 && free-size < min(total/20, maxReserve) {
+		return fmt.Errorf("%w: the disk of %s is nearly full", ErrNoRoom, t.dir)
+	}
+	t.unchecked = 0
+	return nil
 }
 
 // Commit closes the file and makes it the entry of a key.

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -89,7 +90,7 @@ func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
 		return err
 	}
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
-	_, seen, err := dataset.Inspect(ctx, spec.Data, request.GetDataRoot())
+	_, seen, err := dataset.Inspect(ctx, resolve.Data(spec, request.GetDataRoot()), request.GetDataRoot())
 	end()
 	switch out := cmd.OutOrStdout(); {
 	case err != nil:

@@ -39,8 +39,9 @@ type Arrays struct {
 func (o *Arrays) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values,
 		Hooks: core.Hooks{
-			Ignored:  func(string) func(string) bool { return isIgnored },
-			Splitter: func(string, int) int { return core.ExactSplitter }, // it has only one
+			Ignored:    func(string) func(string) bool { return isIgnored },
+			ShardBytes: func(_, bytes int64) int64 { return bytes / 4 },     // numbers of 8 bytes shrink, and padding is left out
+			Splitter:   func(string, int) int { return core.ExactSplitter }, // it has only one
 		}}
 }
 

@@ -77,7 +77,7 @@ func (s Split) Whole() Split {
 	return s
 }
 
-// check refuses a split by group or time, or a fold, that leaves a set empty. seal reports other cases.
+// check refuses a split by group or time, or a fold, that leaves a set empty. Package dataset reports other cases.
 func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	empty := ""
 	switch {

@@ -28,6 +28,8 @@ type Hooks struct {
 	OpenDecoded func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images
 	// Stream replaces Each for a split that Build has read.
 	Stream func(ctx context.Context, e *Env, s Split, m *shard.Manifest, f func(*Record) error) error
+	// ShardBytes returns a low estimate of the encoded size of some data files.
+	ShardBytes func(files, bytes int64) int64
 
 	// Splitting.
 

@@ -18,6 +18,8 @@ type Part struct {
 	Encoding  string `json:"encoding,omitempty"`
 	Separator string `json:"separator,omitempty"`
 	Records   int64  `json:"records"`
+	// Sorted means that the training records exceed a shuffle window, and are stored sorted by a target or an input.
+	Sorted bool `json:"sorted,omitempty"`
 	// Skipped lists what was left out, besides the records of another split.
 	Skipped []Skipped `json:"skipped,omitempty"`
 	// Columns are those of a table, in the order of the file.

@@ -95,7 +95,8 @@ func (t *Table) each(ctx context.Context, f func(*Record) error) error {
 	return nil
 }
 
-// EachStored calls f with the records of stored shards in order. It holds one shard at a time.
+// EachStored calls f with the records of stored shards, numbered in the order of the files. They come in that order too,
+// unless they are preshuffled and must be fetched: it then holds one shard at a time.
 func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shards, f func(*Record) error) error {
 	cursor := shards.NewCursor()
 	defer cursor.Release()
@@ -104,16 +105,21 @@ func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shar
 	for i, p := range m.Planes {
 		scratch[i] = make([]byte, max(p.Bytes(), shard.IndexBytes))
 	}
+	local := cursor.Settled()
 	for n, sh := range m.Shards {
 		if !cursor.Settled() {
 			cursor.Expect([]int{n}, []int{min(n+1, len(m.Shards)-1)})
 		}
 		for id := sh.First; id < sh.First+sh.Records; id++ {
-			t, at, err := cursor.Find(ctx, id)
+			stored := id
+			if local {
+				stored = m.StoredIndex(id)
+			}
+			t, at, err := cursor.Find(ctx, stored)
 			for i := 0; err == nil && i < len(scratch); i++ {
 				DataOf(&r).Planes[i], err = t.Columns[i].Record(scratch[i], at)
 			}
-			if r.Number, err = id, cmp.Or(err, ctx.Err()); err != nil {
+			if r.Number, err = m.FileIndex(stored), cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
 			if err := f(&r); err != nil {

@@ -28,7 +28,11 @@ type IDX struct {
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *IDX) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values,
-		Hooks: core.Hooks{FixedScales: !o.Normalise, NewRecords: func(path string) core.Files { return core.Files{Images: path} }}}
+		Hooks: core.Hooks{
+			FixedScales: !o.Normalise,
+			ShardBytes:  func(_, bytes int64) int64 { return bytes },
+			NewRecords:  func(path string) core.Files { return core.Files{Images: path} },
+		}}
 }
 
 // Format returns the catalogue's entry.

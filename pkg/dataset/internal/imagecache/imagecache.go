@@ -61,7 +61,7 @@ func Open(ctx context.Context, dir datacache.Dir, key string) *Images {
 			d.open = append(d.open, shards)
 			cursor := shards.NewCursor()
 			for i := range split.Images {
-				d.known[split.Images[i].ID] = knownImage{&split.Images[i], cursor, int64(i)}
+				d.known[split.Images[i].ID] = knownImage{&split.Images[i], cursor, split.Manifest.StoredIndex(int64(i))}
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func (d *Images) Note(id ID, of imagefile.Image) {
 // Stored ends the split, whose shards are now in the cache.
 func (d *Images) Stored(m *shard.Manifest) {
 	if d != nil && int64(len(d.pending)) == m.Records {
-		d.splits = append(d.splits, decodedSplit{&shard.Manifest{Records: m.Records, Shards: m.Shards, Planes: slices.Clone(m.Planes)}, d.pending})
+		d.splits = append(d.splits, decodedSplit{&shard.Manifest{Records: m.Records, Shards: m.Shards, Preshuffled: m.Preshuffled, Planes: slices.Clone(m.Planes)}, d.pending})
 	}
 }
 

@@ -11,7 +11,8 @@ import (
 
 func (o *Images) hooks() core.Hooks {
 	return core.Hooks{
-		Ignored: func(under string) func(string) bool { return IgnoredFiles(o, under) },
+		Ignored:    func(under string) func(string) bool { return IgnoredFiles(o, under) },
+		ShardBytes: func(files, _ int64) int64 { return files * PixelBytes(o) },
 		OpenDecoded: func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images {
 			return imagecache.Open(ctx, dir, datacache.Key("images", key, Encoder(o), Rules(o)))
 		},
@@ -30,4 +31,12 @@ func (o *Images) splitter(_ string, given int) int {
 		return core.FirstSplitter
 	}
 	return given
+}
+
+// PixelBytes returns the size of a decoded image.
+func PixelBytes(o *Images) int64 {
+	if o.Grey {
+		return int64(o.Height) * int64(o.Width)
+	}
+	return 3 * int64(o.Height) * int64(o.Width)
 }

@@ -12,6 +12,7 @@ func (o *Language) hooks() core.Hooks {
 		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Language) { c.Tokenizers = nil }) },
 		Rules:             o.Rules,
 		WithRules:         func(version int) core.Options { return core.Changed(o, func(c *Language) { c.Rules = version }) },
+		ShardBytes:        func(_, bytes int64) int64 { return bytes / 4 }, // tokens take more than their text, but JSON may have unread fields
 		Given:             o.given,
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"runtime"
 	"slices"
 
@@ -28,23 +27,10 @@ func Names(manifests ...*shard.Manifest) (names []string) {
 	return names
 }
 
-// Save adds the shards of a table to a cache, on all cores. It does not evict those in keep.
-func (t *Table) Save(ctx context.Context, dir datacache.Dir, m *shard.Manifest, keep []string) error {
-	if err := dir.MakeRoom(m.Records*m.RecordBytes(), keep); err != nil {
-		return err
-	}
-	return eachShard(ctx, m, func(ctx context.Context, n int) error {
-		return dir.PutShard(ctx, m.Shards[n].SHA256, func(w io.Writer) error {
-			_, err := t.writeShard(w, m.Shards[n], nil, nil)
-			return err
-		})
-	})
-}
-
-// eachShard calls f with the number of every shard, on all cores.
-func eachShard(ctx context.Context, m *shard.Manifest, f func(ctx context.Context, n int) error) error {
+// eachShard calls f with the number of every shard, on several threads.
+func eachShard(ctx context.Context, m *shard.Manifest, threads int, f func(ctx context.Context, n int) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(runtime.GOMAXPROCS(0))
+	g.SetLimit(threads)
 	for n := range m.Shards {
 		g.Go(func() error {
 			if err := ctx.Err(); err != nil {
@@ -122,6 +108,7 @@ type Shards struct {
 	open  func(ctx context.Context, n int) (*Table, error)
 	from  datacache.Source // nil if there is nothing to fetch
 	keep  bool             // a shard stays open when no cursor holds it
+	whole bool             // open returns the table of all records, in the order of the files
 	slots []slot
 }
 
@@ -132,8 +119,20 @@ type slot struct {
 	users int
 }
 
-// NewShards returns the shards of tables that open gives. It is called once for each shard.
-func NewShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table, error)) *Shards {
+// Shards returns the shards of m as parts of the table. With check, each is compared with m when it is first read.
+func (t *Table) Shards(m *shard.Manifest, check bool) *Shards {
+	s := newShards(m, func(_ context.Context, n int) (*Table, error) {
+		if check {
+			return t, t.check(m, n)
+		}
+		return t, nil
+	})
+	s.whole = true
+	return s
+}
+
+// newShards returns the shards of tables that open gives. It is called once for each shard.
+func newShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table, error)) *Shards {
 	s := &Shards{m: m, open: open, keep: true, slots: make([]slot, len(m.Shards))}
 	for i := range s.slots {
 		s.slots[i].lock = make(chan struct{}, 1)
@@ -144,7 +143,7 @@ func NewShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table,
 // Stored returns the shards that a source has. Those of a split within MemoryLimit stay in memory.
 func Stored(m *shard.Manifest, from datacache.Source) *Shards {
 	resident := m.Records*m.RecordBytes() <= MemoryLimit
-	s := NewShards(m, func(ctx context.Context, n int) (*Table, error) { return openShard(ctx, from, m, n, resident) })
+	s := newShards(m, func(ctx context.Context, n int) (*Table, error) { return openShard(ctx, from, m, n, resident) })
 	s.from, s.keep = from, resident
 	return s
 }
@@ -156,17 +155,17 @@ func Cached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Shards {
 		return nil
 	}
 	s := Stored(m, dir)
-	if s.OpenAll(ctx) != nil {
+	if s.openAll(ctx) != nil {
 		_ = s.Close() // opened for reading only
 		return nil
 	}
 	return s
 }
 
-// OpenAll opens every shard now, and keeps it open. Call it before any cursor is used.
-func (s *Shards) OpenAll(ctx context.Context) error {
+// openAll opens every shard now, and keeps it open. Call it before any cursor is used.
+func (s *Shards) openAll(ctx context.Context) error {
 	s.from, s.keep = nil, true
-	return eachShard(ctx, s.m, func(ctx context.Context, n int) error {
+	return eachShard(ctx, s.m, runtime.GOMAXPROCS(0), func(ctx context.Context, n int) error {
 		_, err := s.acquire(ctx, n)
 		return err
 	})
@@ -236,13 +235,7 @@ func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) 
 	if record < 0 || record >= m.Records {
 		return nil, 0, fmt.Errorf("dataset: record %d of %d asked for", record, m.Records)
 	}
-	n := int(record * int64(len(m.Shards)) / m.Records) // shards are of nearly equal size
-	for m.Shards[n].First > record {
-		n--
-	}
-	for m.Shards[n].First+m.Shards[n].Records <= record {
-		n++
-	}
+	n := shardOf(m, record)
 	if c.held[n] == nil {
 		t, err := c.shards.acquire(ctx, n)
 		if err != nil {
@@ -251,7 +244,22 @@ func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) 
 		c.held[n] = t
 		c.count++
 	}
+	if c.shards.whole {
+		return c.held[n], m.FileIndex(record), nil
+	}
 	return c.held[n], record - c.held[n].First, nil
+}
+
+// shardOf returns the number of the shard that has a record.
+func shardOf(m *shard.Manifest, record int64) int {
+	n := int(record * int64(len(m.Shards)) / m.Records) // shards are of nearly equal size
+	for m.Shards[n].First > record {
+		n--
+	}
+	for m.Shards[n].First+m.Shards[n].Records <= record {
+		n++
+	}
+	return n
 }
 
 // Settled reports whether Expect has nothing to do any more.

@@ -4,7 +4,8 @@
 // otherwise go to temporary files.
 //
 // A stored shard is a part of a table in one file: each column in turn, and of one with variable
-// length first the index, then the values. The offsets of the index are those of the whole table.
+// length first the index, then the values. The offsets of the index are those of the whole table, or of the
+// shard alone if it is preshuffled.
 package recordstore
 
 import (

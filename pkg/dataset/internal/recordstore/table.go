@@ -2,13 +2,12 @@ package recordstore
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
@@ -21,8 +20,9 @@ type Table struct {
 	First   int64 // the number of the first record, if the table is a stored shard
 	Records int64
 	Columns []Column // in the manifest's order
-	// Watch is called with records of a column when checksums are made, or is nil.
-	Watch func(column int, records []byte)
+	// Watch is called with records of a column when shards are made, in any order, or is nil.
+	Watch    func(column int, records []byte)
+	watching sync.Mutex // held while Watch runs
 
 	shard io.Closer // the one file of all columns of a stored shard, or nil
 }
@@ -118,15 +118,18 @@ func (t *Table) Close() error {
 // checksumRun is the number of bytes of a shard that are read at a time.
 const checksumRun = 1 << 18
 
-// Checksum returns the hex SHA-256 of a shard as it is stored, and the scratch space it used.
-func (t *Table) Checksum(s shard.Shard, scratch []byte) (string, []byte, error) {
-	h := sha256.New()
-	scratch, err := t.writeShard(h, s, scratch, t.Watch)
-	return hex.EncodeToString(h.Sum(nil)), scratch, err
+// watch passes records of a column of fixed size to Watch.
+func (t *Table) watch(column int, records []byte) {
+	if t.Watch != nil && t.Columns[column].values == nil {
+		t.watching.Lock()
+		defer t.watching.Unlock()
+		t.Watch(column, records)
+	}
 }
 
-// writeShard writes a shard as it is stored, and returns the scratch space it used. watch may be nil.
-func (t *Table) writeShard(w io.Writer, s shard.Shard, scratch []byte, watch func(int, []byte)) ([]byte, error) {
+// writeShard writes a run of records as a shard.
+func (t *Table) writeShard(w io.Writer, s shard.Shard) error {
+	var scratch []byte
 	write := func(p *Column, first, end int64, seen func([]byte)) error {
 		run := max(checksumRun/p.Stride, 1)
 		if need := min(run, end-first) * p.Stride; p.File != nil && int64(len(scratch)) < need {
@@ -151,18 +154,17 @@ func (t *Table) writeShard(w io.Writer, s shard.Shard, scratch []byte, watch fun
 			if p.values != nil {
 				from, to := p.span(b)
 				begin, end = min(begin, from), max(end, to)
-			} else if watch != nil {
-				watch(i, b)
 			}
+			t.watch(i, b)
 		})
 		if err == nil && p.values != nil {
 			err = write(p.values, begin, end, func([]byte) {})
 		}
 		if err != nil {
-			return scratch, err
+			return err
 		}
 	}
-	return scratch, nil
+	return nil
 }
 
 // Scan calls f with runs of whole records, in order; first is the number of the

@@ -95,8 +95,10 @@ func (s *Writer) spill() error {
 	return err
 }
 
-func (s *Writer) failed(err error) error {
-	return fmt.Errorf("%s: %w in %s: %w; free space there or choose another directory", s.name, ErrWrite, s.store.directory(), err)
+func (s *Writer) failed(err error) error { return s.store.failed(s.name, err) }
+
+func (e *Store) failed(name string, err error) error {
+	return fmt.Errorf("%s: %w in %s: %w; free space there or choose another directory", name, ErrWrite, e.directory(), err)
 }
 
 // Finish returns the column. The sink is used up.

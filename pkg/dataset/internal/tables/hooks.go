@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -14,6 +15,7 @@ func (o *CSV) hooks() core.Hooks {
 			return ImageFiles(ctx, o, e, s)
 		},
 		Splitter:          func(_ string, given int) int { return given },
+		ShardBytes:        o.shardBytes,
 		Groups:            true,
 		NumericStrata:     func() bool { return ColumnType(o, ClassTarget(o)) != core.ColCategory },
 		Prompt:            o.promptOf,
@@ -29,6 +31,15 @@ func (o *CSV) hooks() core.Hooks {
 		Positive:      o.Positive,
 		LayOut:        func(m *shard.Manifest) error { return LayOut(WithDefaults(o), m) },
 	}
+}
+
+// shardBytes counts only images: the size of a table says little about that of its records.
+func (o *CSV) shardBytes(files, _ int64) int64 {
+	const tables = 3 // one for each split
+	if o.Image == nil {
+		return 0
+	}
+	return max(files-tables, 0) * images.PixelBytes(o.Image)
 }
 
 // given describes the texts of pretrained tokenizers, or else columns of numbers as they are.

@@ -195,3 +195,7 @@ short normal-lora "$chats" 'model: {pretrained: wider-llama}' 'precision: mixed'
 short normal-classifier "data: {$words, $held}" 'model: {pretrained: bert}' 'calibrate: false' 'optimizer: {adamw: {lr: 5e-5, clip_norm: 0}}'
 short normal-photos 'data: {format: images, train: photos, size: 32}' 'model: {pretrained: resnet}'
 freeze oldest-version 'version: 0.6' 'data: {train: tickets.csv, target: queue}' 'epochs: 2'
+
+# Edition 11.
+short preshuffled-table 'data: {train: tickets.csv, target: queue, refit: true}' 'preshuffle: true'
+short preshuffled-texts "data: {$words, $held}" 'model: {pretrained: bert}' 'preshuffle: true'

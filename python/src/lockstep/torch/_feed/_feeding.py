@@ -9,7 +9,7 @@ from lockstep.torch._feed._loader import Source
 from lockstep.torch._training import Training
 from lockstep.torch._upgrade import old_release
 
-_NEEDS_ALL_RECORDS = re.compile(r"(draws|shuffle|drop_last|augment|local_steps|scale|calibrate|data\.(train|refit))\b|data$")
+_NEEDS_ALL_RECORDS = re.compile(r"(draws|(pre)?shuffle|drop_last|augment|local_steps|scale|calibrate|data\.(train|refit))\b|data$")
 
 
 @dataclass

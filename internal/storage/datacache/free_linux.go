@@ -1,0 +1,8 @@
+package datacache
+
+import "golang.org/x/sys/unix"
+
+// Free returns the disk space of a range of the file, which then reads as zeros.
+func (t *Temp) Free(offset, size int64) error {
+	return unix.Fallocate(int(t.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, size)
+}
