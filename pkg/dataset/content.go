@@ -129,7 +129,10 @@ func (c *content) hashFile(ctx context.Context, path string) (h hashedFile, err 
 		return h, err
 	}
 	defer f.Close() // opened for reading only
-	if h.info, err = f.Stat(); err == nil {
+	if h.info, err = f.Stat(); err != nil {
+		return h, err
+	}
+	if h.sum = c.scope.KnownHash(path); h.sum == "" {
 		h.sum, err = parsecache.Hash(ctx, f)
 	}
 	return h, err
@@ -138,6 +141,9 @@ func (c *content) hashFile(ctx context.Context, path string) (h hashedFile, err 
 // unchanged reports whether the files are still those that were hashed, so that what was read from
 // them meanwhile may be stored under the key.
 func (c *content) unchanged(ctx context.Context) bool {
+	if c.scope.Sent() { // the blob store changes only their times
+		return true
+	}
 	for _, f := range c.files {
 		progress.Advance(ctx)
 		info, err := c.scope.Stat(f.path)

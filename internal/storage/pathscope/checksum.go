@@ -23,6 +23,14 @@ func (s *Scope) WithChecksums(known map[string]Checksum) *Scope {
 	return &with
 }
 
+// KnownHash returns the hex SHA-256 of a file with a Checksum, or "". It reads nothing.
+func (s *Scope) KnownHash(path string) string {
+	if s == nil {
+		return ""
+	}
+	return s.known[path].SHA256
+}
+
 // Hasher returns a writer for the content of some files, one after the other, and a function that returns its hex
 // SHA-256. A single file with a Checksum is compared with that instead, at many times the speed; sum fails if it differs.
 func (s *Scope) Hasher(paths ...string) (content io.Writer, sum func() (string, error)) {

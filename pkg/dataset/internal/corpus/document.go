@@ -14,8 +14,8 @@ type Document struct {
 	encoder Encoder
 	queue   *offload.Queue
 	emit    func(tokenizer.Conversation) error
-	text    strings.Builder // not yet tokenized
-	ids     []int32         // not yet emitted
+	text    []string // not yet tokenized
+	ids     []int32  // not yet emitted
 	begun   bool
 }
 
@@ -29,29 +29,28 @@ func (e Encoder) NewDocument(queue *offload.Queue, emit func(tokenizer.Conversat
 func (d *Document) Write(text string) error {
 	at := strings.LastIndexByte(text, ' ')
 	if at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n")); at > 0 && text[at] == ' ' {
-		d.text.WriteString(text[:at])
+		d.text = append(d.text, text[:at])
 		if err := d.tokenize(false); err != nil {
 			return err
 		}
 		text = text[at:]
 	}
-	d.text.WriteString(text)
+	d.text = append(d.text, text)
 	return nil
 }
 
 // End appends the last text and the end token.
 func (d *Document) End(text string) error {
-	d.text.WriteString(text)
+	d.text = append(d.text, text)
 	return d.tokenize(true)
 }
 
 func (d *Document) tokenize(last bool) error {
-	text := &offload.Text{Kind: offload.OpeningText, First: d.text.String()}
+	text := &offload.Text{Kind: offload.OpeningText, First: strings.Join(d.text, "")}
 	if d.begun {
 		text.Kind = offload.ContinuedText
 	}
-	d.begun = true
-	d.text.Reset()
+	d.begun, d.text = true, nil
 	return d.queue.Add(func(r []offload.Result) error {
 		if d.ids = append(d.ids, r[0].IDs...); !last {
 			return d.flush(d.encoder.Length + 1)
@@ -63,9 +62,10 @@ func (d *Document) tokenize(last bool) error {
 
 // flush emits sequences while at least a number of tokens are left.
 func (d *Document) flush(minTokens int) error {
+	loss := slices.Repeat([]bool{true}, min(len(d.ids), d.encoder.Length+1))
 	for len(d.ids) >= minTokens {
 		n := min(len(d.ids), d.encoder.Length+1)
-		if err := d.emit(tokenizer.Conversation{IDs: d.ids[:n], Answer: slices.Repeat([]bool{true}, n)}); err != nil {
+		if err := d.emit(tokenizer.Conversation{IDs: d.ids[:n], Answer: loss[:n]}); err != nil {
 			return err
 		}
 		d.ids = d.ids[n-1:]

@@ -134,6 +134,24 @@ func (f *TextFitter) Add(v Value) error {
 	return nil
 }
 
+// Distinct returns the number of different tokens so far.
+func (f *TextFitter) Distinct() int { return len(f.count) }
+
+// Take moves the counts of another fitter to f. Its error is that of Add.
+func (f *TextFitter) Take(other *TextFitter) error {
+	if f.count == nil {
+		f.count = map[string]*int64{}
+	}
+	for token, n := range other.count {
+		*f.counter(token) += *n
+	}
+	other.count, other.byteCount = nil, [256]*int64{}
+	if len(f.count) > MaxDistinctTokens {
+		return ErrTooMany
+	}
+	return nil
+}
+
 // counter returns the count of a token, and adds a token that is new.
 func (f *TextFitter) counter(token string) *int64 {
 	if len(token) == 1 && f.byteCount[token[0]] != nil {

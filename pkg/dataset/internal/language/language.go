@@ -11,7 +11,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -135,19 +134,18 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 		return nil, err
 	}
 	m.Input = languageInput(m.Fit)
-	if m.Planes, err = o.planes(m, true); err != nil || !o.HasExamples(s.Files.Path) {
+	if m.Planes, err = o.planes(m, true); err != nil || !o.HasExamples(s.Files.Path) || c.Chat == nil {
 		return nil, err
 	}
 	markup := o.markup(c)
-	return nil, o.examples(ctx, e, s, func(x corpus.Example, _ place) error {
-		formatted := markup.Has(x)
-		if x.Messages == nil && !formatted || x.Unanswered || c.Chat == nil {
+	return nil, o.examples(ctx, e, s, markup, func(x *example) error {
+		if x.Messages == nil && !x.formatted || x.Unanswered {
 			return nil
 		}
 		system := x.System()
-		if formatted {
-			m.Fit.Formatted, system = true, markup.System(x)
-			m.Fit.Omitted = cmp.Or(m.Fit.Omitted, markup.Omitted(x))
+		if x.formatted {
+			m.Fit.Formatted, system = true, markup.System(x.Example)
+			m.Fit.Omitted = cmp.Or(m.Fit.Omitted, markup.Omitted(x.Example))
 		}
 		if !m.Fit.Chat {
 			m.Fit.Chat, m.Fit.System, m.Fit.TemplateArguments = true, system, string(x.Arguments)
@@ -220,10 +218,10 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 // write passes the text or the examples of a split to w.
 func (o *Language) write(ctx context.Context, e *core.Env, s core.Split, w *sequenceWriter) error {
 	if o.HasExamples(s.Files.Path) {
-		return o.examples(ctx, e, s, w.example)
+		return o.examples(ctx, e, s, w.markup, w.example)
 	}
 	document := w.document(place{file: s.Files.Path})
-	err := text.Scan(ctx, e, s, o.Encoding, core.Tokens{Version: encoder.FirstSplitter}, func(run string, _ *datafile.File) error { return document.Write(run) })
+	err := text.Scan(ctx, e, s, o.Encoding, core.Tokens{Version: encoder.FirstSplitter}, document.Write)
 	if err != nil {
 		return err
 	}

@@ -44,8 +44,8 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 			warned = at.file
 			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Line: at.blank, Message: "an empty line gets no answer; this is the first"})
 		}
-		x, err := parse(src, keys, record, at)
-		if err == nil {
+		x, err := parse(src.Field, keys, record, at)
+		if err = cmp.Or(checkRecord(src, record, at), err); err == nil {
 			r.Prompt, err = p.prompt(x, markup, m.Fit.Chat)
 		}
 		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -59,11 +60,18 @@ func (o *Language) keys(s core.Split) corpus.Keys {
 	return corpus.Keys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: s.Unlabelled, Rules: rules.Version(o.Rules)}
 }
 
-// examples calls f with the examples of a split, which is a file or a glob pattern.
-func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, f func(corpus.Example, place) error) error {
+// example is a parsed record.
+type example struct {
+	corpus.Example
+	at        place
+	formatted bool // the result of corpus.Markup.Has
+}
+
+// examples calls f with the examples of a split, which is a file or a glob pattern, in order. It parses them on all threads.
+func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, markup corpus.Markup, f func(*example) error) error {
 	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
 		n := all.Part.Skip
-		return o.examples(ctx, e, all, func(corpus.Example, place) error {
+		return o.examples(ctx, e, all, corpus.Markup{}, func(*example) error {
 			plan.Add(n, "")
 			n++
 			return nil
@@ -72,17 +80,32 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, f fu
 	if err != nil {
 		return err
 	}
+
+	queue := offload.NewQueue(ctx, e.Threads)
+	defer queue.Close()
 	n, keys := int64(-1), o.keys(s)
-	return o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
+	err = o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		if n++; !s.Part.Keep(n) {
 			return nil
 		}
-		x, err := parse(src, keys, record, at)
+		err := checkRecord(src, record, at)
 		if err != nil {
 			return err
 		}
-		return f(x, at)
+
+		x, own := &example{at: at}, bytes.Clone(record)
+		work := &offload.Local{TextBytes: len(own), Run: func() {
+			x.Example, err = parse(src.Field, keys, own, x.at)
+			x.formatted = err == nil && markup.Has(x.Example)
+		}}
+		return queue.Add(func([]offload.Result) error {
+			if err != nil {
+				return err
+			}
+			return f(x)
+		}, offload.Item{Local: work})
 	})
+	return cmp.Or(queue.Flush(), err) // the queued records precede an error of reading
 }
 
 // splitRecords calls f with all records of the files of a split.
@@ -107,18 +130,20 @@ func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, 
 	return nil
 }
 
-func parse(src *datafile.File, keys corpus.Keys, record []byte, at place) (corpus.Example, error) {
-	if at.bad != nil {
-		return corpus.Example{}, at.bad
+// checkRecord returns the errors of a record that only its open file can explain.
+func checkRecord(src *datafile.File, record []byte, at place) error {
+	if at.bad == nil && !utf8.Valid(record) {
+		return src.NotUTF8(at.line, "", string(record))
 	}
-	if !utf8.Valid(record) {
-		return corpus.Example{}, src.NotUTF8(at.line, "", string(record))
-	}
+	return at.bad
+}
+
+func parse(field string, keys corpus.Keys, record []byte, at place) (corpus.Example, error) {
 	switch x, err := keys.Parse(record); {
 	case errors.Is(err, corpus.ErrSyntax) && !at.numbered:
-		return x, at.errorf(src.Field, "%v; write one whole object per line, or one array of all objects", err)
+		return x, at.errorf(field, "%v; write one whole object per line, or one array of all objects", err)
 	case err != nil:
-		return x, at.errorf(src.Field, "%v", err)
+		return x, at.errorf(field, "%v", err)
 	default:
 		return x, nil
 	}
@@ -152,7 +177,7 @@ func (o *Language) records(ctx context.Context, src *datafile.File, training boo
 
 func lineRecords(src *datafile.File, r io.Reader, f recordFunc) error {
 	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, maxRecordBytes)
+	lines.Buffer(make([]byte, datafile.TextRun), maxRecordBytes)
 	at := place{file: src.Name, line: 1}
 	for ; lines.Scan() && lines.Err() == nil; at.line++ { // after an error the line is incomplete
 		if len(bytes.TrimSpace(lines.Bytes())) == 0 {

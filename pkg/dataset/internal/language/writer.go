@@ -84,13 +84,14 @@ func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.
 }
 
 // example queues the records of an example.
-func (w *sequenceWriter) example(x corpus.Example, at place) error {
+func (w *sequenceWriter) example(parsed *example) error {
+	x, at := parsed.Example, parsed.at
 	w.table = at.table
 	w.noteUnread(append(x.Unread, w.unusedKeys(x)...), at)
 	switch {
 	case x.Unanswered:
 		w.unanswered.add(at)
-	case x.Messages != nil, w.markup.Has(x):
+	case x.Messages != nil, parsed.formatted:
 		return w.conversation(x, at)
 	case strings.TrimSpace(x.Text) == "":
 		w.empty.add(at)
@@ -113,6 +114,9 @@ func (w *sequenceWriter) unusedKeys(x corpus.Example) (keys []string) {
 	if slices.ContainsFunc(x.Messages, func(m tokenizer.Message) bool { return m.Reasoning != "" }) &&
 		!strings.Contains(template, "reasoning_content") && !strings.Contains(template, "</think>") {
 		keys = append(keys, "messages[].reasoning_content")
+	}
+	if x.Arguments == "" {
+		return keys
 	}
 	var arguments map[string]any
 	_ = json.Unmarshal([]byte(x.Arguments), &arguments) // Encoder.With checks them
@@ -184,21 +188,29 @@ func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
 	if err := w.input.CheckEmbeddings(c.IDs); err != nil {
 		return at.errorf(w.split.Path, "%v", err)
 	}
-	w.ids, w.mask = w.ids[:0], w.mask[:0]
-	for i, id := range c.IDs {
-		if w.ids, w.mask = text.AppendToken(w.ids, w.size, id), append(w.mask, 0); c.Answer[i] && i > 0 {
-			w.mask[i] = 1
-			w.text.Targets++
-			w.counts[id]++
-		}
-	}
+	w.ids = text.AppendTokens(w.ids[:0], w.size, c.IDs)
+	w.mask = append(w.mask[:0], make([]byte, len(c.IDs)-1)...)
+	w.text.Targets += markTargets(w.mask, w.counts, c.IDs[1:], c.Answer[1:])
 	if w.text.Texts == 0 {
 		w.sample = pieces(w.encoder.Tokenizer, c)
 	}
 	n := len(c.IDs) - 1
 	w.text.Texts, w.text.Tokens, w.text.Longest = w.text.Texts+1, w.text.Tokens+int64(n), max(w.text.Longest, n)
 	progress.Report(w.ctx, w.doing, w.text.Texts, 0)
-	return w.put(w.ids[:n*w.size], w.ids[w.size:], w.mask[1:])
+	return w.put(w.ids[:n*w.size], w.ids[w.size:], w.mask)
+}
+
+// markTargets sets the mask of the tokens that have a loss, adds them to counts, and returns their number.
+func markTargets(mask []byte, counts []int64, ids []int32, loss []bool) (n int64) {
+	mask, loss = mask[:len(ids)], loss[:len(ids)]
+	for i, id := range ids {
+		if loss[i] {
+			mask[i] = 1
+			counts[id]++
+			n++
+		}
+	}
+	return n
 }
 
 // pieces decodes a record in runs of tokens with and without a loss. The first token is never predicted.

@@ -7,11 +7,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -56,13 +56,7 @@ func Format() core.Format {
 
 func (o *Text) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	t := core.TokensWithDefaults(o.Tokens, "char", 128)
-	fitter := core.TokenFitter(t)
-	err := Scan(ctx, e, s, o.Encoding, t, func(run string, src *datafile.File) error {
-		if fitter.Add(encoder.Value{Text: run}) != nil {
-			return src.Errorf("has more than %d different tokens; use %s", encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))
-		}
-		return nil
-	})
+	fitter, err := o.countTokens(ctx, e, s, t)
 	if err != nil {
 		return nil, err
 	}
@@ -94,31 +88,21 @@ func (o *Text) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Man
 	t = core.FittedTokens(t, m.Fit)
 	vocabulary := core.VocabularyOf(t, m.Fit)
 	size := m.Planes[0].Type.Size()
-	var window []byte // encoded tokens from the beginning of the next record
-	skip := 0         // tokens to leave out before it
 	counts := make([]int64, len(m.Fit.Vocabulary))
 	if s.Seen != nil {
 		defer func() { s.Seen.Text = describeText(m.Fit.Vocabulary, counts) }()
 	}
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
-		return Scan(ctx, e, s, o.Encoding, t, func(run string, _ *datafile.File) error {
-			var err error
-			vocabulary.Each(run, func(tok string) bool {
-				token := vocabulary.ID(tok)
-				counts[token]++
-				if skip > 0 {
-					skip--
-					return true
+		w := windows{token: size, length: t.Length * size, stride: stride * size, put: put}
+		return o.eachRun(ctx, e, s, t, func(run string) func() error {
+			ids, _ := vocabulary.Encode(nil, run, math.MaxInt)
+			encoded := AppendTokens(nil, size, ids)
+			return func() error {
+				for _, id := range ids {
+					counts[id]++
 				}
-				window = AppendToken(window, size, token)
-				if len(window) == (t.Length+1)*size {
-					err = put(window[:t.Length*size], window[size:])
-					skip = max(0, stride-t.Length-1)
-					window = window[:copy(window, window[min(stride*size, len(window)):])]
-				}
-				return err == nil
-			})
-			return err
+				return w.write(encoded)
+			}
 		})
 	})
 	if err != nil {
@@ -154,9 +138,18 @@ func AppendToken(b []byte, size int, token int32) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(token))
 }
 
+// AppendTokens is AppendToken for several tokens.
+func AppendTokens(b []byte, size int, tokens []int32) []byte {
+	b = slices.Grow(b, size*len(tokens))
+	for _, token := range tokens {
+		b = AppendToken(b, size, token)
+	}
+	return b
+}
+
 // Scan calls f with the text of a split, run after run; a run ends at white space
 // if there is any in it, so that no word is cut. A part counts characters.
-func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t core.Tokens, f func(run string, src *datafile.File) error) error {
+func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t core.Tokens, f func(run string) error) error {
 	src, err := e.Open(s.Path, s.Files.Path)
 	if err != nil {
 		return err
@@ -166,8 +159,13 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 	if err != nil {
 		return err
 	}
-	n, needed := int64(0), int64(1<<62)
-	if p := s.Part; p.Take > 0 && p.Take < needed-p.Skip { // the range does not depend on later characters
+	const all = 1 << 62
+	n, needed, p := int64(0), int64(all), s.Part
+	whole := p.Skip == 0 && p.Take == 0 && p.Fraction == 0 && p.Validation.Fraction == 0
+	switch { // the range may not depend on later characters
+	case whole:
+		needed = 1
+	case p.Take > 0 && p.Take < all-p.Skip:
 		needed = p.Skip + p.Take
 	}
 	if err = datafile.Characters(r, needed, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
@@ -176,6 +174,9 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 	lo, hi := s.Part.Range(n)
 	if hi <= lo {
 		return src.Errorf("has no text for this set (%d characters); check skip, take and fraction", n)
+	}
+	if whole {
+		hi = all
 	}
 	if r, err = openText(ctx, src, encoding, t, s.Fitted); err != nil {
 		return err
@@ -187,13 +188,21 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 	if s.Seen != nil {
 		defer func() { s.Seen.Encoding = src.Decoded.Encoding() }()
 	}
-	return datafile.Runs(r, hi-lo, func(run []byte) error {
-		if !utf8.Valid(run) {
-			return datafile.NotText(src, run, line)
+
+	var refused error
+	err = datafile.Runs(r, hi-lo, func(run []byte) error {
+		if utf8.Valid(run) {
+			refused = f(string(run))
+		} else {
+			refused = datafile.NotText(src, run, line)
 		}
 		line += bytes.Count(run, []byte("\n"))
-		return f(string(run), src)
+		return refused
 	})
+	if err != nil && refused == nil {
+		return src.Unreadable(err)
+	}
+	return err
 }
 
 // openText returns the characters of a file. The first rules take them as they are stored.

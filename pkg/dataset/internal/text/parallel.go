@@ -1,0 +1,58 @@
+package text
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+)
+
+// eachRun calls work with the runs of Scan on all threads, and the functions that it returns in the order of the text.
+func (o *Text) eachRun(ctx context.Context, e *core.Env, s core.Split, t core.Tokens, work func(run string) (finish func() error)) error {
+	queue := offload.NewQueue(ctx, e.Threads)
+	defer queue.Close()
+	err := Scan(ctx, e, s, o.Encoding, t, func(run string) error {
+		var finish func() error
+		item := offload.Item{Local: &offload.Local{TextBytes: len(run), Run: func() { finish = work(run) }}}
+		return queue.Add(func([]offload.Result) error { return finish() }, item)
+	})
+	return cmp.Or(queue.Flush(), err)
+}
+
+// maxThreadTokens bounds the different tokens that a thread counts before it adds them to the total.
+const maxThreadTokens = 1 << 17
+
+// countTokens returns a fitter that has seen the text of a split.
+func (o *Text) countTokens(ctx context.Context, e *core.Env, s core.Split, t core.Tokens) (*encoder.TextFitter, error) {
+	var mu sync.Mutex // guards total
+	total, idle := core.TokenFitter(t), make(chan *encoder.TextFitter, e.Threads)
+	for range e.Threads {
+		idle <- core.TokenFitter(t)
+	}
+
+	err := o.eachRun(ctx, e, s, t, func(run string) func() error {
+		own := <-idle
+		defer func() { idle <- own }()
+		err := own.Add(encoder.Value{Text: run})
+		if own.Distinct() > maxThreadTokens {
+			mu.Lock()
+			defer mu.Unlock()
+			err = total.Take(own)
+		}
+		return func() error { return err }
+	})
+	for err == nil && len(idle) > 0 {
+		err = total.Take(<-idle)
+	}
+
+	if errors.Is(err, encoder.ErrTooMany) {
+		err = &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("has more than %d different tokens; use %s", encoder.MaxDistinctTokens, remedy.Set("data.tokens", "char"))}
+	}
+	return total, err
+}
