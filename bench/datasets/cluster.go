@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // cluster is a group of processes on this machine.
@@ -88,6 +89,20 @@ func (c *cluster) leader(ctx context.Context) (*process, error) {
 		}
 	}
 	return nil, errors.Join(errors.New("no coordinator leads"), err)
+}
+
+// stuck returns an error if the job has lost its workers, as when their caches are too small.
+func (c *cluster) stuck(ctx context.Context) error {
+	asking, err := client.New(client.Config{Coordinators: c.addresses})
+	if err != nil {
+		return err
+	}
+	defer asking.Close()
+
+	if jobs, _ := asking.Jobs(ctx); len(jobs) > 0 && jobs[0].State == pb.JobState_JOB_STATE_WAITING { // submit reports an outage
+		return errors.New("the job waits: " + jobs[0].Reason)
+	}
+	return nil
 }
 
 func (c *cluster) stop() {

@@ -93,7 +93,7 @@ func (s settings) run(ctx context.Context) error {
 	}
 	c := &cluster{settings: s, dir: dir}
 	defer c.stop()
-	if err := c.start(ctx, min(d.bytes/4, 1<<30)); err != nil {
+	if err := c.start(ctx, min(d.bytes/2, 1<<30)); err != nil { // a worker of 0.8 needs room for all images of its lane
 		return err
 	}
 	r, err := c.measure(ctx)

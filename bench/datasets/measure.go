@@ -41,6 +41,8 @@ func (c *cluster) measure(ctx context.Context) (r result, err error) {
 
 	began, killed := time.Now(), 0
 	var diskDue time.Time
+	var waits error
+	minutes := time.Tick(time.Minute)
 	for running := true; running; {
 		if err := ctxtime.Sleep(ctx, sampleEvery); err != nil {
 			return r, err
@@ -60,6 +62,14 @@ func (c *cluster) measure(ctx context.Context) (r result, err error) {
 		}
 		if err := c.noteStage(&r); err != nil {
 			return r, err
+		}
+		select {
+		case <-minutes:
+			waited := waits != nil
+			if waits = c.stuck(ctx); waited && waits != nil {
+				return r, waits
+			}
+		default:
 		}
 		if c.kill > 0 && killed < 2 && r.preparing > 0 && r.end >= r.preparing+time.Duration(killed+1)*c.kill {
 			if err := c.killOne(ctx, killed == 1); err != nil {
