@@ -6,7 +6,8 @@
 //	Check   the job on its files: the command that queues it
 //	Search  the search section of a job
 //
-// Check may take hours, and has children of its own, so that it does not delay the other two.
+// Before a job is submitted, ShardBytes estimates the room that it needs, and Describe finds the splits of an upload.
+// Check and Describe may take hours, and have children of their own, so that they do not delay the others.
 package intake
 
 import (
@@ -33,6 +34,11 @@ type Request struct {
 
 	// Dataset is the named dataset of the job, for Read; nil before the coordinator has looked it up.
 	Dataset *Dataset
+
+	// DataFiles and DataBytes count the files of the splits, for ShardBytes.
+	DataFiles, DataBytes int64
+	// Target is the column to predict, for Describe.
+	Target string
 
 	// Files are those that Check may read.
 	Files Files
@@ -89,7 +95,7 @@ func New(kinds nn.Kinds, children child.Config, stall time.Duration, log *zap.Lo
 func Tasks(kinds nn.Kinds) []child.Handler {
 	reader := job.Reader{Kinds: kinds}
 	return []child.Handler{readStep().task(reader), checkStep().task(reader), searchStep().task(reader), baselineStep().task(reader),
-		sameSettingsStep().task(reader), unsearchedStep().task(reader), locateTask(reader)}
+		sameSettingsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), shardBytesStep().task(reader), describeStep().task(reader)}
 }
 
 // step is a function that runs in a child.

@@ -25,6 +25,8 @@ type Head struct {
 	Labels string
 	// Dataset is data.name.
 	Dataset string
+	// Data has the files, folders and patterns of its splits.
+	Data []string
 	// Weights are the files and pretrained models that the job starts from, by field.
 	Weights map[string]string
 	// Text and Overrides replace those of a request with an Upload message.
@@ -55,11 +57,11 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	if err != nil {
 		return Head{}, err
 	}
-	h := Head{MinWorkers: spec.Workers.Min, Labels: spec.Workers.Labels, Dataset: spec.Data.Name, AllMachines: spec.AllMachines()}
+	h := Head{MinWorkers: spec.Workers.Min, Labels: spec.Workers.Labels, Dataset: spec.Data.Name, Data: spec.Data.Named(), AllMachines: spec.AllMachines()}
 	if h.AllMachines && r.Cluster != nil {
 		h.ScaleOverride, h.ScaleNote = resolve.ExpandMachines(spec, *r.Cluster)
 	}
-	if r.Job.Upload != nil {
+	if r.Job.Upload != nil && r.Job.Upload.List == nil { // the coordinator expands a list before it needs the text
 		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
 			return Head{}, err
 		}
@@ -94,10 +96,7 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 	var wrong []error
 	for field, name := range spec.Data.Fields() {
 		name = path.Clean(pathscope.ToSlash(name))
-		has := func(n string) bool {
-			matches, _ := pathscope.Match(name, n)
-			return matches || n == name || strings.HasPrefix(n, name+"/")
-		}
+		has := func(file string) bool { return covers(name, file) }
 		if name == "." || slices.ContainsFunc(names, has) {
 			continue
 		}
@@ -106,6 +105,15 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the dataset %s has no %s%s", ref, name, hint)})
 	}
 	return spec.Explain(errors.Join(wrong...))
+}
+
+// covers reports whether a file, folder or pattern has a file.
+func covers(name, file string) bool {
+	if file == name || strings.HasPrefix(file, name+"/") {
+		return true
+	}
+	matches, _ := pathscope.Match(name, file)
+	return matches
 }
 
 // withFolders returns the first names, and the folders at the top.

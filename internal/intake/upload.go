@@ -74,10 +74,21 @@ func splitHubFile(path string) (ref hub.Ref, file string, ok bool) {
 	return ref, m[2], err == nil
 }
 
+// Abridged returns as much of an upload as Read needs: one file, those of models, and those with categories.
+func Abridged(u *pb.Upload) *pb.Upload {
+	short := &pb.Upload{Root: u.Root}
+	for i, f := range u.Files {
+		if i == 0 || hub.IsRef(f.Path) || len(f.Categories) > 0 {
+			short.Files = append(short.Files, f)
+		}
+	}
+	return short
+}
+
 // Entries returns the files of an upload at the paths where jobs look for them.
 func Entries(u *pb.Upload) []blobstore.Entry {
-	entries := make([]blobstore.Entry, len(u.Files))
-	for i, f := range u.Files {
+	entries := make([]blobstore.Entry, len(u.GetFiles()))
+	for i, f := range u.GetFiles() {
 		entries[i] = blobstore.Entry{Path: f.Path, File: blobstore.FileOf(&pb.FilePart{Sha256: f.Sha256, Size: f.Size})}
 		if ref, file, ok := splitHubFile(f.Path); ok {
 			entries[i].Path = ref.UploadDir() + "/" + file

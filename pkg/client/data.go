@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -30,8 +31,8 @@ func (p Progress) of(doing string) func(done, all int64) {
 // to it. root is the directory from which the relative paths of the job start here. progress may
 // be nil.
 //
-// A transfer that breaks off continues at the next coordinator, from the beginning if that is
-// another one. The cluster keeps the files at least until the jobs that use them have ended.
+// A transfer that breaks off continues at the next coordinator, with the files that are not complete. Files that
+// do not fit are refused before they are sent. The cluster keeps the files at least until the jobs that use them have ended.
 func (c *Client) SendData(ctx context.Context, root string, paths []string, progress Progress) (dataRoot string, err error) {
 	return c.SendFiles(ctx, root, paths, nil, progress)
 }
@@ -43,8 +44,8 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 		return "", err
 	}
 	err = c.send(ctx, p, progress)
-	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == codes.Aborted && len(blobstore.StatedHashes(ctx)) > 0 {
-		return c.SendFiles(blobstore.WithHashes(ctx, nil), root, paths, models, progress) // the leader then says which file differs from the job's
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == codes.Aborted && len(pathscope.StatedHashes(ctx)) > 0 {
+		return c.SendFiles(pathscope.WithHashes(ctx, nil), root, paths, models, progress) // the leader then says which file differs from the job's
 	}
 	return p.ID, err
 }
@@ -61,8 +62,32 @@ func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 	return err
 }
 
+// minChecked is the size in bytes below which sending an upload costs no more than asking for room.
+const minChecked = 1 << 20
+
+// checkRoom returns the cluster's refusal of an upload that does not fit. Its other objections are left to the calls that follow.
+func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
+	if p.Bytes < minChecked {
+		return nil
+	}
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		worked, err := p.SendList(ctx, conn)
+		if err == nil {
+			_, err = pb.NewUploadsClient(conn).CheckRoom(ctx, p.RoomRequest(ctx))
+		}
+		if status.Code(err) == codes.ResourceExhausted || err != nil && unavailable(err) {
+			return worked, err
+		}
+		return worked, nil
+	})
+}
+
 // send sends what the cluster lacks of an upload.
 func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progress) error {
+	if err := c.checkRoom(ctx, p); err != nil {
+		return err
+	}
+
 	again := 0
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))

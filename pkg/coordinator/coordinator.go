@@ -237,6 +237,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterHistoryServer(c.server, jobs)
 	pb.RegisterSupervisionServer(c.server, &supervision{jobs: jobs})
 	pb.RegisterFeedServer(c.server, &feed{jobs: jobs})
+	pb.RegisterUploadsServer(c.server, &uploads{c: c})
 	pb.RegisterSubmissionsServer(c.server, &c.submissions)
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})

@@ -18,13 +18,19 @@ func (c *Coordinator) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*
 	if r.DataRoot != "" {
 		return nil, errors.New("data_root and upload are both set; give data_root for files of the cluster, or upload for files that were sent")
 	}
-	head, err := c.intake.Read(ctx, intake.Request{Job: r})
+	upload, err := c.files.Expand(ctx, r.Upload)
 	if err != nil {
 		return nil, err
 	}
 	listed := proto.CloneOf(r)
+	listed.Upload = intake.Abridged(upload)
+	head, err := c.intake.Read(ctx, intake.Request{Job: listed})
+	if err != nil {
+		return nil, err
+	}
+
 	listed.Upload, listed.JobYaml, listed.Overrides = nil, head.Text, head.Overrides
-	if listed.DataRoot, err = c.files.Blobs.PutList(ctx, cmp.Or(r.Upload.Root, "/"), intake.Entries(r.Upload)); err != nil {
+	if listed.DataRoot, err = c.files.PutList(ctx, cmp.Or(upload.Root, "/"), upload); err != nil {
 		return nil, err
 	}
 	op, err := c.receiveRead(ctx, listed, head)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -25,7 +26,7 @@ import (
 func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
 		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
-		Files: webBackend{c}, DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
+		Files: webBackend{c}, Uploads: webBackend{c}, DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
 	server.Handler = gate{c.identity, c.raft}.page(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
@@ -163,6 +164,36 @@ func (a webBackend) Send(ctx context.Context, next func() (*pb.FileChunk, error)
 		return plain(refusal)
 	}
 	return plain(err)
+}
+
+// CheckRoom implements web.Uploads. It leaves other objections than a lack of room to the calls that follow.
+func (a webBackend) CheckRoom(ctx context.Context, r *pb.SubmitRequest) error {
+	ctx, conn, err := a.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := pb.NewUploadsClient(conn).CheckRoom(ctx, r); status.Code(err) == codes.ResourceExhausted {
+		return plain(err)
+	}
+	return nil
+}
+
+// Describe implements web.Uploads.
+func (a webBackend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
+	ctx, conn, err := a.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := pb.NewUploadsClient(conn).Describe(ctx, r)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, errors.New("the leader runs an earlier release, which cannot describe uploads: write a job file, or use `lockstep submit`")
+	}
+	for _, detail := range status.Convert(err).Details() {
+		if _, missing := detail.(*pb.DataMissing); missing {
+			return nil, &web.MissingFiles{Message: plain(err).Error()}
+		}
+	}
+	return found, plain(err)
 }
 
 // dataRoot implements web.Config.DataRoot.

@@ -102,6 +102,20 @@ def test_leader_killed_during_training(cluster: Cluster) -> None:
     assert steps and steps == sorted(set(steps))
 
 
+def test_files_that_are_too_many_for_a_message(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockstep._upload._MAX_LISTED_BYTES", 0)
+    monkeypatch.setattr("lockstep._upload._MIN_CHECKED_BYTES", 0)
+    monkeypatch.setattr("lockstep._upload._MAX_ANNOUNCED", 2)
+    Path("months").mkdir()
+    for month in range(5):
+        houses(40, seed=100 + month).to_csv(f"months/{month}.csv", index=False)
+    spec = job_for("months", steps=2)
+    with cluster.client() as client:
+        job = client.submit(spec)
+        job.wait(timeout=TIMEOUT)
+        assert sha256(job.download("model.safetensors")) == reference(spec)
+
+
 def test_leader_killed_with_the_only_copy(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     leader, send, sends = cluster.leader(), Upload.send, []
 

@@ -92,12 +92,12 @@ def test_upload_continues_and_notices_a_change() -> None:
     Path("data").write_bytes(content)
     upload = Upload({"data": Path("data")}, {}, Deadline(None))
     with serving(Missing=missing, Send=send) as client:
-        upload.send(client._connection, Deadline(None), progress=False)
+        upload.send(client._connection, jobs_pb2.SubmitRequest(), progress=False)
         assert arrived == content
         arrived.clear()
         Path("data").write_bytes(b"shorter")
         with pytest.raises(lockstep.Error, match="changed during the upload"):
-            upload.send(client._connection, Deadline(None), progress=False)
+            upload.send(client._connection, jobs_pb2.SubmitRequest(), progress=False)
 
 
 def test_named_dataset_does_not_replace_a_frame() -> None:

@@ -12,26 +12,18 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
-	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // contents describes the data in FILE, if that is a folder or an archive.
 type contents struct {
-	layout.Layout
-	known      bool
-	images     bool // it has images in several subfolders, or in parts
-	imageParts bool
-	tables     bool     // it is read as tables
-	parts      []string // all of its data, whether the job reads them or not
+	layout.Contents
+	known bool
+	parts []string // all of its data, whether the job reads them or not
 }
 
 // source is the name of an automatic job and its splits, as values of a job file. A split may be nil.
@@ -43,20 +35,8 @@ type source struct {
 
 // source returns the data of the one-line command.
 func (f *File) source() source {
-	field := func(split string) any {
-		switch name := f.folder.Splits[split]; {
-		case name == "":
-			return nil
-		case layout.IsArchive(f.Path):
-			return map[string]string{"path": f.Path, "under": name}
-		default:
-			return f.within(name)
-		}
-	}
-	s := source{f.jobName(), field(splitname.Train), field(splitname.Test), field(splitname.Validation), f.folder.imageParts}
-	if s.train == nil {
-		s.train = f.Path
-	}
+	field := func(split string) any { return f.folder.Field(f.Path, split) }
+	s := source{f.jobName(), field(splitname.Train), field(splitname.Test), field(splitname.Validation), f.folder.ImageParts}
 	if f.Auto.Test != "" {
 		s.test = f.Auto.Test
 	}
@@ -64,7 +44,7 @@ func (f *File) source() source {
 }
 
 // within returns the path of something in the folder FILE.
-func (f *File) within(name string) string { return path.Join(filepath.ToSlash(f.Path), name) }
+func (f *File) within(name string) string { return layout.Within(f.Path, name) }
 
 // trainPath returns FILE, or its training split.
 func (f *File) trainPath() string {
@@ -110,7 +90,7 @@ func (f *File) isFolder() bool {
 }
 
 // isImages reports whether FILE is a folder or an archive, and not known to hold tables.
-func (f *File) isImages() bool { return f.isFolder() && !f.folder.tables }
+func (f *File) isImages() bool { return f.isFolder() && !f.folder.Tables }
 
 // sets reports whether an override has one of these paths.
 func (f *File) sets(paths ...string) bool {
@@ -131,19 +111,10 @@ func (f *File) findSplits(ctx context.Context) error {
 		return ctx.Err()
 	}
 	a := f.Auto
-	f.folder.imageParts = a.Target+a.User+a.Prompt+a.Answer == "" && !a.Anomalies && !f.sets("data.target") && top.HasParts(ctx)
-	f.folder.images = top.HasClasses() || f.folder.imageParts
-	f.folder.tables = top.HasTables() && (a.Target+a.User != "" || f.sets("data.target") || !f.folder.images)
-	switch {
-	case f.folder.imageParts:
-		f.folder.Layout = top.Parts()
-	case !f.folder.tables && a.Target+a.User == "":
-		f.folder.Layout = top.Images()
-	case a.Time+a.User == "" && a.Horizon == 0 && !f.sets("data.time", "data.horizon"): // forecasts and recommenders hold out the newest rows
-		f.folder.Layout = top.Tables()
-	}
-	if why := f.folder.Ambiguous; why != "" { // before the data are read, because it may explain their error
-		fmt.Fprintln(f.Warnings(), "lockstep: warning:", display.OneLine(f.Path+" is read as a whole, because it "+why))
+	f.folder.Contents = top.Contents(ctx, layout.Hints{Column: a.Target+a.User != "", SetsTarget: f.sets("data.target"), NoImages: a.Prompt+a.Answer != "" || a.Anomalies,
+		Ordered: a.Time+a.User != "" || a.Horizon != 0 || f.sets("data.time", "data.horizon")})
+	if warning := f.folder.Ambiguity(f.Path); warning != "" { // before the data are read, because it may explain their error
+		fmt.Fprintln(f.Warnings(), "lockstep:", display.OneLine(warning))
 	}
 	f.noteParts()
 	f.dropReplacedSplits()
@@ -184,37 +155,15 @@ func (f *File) dropReplacedSplits() {
 	}
 }
 
-// dropUnlabeledTables leaves out the held-out tables that lack a target, as those of competitions do.
-// Errors are left to the reader of the data.
+// dropUnlabeledTables leaves out the held-out tables that lack a target.
 func (f *File) dropUnlabeledTables(ctx context.Context) {
 	c := &f.folder
-	if !c.tables || len(c.Splits) == 0 {
+	if !c.Tables || len(c.Splits) == 0 {
 		return
 	}
-	spec, _, err := f.Decode()
-	if err != nil || !spec.Has("data.target") {
-		return
+	if spec, _, err := f.Decode(); err == nil && spec.Has("data.target") {
+		c.DropUnlabeled(ctx, f.Path, spec.Data, f.DataRoot, draft.Texts(spec.Value("data.target")))
 	}
-	given, ok := spec.Data.Options.(*dataset.CSV)
-	for _, split := range []string{splitname.Validation, splitname.Test} {
-		if !ok || c.Splits[split] == "" {
-			continue
-		}
-		options := *given
-		options.Target, options.Targets, options.Columns, options.Inputs, options.HFFeatures = "", nil, nil, nil, true
-		data := dataset.Spec{Format: spec.Data.Format, Scope: spec.Data.Scope, Options: &options, Train: dataset.Files{Path: f.within(c.Splits[split])}}
-		if t, err := dataset.Profile(ctx, data, f.DataRoot); err == nil && !hasValues(t, draft.Texts(spec.Value("data.target"))) {
-			c.Unlabeled = append(c.Unlabeled, c.Splits[split])
-			delete(c.Splits, split)
-		}
-	}
-}
-
-// hasValues reports whether a table has a value in any of some columns.
-func hasValues(t *profile.Table, columns []string) bool {
-	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool {
-		return c.Missing < t.Rows && slices.ContainsFunc(columns, func(name string) bool { return unicode15.EqualFold(name, c.Name) })
-	})
 }
 
 // reportSplits tells the user which parts of a folder are used for what, and which are not.
@@ -232,19 +181,7 @@ func (f *File) reportSplits() {
 	if len(used) > 0 {
 		say("%s: using %s", f.Path, strings.Join(used, ", "))
 	}
-	lack := "no subfolder of a training class"
-	if c.tables {
-		lack = "no values of the target"
-	} else if c.imageParts {
-		lack = "no labels"
-	}
-	for _, name := range c.Unlabeled {
-		say("warning: %s is left out, because it has %s; `lockstep predict` can label it afterwards", f.within(name), lack)
-	}
-	if len(c.Unused) > 0 {
-		say("warning: %s: left out %s; only its splits are read", f.Path, suggest.Shortened(c.Unused))
-	}
-	if c.Doubtful != "" {
-		say("warning: %s counts as one class; if its subfolders are the classes, add %s", f.within(c.Doubtful), remedy.Set("data.train.under", c.Doubtful))
+	for _, warning := range c.Warnings(f.Path) {
+		say("%s", warning)
 	}
 }

@@ -17,7 +17,7 @@ func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 	a := f.Auto
-	images := f.isImages() && (f.folder.images || f.namesArchives() || f.sets("data.train.under"))
+	images := f.isImages() && (f.folder.Images || f.namesArchives() || f.sets("data.train.under"))
 	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.namesModel() || !a.hasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -13,7 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -59,6 +63,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	}
 	if u != "always" && spec.Data.Name == "" {
 		var err error
+		ctx = withHashes(ctx, spec, root, warn)
 		display.During(warn, "reading the data", func() { request.FileDigests, err = prepare.Digests(ctx, spec, root) })
 		if err != nil && u != "never" {
 			return nil, usererr.Usage(err)
@@ -82,12 +87,25 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 				return nil, err
 			}
 		}
-		id, err := sendData(ctx, c, spec, root, warn)
+		id, err := sendData(ctx, c, spec, request, root, warn)
 		if err != nil {
 			return nil, err
 		}
 		request.DataRoot = id
 	}
+}
+
+// withHashes hashes the files of a job on all cores, once for both its digests and its upload. Those report the errors.
+func withHashes(ctx context.Context, spec *job.Spec, root string, warn io.Writer) context.Context {
+	paths, err := jobfile.LocalFiles(ctx, spec, root)
+	if err != nil {
+		return ctx
+	}
+	t := display.NewTransfer(warn, "")
+	defer t.End()
+	show := t.Of(len(paths))
+	sums, _ := blobstore.Hashes(ctx, paths, func(done, all int64) { show("reading", done, all) })
+	return pathscope.WithHashes(ctx, sums)
 }
 
 // cannotUpload returns an error if this machine lacks files too, after the cluster refused a job
@@ -103,9 +121,9 @@ func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal erro
 	return usererr.Usage(fmt.Errorf("%w\nthe cluster cannot read the job's files either:\n%v", err, refusal))
 }
 
-// sendData sends the data of a job, and returns its data root on the cluster. It parses nothing: the
+// sendData sends the data of a job, and returns its data root on the cluster. It decodes nothing: the
 // leader does, and keeps the upload if it refuses the job.
-func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string, warn io.Writer) (string, error) {
+func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, root string, warn io.Writer) (string, error) {
 	paths, err := jobfile.LocalFiles(ctx, spec, root)
 	if err != nil {
 		return "", usererr.Usage(err)
@@ -114,13 +132,27 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string
 	if err != nil {
 		return "", usererr.Usage(err)
 	}
+	ctx = blobstore.WithJob(ctx, &pb.SubmitRequest{JobYaml: request.JobYaml, FileName: request.FileName, Overrides: request.Overrides,
+		PackedImages: packedImages(ctx, spec, root, paths)})
+	stated := statedHashes(spec, root)
+	maps.Copy(stated, pathscope.StatedHashes(ctx))
 	t := display.NewTransfer(warn, "")
-	id, err := c.SendFiles(blobstore.WithHashes(ctx, statedHashes(spec, root)), root, paths, models, t.Of(len(paths)+len(models)))
+	id, err := c.SendFiles(pathscope.WithHashes(ctx, stated), root, paths, models, t.Of(len(paths)+len(models)))
 	t.End()
 	if err != nil {
 		return "", fmt.Errorf("send the data: %w", err)
 	}
 	return id, nil
+}
+
+// packedImages counts the training images in files whose index can be read without their content, or returns 0.
+func packedImages(ctx context.Context, spec *job.Spec, root string, paths []string) int64 {
+	indexed := func(path string) bool { return filepath.Ext(path) == ".tar" || filepath.Ext(path) == ".parquet" }
+	if spec.Data.Format != "images" || !slices.ContainsFunc(paths, indexed) {
+		return 0
+	}
+	n, _ := dataset.CountImages(ctx, spec.Data, root) // the leader reports what is wrong
+	return n
 }
 
 // statedHashes returns the SHA-256 that a pinned job states for files, by path: those of the hub's models with a single file

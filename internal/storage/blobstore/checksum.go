@@ -13,7 +13,10 @@ import (
 // remembers the CRC-32C of the bytes that matched, which finds later damage at many times the speed.
 
 // maxChecksums bounds the files whose CRC is remembered. One that is forgotten is hashed again.
-const maxChecksums = 1 << 16
+const maxChecksums = 1 << 21
+
+// minChecksummed is the size in bytes below which opening a file costs more than hashing it.
+const minChecksummed = 16 << 10
 
 // checksums holds what a store knows of the content of its large files.
 type checksums struct {
@@ -60,7 +63,7 @@ func (c *checker) matches() bool {
 	if hex.EncodeToString(c.sha.Sum(nil)) != c.file.SHA256 {
 		return false
 	}
-	if k := c.known; k != nil && c.file.Size > chunkBytes {
+	if k := c.known; k != nil && c.file.Size >= minChecksummed {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if k.crcs == nil || len(k.crcs) == maxChecksums {
@@ -105,7 +108,7 @@ func (k *checksums) forget(f File) {
 func (k *checksums) receiving(f File, have int64) *checker {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if have == 0 && f.Size > chunkBytes {
+	if have == 0 && f.Size >= minChecksummed {
 		if k.arriving == nil {
 			k.arriving = map[string]*checker{}
 		}

@@ -82,11 +82,11 @@ func TestLargeFilesMustArriveIntact(t *testing.T) {
 	defer r.Close()
 	first := &pb.FileChunk{Sha256: f.Part().GetSha256(), Size: f.Size, Data: make([]byte, chunkBytes)}
 	_, err := io.ReadFull(r, first.Data)
-	if err = errors.Join(err, s.receive(t.Context(), "", (&chunks{left: []*pb.FileChunk{first}}).Recv)); err != nil {
+	if err = errors.Join(err, s.receive(t.Context(), "", (&chunks{left: []*pb.FileChunk{first}}).Recv, nil)); err != nil {
 		t.Fatal(err)
 	}
 	flipByte(t, s.path("parts", f.SHA256), 5)
-	if _, _, err := Output(f, content).attempt(t.Context(), conn, func(int64, int64) {}); err == nil || s.HasFile(f) {
+	if _, _, err := Output(f, content).attempt(t.Context(), conn, []File{f}, func(int64) {}); err == nil || s.HasFile(f) {
 		t.Errorf("a damaged part: error %v", err)
 	}
 }

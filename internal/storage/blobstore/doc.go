@@ -21,7 +21,7 @@
 // Workers take only weights and tokenizers from an upload. The data reach them as shards, which the
 // leader adds (Store.PutShards) and package shardcache fetches.
 //
-// Package client sends the list as a file. Other clients name the files in an Upload message, and the
+// Package client sends the list as a file. Other clients name the files in an Upload message or in a file (Store.Expand), and the
 // leader makes the list (Store.PutList). Workers send checkpoints and models as single files, without a list.
 //
 // A file is verified and synced before it gets its name, and verified again whenever it is read: a large

@@ -20,6 +20,8 @@ const (
 	// batchBytes and batchFiles bound what is asked of one machine at a time.
 	batchBytes = 64 << 20
 	batchFiles = 500
+	// MaxAnnounced is the number of files that a store is asked to expect at a time.
+	MaxAnnounced = 4096
 	// fetchBackoff is the pause after no machine had a missing file.
 	fetchBackoff = 500 * time.Millisecond
 )
@@ -115,6 +117,19 @@ type fetcher struct {
 
 // all gets those of some files that are missing.
 func (f *fetcher) all(ctx context.Context, files []File) error {
+	if len(files) > MaxAnnounced {
+		defer f.store.Hold(files...)() // later files must not evict earlier ones
+	}
+	for some := range slices.Chunk(files, MaxAnnounced) {
+		if err := f.some(ctx, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// some is all for at most MaxAnnounced files.
+func (f *fetcher) some(ctx context.Context, files []File) error {
 	missing, err := f.store.expect(ctx, files)
 	if err != nil {
 		return err
@@ -181,7 +196,7 @@ func batch(files []File) int {
 
 // pull gets from one machine what it has of some files.
 func (f *fetcher) pull(ctx context.Context, s Source, files []File) error {
-	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, "", next) })
+	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, "", next, nil) })
 }
 
 // absent returns the error of files that no machine has sent.

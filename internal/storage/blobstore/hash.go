@@ -12,33 +12,34 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-type statedKey struct{}
-
-// WithHashes returns a context in which Pack does not read some files, but takes their hex SHA-256 from a map by path.
-// The receiver verifies them as all others, so a wrong hash ends Send with the status Aborted.
-func WithHashes(ctx context.Context, stated map[string]string) context.Context {
-	return context.WithValue(ctx, statedKey{}, stated)
-}
-
-// StatedHashes returns the map of WithHashes, or nil.
-func StatedHashes(ctx context.Context) map[string]string {
-	stated, _ := ctx.Value(statedKey{}).(map[string]string)
-	return stated
+// Hashes returns the hex SHA-256 of some files by their paths, for pathscope.WithHashes. progress is as in Pack.
+func Hashes(ctx context.Context, paths []string, progress func(done, all int64)) (map[string]string, error) {
+	files, err := hashFiles(ctx, paths, progress)
+	if err != nil {
+		return nil, err
+	}
+	sums := make(map[string]string, len(files))
+	for i, f := range files {
+		sums[paths[i]] = f.SHA256
+	}
+	return sums, nil
 }
 
 // hashFiles returns the hash and length of some files. It reads as many at once as there are
-// cores.
+// cores, and none of pathscope.StatedHashes. The receiver verifies those as all others, so a wrong hash ends Send with the status Aborted.
 func hashFiles(ctx context.Context, paths []string, progress func(done, all int64)) ([]File, error) {
-	stated := StatedHashes(ctx)
+	stated := pathscope.StatedHashes(ctx)
 	files, all := make([]File, len(paths)), int64(0)
 	for i, path := range paths {
 		info, err := os.Stat(path)
 		if err = errors.Join(err, context.Cause(ctx)); err != nil {
 			return nil, err
 		}
-		if sum := stated[path]; isHash(sum) && info.Size() > chunkBytes {
+		if sum := stated[path]; isHash(sum) {
 			files[i] = File{sum, info.Size()}
 		} else {
 			all += info.Size()
@@ -73,7 +74,12 @@ func hashFile(ctx context.Context, path string, read func(n int)) (sum string, s
 		return "", 0, err
 	}
 	defer f.Close()
-	h, buffer := sha256.New(), make([]byte, readBytes)
+	info, err := f.Stat()
+	if err != nil {
+		return "", 0, err
+	}
+
+	h, buffer := sha256.New(), make([]byte, min(info.Size()+512, readBytes))
 	for {
 		n, err := f.Read(buffer)
 		h.Write(buffer[:n])

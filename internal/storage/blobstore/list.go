@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// maxList bounds the bytes of a list, which is enough for 200,000 files.
-	maxList = 32 << 20
+	// maxList bounds the bytes of a list, and so the memory that it takes. That is enough for three million files.
+	maxList = 512 << 20
 	// maxPath bounds the bytes of a path.
 	maxPath = 4096
 	scheme  = "sha256:"
@@ -69,8 +69,7 @@ func listOf(id string) (f File, err error) {
 }
 
 func isHash(text string) bool {
-	raw, err := hex.DecodeString(text)
-	return err == nil && len(raw) == sha256.Size && strings.ToLower(text) == text
+	return len(text) == 2*sha256.Size && strings.TrimLeft(text, "0123456789abcdef") == ""
 }
 
 // encode returns the list as a file, with its id.
@@ -79,7 +78,7 @@ func (l *List) encode() (text []byte, id string, err error) {
 		return nil, "", err
 	}
 	if len(text) > maxList {
-		return nil, "", fmt.Errorf("%w: %d files are too many to send one by one; pack the folder into a .tar file and name that in the job", ErrInvalid, len(l.Files))
+		return nil, "", fmt.Errorf("%w: %d files are too many to send one by one; pack them into .tar files and name those in the job", ErrInvalid, len(l.Files))
 	}
 	sum := sha256.Sum256(text)
 	return text, fmt.Sprintf("%s%x:%d", scheme, sum, len(text)), nil

@@ -32,7 +32,7 @@ type Upload struct {
 
 	content Content // of the list, or of the only file of an Output
 	output  bool
-	files   []File            // every content once, with the list
+	files   []File            // every content once, and then the list
 	paths   map[string]string // hash -> a file with that content
 }
 
@@ -97,29 +97,49 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 // bytes that are there and that of all. worked reports whether it sent anything before an
 // error; another call continues.
 func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
-	worked, continued, err := p.attempt(ctx, to, progress)
+	before, all := int64(0), sizeOf(p.files)
+	for files := range slices.Chunk(p.files, MaxAnnounced) {
+		sent, err := p.sendSome(ctx, to, files, func(done int64) { progress(before+done, all) })
+		if worked = worked || sent; err != nil {
+			return worked, err
+		}
+		before += sizeOf(files)
+	}
+	return worked, nil
+}
+
+// SendList is Send for the list alone.
+func (p *Upload) SendList(ctx context.Context, to grpc.ClientConnInterface) (worked bool, err error) {
+	return p.sendSome(ctx, to, p.files[len(p.files)-1:], func(int64) {})
+}
+
+func sizeOf(files []File) (bytes int64) {
+	for _, f := range files {
+		bytes += f.Size
+	}
+	return bytes
+}
+
+// sendSome is Send for at most MaxAnnounced files.
+func (p *Upload) sendSome(ctx context.Context, to grpc.ClientConnInterface, files []File, progress func(done int64)) (worked bool, err error) {
+	worked, continued, err := p.attempt(ctx, to, files, progress)
 	// The beginning of a file may have come from a damaged copy. The coordinator has dropped it now.
 	for ; continued > 0 && status.Code(err) == codes.Aborted; continued-- {
-		_, _, err = p.attempt(ctx, to, progress)
+		_, _, err = p.attempt(ctx, to, files, progress)
 	}
 	return worked, err
 }
 
-// attempt is one try of Send. It also returns the number of files whose beginning the coordinator had.
-func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, continued int, err error) {
-	files := make([]*pb.FilePart, len(p.files))
-	all := int64(0)
-	for i, f := range p.files {
-		files[i] = f.Part()
-		all += f.Size
-	}
+// attempt is one try of sendSome. It also returns the number of files whose beginning the coordinator had.
+func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files []File, progress func(done int64)) (worked bool, continued int, err error) {
+	all := sizeOf(files)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	quiet := time.AfterFunc(idleTimeout+ReadTime(all), func() { // the coordinator verifies what it has
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
 	defer quiet.Stop()
-	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: files, Output: p.output})
+	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: Parts(files), Output: p.output})
 	if err != nil {
 		return false, 0, cause(ctx, err)
 	}
@@ -132,7 +152,7 @@ func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, progr
 	}
 	err = p.sendAll(ctx, to, missing.GetFiles(), quiet, func(bytes int) {
 		worked, done = true, done+int64(bytes)
-		progress(done, all)
+		progress(done)
 	})
 	return worked, continued, cause(ctx, err)
 }

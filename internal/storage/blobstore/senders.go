@@ -88,9 +88,21 @@ func (s *Store) prove(key proofKey, offset int64, data []byte) error {
 	if hex.EncodeToString(p.hash.Sum(nil)) != key.SHA256 {
 		return ErrDiffers
 	}
-	list, err := os.OpenFile(s.path("senders", key.SHA256), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	return s.addSender(key.user, key.File)
+}
+
+// NoteSender records that a user has sent a file that is here to another coordinator.
+func (s *Store) NoteSender(user string, f File) error {
+	if user == "" || !s.HasFile(f) || s.sentBy(user, f) {
+		return nil
+	}
+	return s.addSender(user, f)
+}
+
+func (s *Store) addSender(user string, f File) error {
+	list, err := os.OpenFile(s.path("senders", f.SHA256), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil {
-		_, err = list.WriteString(senderLine(key.user))
+		_, err = list.WriteString(senderLine(user))
 		err = errors.Join(err, list.Close())
 	}
 	return err

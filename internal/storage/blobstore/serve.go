@@ -40,6 +40,8 @@ type Server struct {
 	Accepts bool
 	// Sender, unless it is nil, returns who makes a call.
 	Sender func(context.Context) Sender
+	// Received, unless it is nil, is called when a file has arrived from a Sender. It must not block.
+	Received func(user string, f File)
 }
 
 // Sender is a user who may use only files of their own. The zero value may use all.
@@ -115,7 +117,7 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 				stuck.Reset(storeTime(c))
 			}
 			return c, err
-		})
+		}, s.Received)
 	}()
 	select {
 	case <-quiet.C:
@@ -145,7 +147,8 @@ func storeTime(c *pb.FileChunk) time.Duration {
 
 // receive stores chunks until there are no more. If the disk is full, it deletes the files that came
 // before, because others need the room, such as the log of Raft. Unless user is "", it records who has sent them.
-func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileChunk, error)) (err error) {
+// received is Server.Received.
+func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileChunk, error), received func(string, File)) (err error) {
 	var whole []File
 	var large File // the last one
 	small, healthy := errgroup.WithContext(ctx)
@@ -156,11 +159,17 @@ func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileC
 			break
 		}
 		f := File{hex.EncodeToString(c.GetSha256()), c.GetSize()}
-		if f.Size > chunkBytes && f != large {
+		if f.Size >= minChecksummed && f != large {
 			large = f
 			defer s.sums.received(f)
 		}
-		write := func() error { return s.writeFor(ctx, user, f, c) }
+		write := func() error {
+			err := s.writeFor(ctx, user, f, c)
+			if err == nil && isLast(c) && received != nil {
+				received(user, f)
+			}
+			return err
+		}
 		if isLast(c) && f.Size <= chunkBytes {
 			small.Go(write)
 		} else {

@@ -69,6 +69,7 @@ type Store struct {
 	inUse     func() []string // the ids of further lists to keep, or nil
 	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
 	proofs    proofs
+	lists     listCache
 	sums      checksums
 	written   signal // a part has changed
 
@@ -192,6 +193,9 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 	data = data[min(have-offset, int64(len(data))):]
 	var hashing sync.WaitGroup
 	running := s.sums.receiving(f, have)
+	if running == nil && int64(len(data)) == f.Size {
+		running = &checker{file: f, known: &s.sums, sha: sha256.New()}
+	}
 	if running != nil {
 		hashing.Go(func() { running.write(data) })
 	}
@@ -264,12 +268,16 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 	return err
 }
 
-// list reads a list that is here.
+// list reads a list that is here. The caller may change it.
 func (s *Store) list(id string) (*List, error) {
 	f, err := listOf(id)
 	if err != nil {
 		return nil, err
 	}
+	if l := s.lists.get(f); l != nil && s.HasFile(f) {
+		return l, nil
+	}
+
 	text, err := os.ReadFile(s.path("files", f.SHA256))
 	if err != nil {
 		return nil, err
@@ -277,13 +285,17 @@ func (s *Store) list(id string) (*List, error) {
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != f.SHA256 {
 		return nil, ErrDiffers
 	}
-	return decodeList(text)
+	l, err := decodeList(text)
+	if err == nil {
+		s.lists.put(File{f.SHA256, int64(len(text))}, l)
+	}
+	return l, err
 }
 
 // files returns every content of a list once.
 func (l *List) files() []File {
-	seen := map[string]bool{}
-	var all []File
+	seen := make(map[string]bool, len(l.Files))
+	all := make([]File, 0, len(l.Files))
 	for _, e := range l.Files {
 		if !seen[e.SHA256] {
 			seen[e.SHA256] = true

@@ -1,10 +1,15 @@
 package blobstore
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
@@ -48,7 +53,7 @@ func (t *Tree) link() (err error) {
 	}
 	t.Root, t.Checksums = l.Root, t.checksums(l)
 	t.Scope = pathscope.Below(t.dir).WithChecksums(t.Checksums)
-	last := ""
+	last, copies := "", map[File]string{}
 	for _, e := range l.Files {
 		path := filepath.Join(t.dir, filepath.FromSlash(e.Path))
 		if dir := filepath.Dir(path); dir != last {
@@ -57,7 +62,12 @@ func (t *Tree) link() (err error) {
 			}
 			last = dir
 		}
-		if err := os.Link(t.store.path("files", e.SHA256), path); err != nil {
+		from := cmp.Or(copies[e.File], t.store.path("files", e.SHA256))
+		err := os.Link(from, path)
+		if errors.Is(err, syscall.EMLINK) { // ext4 allows 65,000 links, and files of labels are often equal
+			copies[e.File], err = path, copyFile(from, path)
+		}
+		if err != nil {
 			return err
 		}
 		if t.store.Disposable {
@@ -69,9 +79,28 @@ func (t *Tree) link() (err error) {
 	return nil
 }
 
+func copyFile(from, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Close())
+}
+
+// maxTreeChecksums bounds Tree.Checksums, which another process gets in one message.
+const maxTreeChecksums = 1 << 17
+
 // checksums returns what the store knows of the largest files of a list, each under its first path.
 func (t *Tree) checksums(l *List) map[string]pathscope.Checksum {
-	all, crcs := map[string]pathscope.Checksum{}, t.store.sums.of(largest(l.files()))
+	files := l.files()
+	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(b.Size, a.Size) })
+	all, crcs := map[string]pathscope.Checksum{}, t.store.sums.of(files[:min(len(files), maxTreeChecksums)])
 	for _, e := range l.Files {
 		if crc, ok := crcs[e.File]; ok {
 			all[filepath.Join(t.dir, filepath.FromSlash(e.Path))] = pathscope.Checksum{SHA256: e.SHA256, Size: e.Size, CRC: crc}

@@ -12,6 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
+type statedKey struct{}
+
+// WithHashes returns a context in which Digest and uploads do not hash some files, but take their hex SHA-256 from a map by path.
+func WithHashes(ctx context.Context, stated map[string]string) context.Context {
+	return context.WithValue(ctx, statedKey{}, stated)
+}
+
+// StatedHashes returns the map of WithHashes, or nil.
+func StatedHashes(ctx context.Context) map[string]string {
+	stated, _ := ctx.Value(statedKey{}).(map[string]string)
+	return stated
+}
+
 // Digest returns the hex SHA-256 over the content of some files and their paths relative to top.
 func (s *Scope) Digest(ctx context.Context, top string, paths []string) (string, error) {
 	all := sha256.New()
@@ -30,6 +43,9 @@ func (s *Scope) Digest(ctx context.Context, top string, paths []string) (string,
 }
 
 func (s *Scope) hash(ctx context.Context, path string) ([]byte, error) {
+	if sum := StatedHashes(ctx)[path]; sum != "" {
+		return hex.DecodeString(sum)
+	}
 	f, err := s.Open(path)
 	if err != nil {
 		return nil, err

@@ -196,7 +196,7 @@ func TestBrowserSubmitsAgainWithTheOldData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const file = "name: a\ndata: {train: line.csv, target: y}\n"
+	const file = "name: a\ndata: {train: line.csv, target: price}\n"
 	c := slowCluster{jobs: make(chan *pb.SubmitRequest, 1), answers: make(chan error, 1)}
 	if err := errors.Join(r.Update(&pb.Job{Id: "a", SpecYaml: []byte(file), State: pb.JobState_JOB_STATE_SUCCEEDED}, nil), r.Close(nil, "")); err != nil {
 		t.Fatal(err)

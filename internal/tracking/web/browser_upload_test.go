@@ -3,6 +3,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -25,18 +26,45 @@ type uploadCluster struct {
 }
 
 func (c uploadCluster) Submit(_ context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
-	if len(r.Upload.GetFiles()) == 0 {
+	if len(r.Upload.GetFiles()) == 0 && r.Upload.GetList() == nil {
 		return nil, &MissingFiles{Message: "no files", Paths: []string{c.path}}
 	}
 	c.uploads <- r.Upload
 	return &pb.SubmitResponse{JobId: "a"}, nil
 }
 
-// openForm shows the form of a cluster whose jobs name a path.
+func (c uploadCluster) CheckRoom(_ context.Context, r *pb.SubmitRequest) error {
+	if string(r.JobYaml) == "too large" {
+		return errors.New("no room")
+	}
+	return nil
+}
+
+func (c uploadCluster) Describe(_ context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
+	if len(r.Upload.Files) > 1 {
+		return nil, errors.New("the columns differ")
+	}
+	target := cmp.Or(r.Target, "b")
+	return &pb.DescribeUploadResponse{JobYaml: "target: " + target, Columns: []string{"a", "b"}, Target: target, Notes: []string{"a warning"},
+		Splits: []*pb.UploadSplit{{Name: "train", Path: r.Upload.Files[0].Path, Records: 1234}}}, nil
+}
+
+// openForm is openNewForm after the user has written a job file.
 func openForm(t *testing.T, path string, store *memoryFiles) (*tab, chan *pb.Upload) {
+	b, uploads := openNewForm(t, path, store)
+	b.write("mine")
+	return b, uploads
+}
+
+func (b *tab) write(job string) {
+	b.run(fmt.Sprintf(`((e) => { e.value = %q; e.dispatchEvent(new Event('input')); })(document.querySelector('textarea'))`, job))
+}
+
+// openNewForm shows the form of a cluster whose jobs name a path.
+func openNewForm(t *testing.T, path string, store *memoryFiles) (*tab, chan *pb.Upload) {
 	store.content = map[string][]byte{}
 	c := uploadCluster{path: path, uploads: make(chan *pb.Upload, 1)}
-	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c, Files: store})
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c, Uploads: c, Files: store})
 	b.run(`location.hash = '#/submit'`)
 	b.wait(`document.querySelector('textarea')`)
 	return b, c.uploads
@@ -75,7 +103,6 @@ func TestBrowserUploadsAFolder(t *testing.T) {
 			files[fmt.Sprintf("pets/train/cat/%d.png", i)] = randomBytes(i)
 		}
 		b.choose("folder", "pets", files)
-		b.shows("textarea", "  train: \"pets/train\"\n  test: \"pets/test\"\nmodel: auto")
 		b.submit("Submitted: a")
 
 		listed := (<-uploads).Files
@@ -144,7 +171,8 @@ func TestBrowserSaysHowToContinueAFailedUpload(t *testing.T) {
 }
 
 func TestBrowserStopsASubmission(t *testing.T) {
-	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: slowCluster{jobs: make(chan *pb.SubmitRequest, 1)}})
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: slowCluster{jobs: make(chan *pb.SubmitRequest, 1)},
+		Progress: func(context.Context, string) (*pb.SubmissionProgressResponse, error) { return nil, nil }})
 	b.run(`location.hash = '#/submit'`)
 	b.wait(`document.querySelector('textarea')`)
 	b.submit("Submitting")
@@ -155,15 +183,34 @@ func TestBrowserStopsASubmission(t *testing.T) {
 }
 
 func TestBrowserSuggestsAJobFile(t *testing.T) {
-	b, _ := openForm(t, "hf://owner/model", &memoryFiles{})
-	b.choose("files", "My Flats.csv", map[string][]byte{"My Flats.csv": []byte("\ufeffrooms;\"area; net\";\"the \"\"rent\"\"\"\r\n1;2;3\r\n")})
-	b.shows("textarea", "name: \"my-flats\"\ndata:\n  train: \"My Flats.csv\"\n  target: \"the \\\"rent\\\"\"\n")
-	b.wait(`[...document.querySelectorAll('option')].map((e) => e.value).join('|') === 'rooms|area; net|the "rent"'`)
+	b, _ := openNewForm(t, "hf://owner/model", &memoryFiles{})
+	b.choose("files", "a.csv", map[string][]byte{"a.csv": []byte("a,b\n")})
+	b.shows("textarea", "target: b")
+	b.shows("select", "b")
+	b.shows(".splits", "train: 1,234 records in a.csv")
+	b.shows(".splits", "a warning")
+	b.run(`const target = document.querySelector('select'); target.value = 'a'; target.dispatchEvent(new Event('change'))`)
+	b.shows("textarea", "target: a")
 
-	b.run(`const file = document.querySelector('textarea'); file.value = 'mine'; file.dispatchEvent(new Event('input'))`)
+	b.choose("files", "b.csv", map[string][]byte{"b.csv": []byte("c,d\n")})
+	b.shows(".result", "the columns differ")
+	b.submit("the columns differ") // and not the job for the first file
+
+	b.write("mine")
 	b.choose("files", "test.csv", map[string][]byte{"test.csv": []byte("a,b\n")})
 	b.submit("cannot fetch hf://owner/model")
-	b.wait(`file.value === 'mine' && !document.querySelector('select').checkVisibility()`)
+	b.wait(`document.querySelector('textarea').value === 'mine' && !document.querySelector('select').checkVisibility()`)
+}
+
+func TestBrowserSendsNothingWithoutRoom(t *testing.T) {
+	store := &memoryFiles{}
+	b, _ := openForm(t, "a.csv", store)
+	b.write("too large")
+	b.choose("files", "a.csv", map[string][]byte{"a.csv": []byte("a,b\n")})
+	b.submit("no room")
+	if store.has([]byte("a,b\n")) {
+		t.Error("the file was sent")
+	}
 }
 
 // Pages without HTTPS have no crypto.subtle. The sizes surround those of a block, its padding and a slice.

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -67,8 +66,8 @@ type submission struct {
 	Check    bool   `json:"check"`     // do not queue it
 	// DataOf is a job whose data root replaces DataRoot. The cluster checks the visitor's right to it.
 	DataOf string `json:"data_of"`
-	// Upload, unless it is nil, lists uploaded files that replace both.
-	Upload []blobstore.Entry `json:"upload"`
+	// Uploaded files replace both.
+	listing
 	// RequestID lets the page ask for the progress.
 	RequestID string `json:"request_id"`
 	// AllMachines plans the job for the cluster, as --machines all does.
@@ -98,9 +97,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 	if job.AllMachines {
 		request.Overrides = []string{"scale.machines=all"}
 	}
-	if job.Upload != nil {
-		request.Upload = uploadOf(job.Upload)
-	} else {
+	if request.Upload = job.message(); request.Upload == nil {
 		request.DataRoot = cmp.Or(job.DataRoot, "/")
 	}
 

@@ -20,7 +20,7 @@ import (
 // lists them with the job. This server only translates, so limits and rights are those of the blob store.
 
 const (
-	// maxListing bounds a request that lists files, in bytes. The blob store has a lower limit, and explains it.
+	// maxListing bounds a request that lists files, in bytes. A longer list is uploaded as a file.
 	maxListing = 48 << 20
 	// maxBatch bounds a request with the content of files, in bytes. Larger files take several.
 	maxBatch = 64 << 20
@@ -47,10 +47,23 @@ type MissingFiles struct {
 
 func (m *MissingFiles) Error() string { return m.Message }
 
-// uploadOf returns the message that lists the files of a job.
-func uploadOf(files []blobstore.Entry) *pb.Upload {
+// listing names the uploaded files of a request.
+type listing struct {
+	Upload []blobstore.Entry `json:"upload"`
+	// List replaces Upload if that is too large for a request: it is an uploaded file with that JSON.
+	List *blobstore.File `json:"upload_list"`
+}
+
+// message returns nil if the request has no upload.
+func (l listing) message() *pb.Upload {
+	if l.Upload == nil && l.List == nil {
+		return nil
+	}
 	upload := &pb.Upload{}
-	for _, f := range files {
+	if l.List != nil {
+		upload.List = l.List.Part()
+	}
+	for _, f := range l.Upload {
 		upload.Files = append(upload.Files, &pb.UploadFile{Path: f.Path, Sha256: f.Part().GetSha256(), Size: f.Size})
 	}
 	return upload

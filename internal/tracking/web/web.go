@@ -34,6 +34,8 @@ type Config struct {
 	Cluster Cluster
 	// Files takes uploads for the cluster; nil if it takes none.
 	Files Files
+	// Uploads examines them; nil if nobody does.
+	Uploads Uploads
 	// Model sends the model of a job of the cluster. It calls begin once, with the size in bytes.
 	Model func(ctx context.Context, job string, begin func(size int64) io.Writer) error
 	// Users lists what the jobs of each user take of the cluster, and may take; nil if nobody knows.
@@ -93,10 +95,14 @@ func Handler(conf Config) http.Handler {
 			mux.HandleFunc("GET /api/submissions/{id}", s.progress)
 		}
 		if conf.Files != nil {
-			mux.HandleFunc("POST /api/files/missing", s.missing)
+			mux.HandleFunc("POST /api/files/missing", keepAlive(s.missing))
 			mux.HandleFunc("POST /api/files", s.receive)
 		}
-		mux.HandleFunc("POST /api/jobs", s.submit)
+		if conf.Uploads != nil {
+			mux.HandleFunc("POST /api/files/room", keepAlive(s.checkRoom))
+			mux.HandleFunc("POST /api/files/describe", keepAlive(s.describe))
+		}
+		mux.HandleFunc("POST /api/jobs", keepAlive(s.submit))
 		mux.HandleFunc("POST /api/jobs/{id}/cancel", s.steer(false))
 		mux.HandleFunc("POST /api/jobs/{id}/resume", s.steer(true))
 	}

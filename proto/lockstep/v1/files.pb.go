@@ -291,6 +291,42 @@ func (*SendResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{4}
 }
 
+type CheckRoomResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRoomResponse) Reset() {
+	*x = CheckRoomResponse{}
+	mi := &file_lockstep_v1_files_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRoomResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRoomResponse) ProtoMessage() {}
+
+func (x *CheckRoomResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_files_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRoomResponse.ProtoReflect.Descriptor instead.
+func (*CheckRoomResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{5}
+}
+
 type FetchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The files to send, each from its byte number have on.
@@ -304,7 +340,7 @@ type FetchRequest struct {
 
 func (x *FetchRequest) Reset() {
 	*x = FetchRequest{}
-	mi := &file_lockstep_v1_files_proto_msgTypes[5]
+	mi := &file_lockstep_v1_files_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +352,7 @@ func (x *FetchRequest) String() string {
 func (*FetchRequest) ProtoMessage() {}
 
 func (x *FetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_files_proto_msgTypes[5]
+	mi := &file_lockstep_v1_files_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +365,7 @@ func (x *FetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRequest.ProtoReflect.Descriptor instead.
 func (*FetchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FetchRequest) GetFiles() []*FilePart {
@@ -355,14 +391,17 @@ type Upload struct {
 	// The absolute directory from which relative paths start, both those of files and those in the
 	// job file; by default "/". It matters only if paths are absolute or begin with "..". It must
 	// be empty for a dataset.
-	Root          string `protobuf:"bytes,2,opt,name=root,proto3" json:"root,omitempty"`
+	Root string `protobuf:"bytes,2,opt,name=root,proto3" json:"root,omitempty"`
+	// Instead of files, if those are too many for a message: a file that was sent, with a JSON array
+	// of objects that have the fields of UploadFile, with sha256 in hex.
+	List          *FilePart `protobuf:"bytes,3,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_lockstep_v1_files_proto_msgTypes[6]
+	mi := &file_lockstep_v1_files_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -374,7 +413,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_files_proto_msgTypes[6]
+	mi := &file_lockstep_v1_files_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -387,7 +426,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Upload) GetFiles() []*UploadFile {
@@ -402,6 +441,13 @@ func (x *Upload) GetRoot() string {
 		return x.Root
 	}
 	return ""
+}
+
+func (x *Upload) GetList() *FilePart {
+	if x != nil {
+		return x.List
+	}
+	return nil
 }
 
 // UploadFile gives a path to the content of a file.
@@ -424,7 +470,7 @@ type UploadFile struct {
 
 func (x *UploadFile) Reset() {
 	*x = UploadFile{}
-	mi := &file_lockstep_v1_files_proto_msgTypes[7]
+	mi := &file_lockstep_v1_files_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +482,7 @@ func (x *UploadFile) String() string {
 func (*UploadFile) ProtoMessage() {}
 
 func (x *UploadFile) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_files_proto_msgTypes[7]
+	mi := &file_lockstep_v1_files_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +495,7 @@ func (x *UploadFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadFile.ProtoReflect.Descriptor instead.
 func (*UploadFile) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UploadFile) GetPath() string {
@@ -494,7 +540,7 @@ type DataMissing struct {
 
 func (x *DataMissing) Reset() {
 	*x = DataMissing{}
-	mi := &file_lockstep_v1_files_proto_msgTypes[8]
+	mi := &file_lockstep_v1_files_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +552,7 @@ func (x *DataMissing) String() string {
 func (*DataMissing) ProtoMessage() {}
 
 func (x *DataMissing) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_files_proto_msgTypes[8]
+	mi := &file_lockstep_v1_files_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +565,7 @@ func (x *DataMissing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataMissing.ProtoReflect.Descriptor instead.
 func (*DataMissing) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DataMissing) GetPaths() []string {
@@ -548,13 +594,15 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x06output\x18\x02 \x01(\bR\x06output\">\n" +
 	"\x0fMissingResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x0e\n" +
-	"\fSendResponse\"S\n" +
+	"\fSendResponse\"\x13\n" +
+	"\x11CheckRoomResponse\"S\n" +
 	"\fFetchRequest\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\x12\x16\n" +
-	"\x06follow\x18\x02 \x01(\bR\x06follow\"K\n" +
+	"\x06follow\x18\x02 \x01(\bR\x06follow\"v\n" +
 	"\x06Upload\x12-\n" +
 	"\x05files\x18\x01 \x03(\v2\x17.lockstep.v1.UploadFileR\x05files\x12\x12\n" +
-	"\x04root\x18\x02 \x01(\tR\x04root\"l\n" +
+	"\x04root\x18\x02 \x01(\tR\x04root\x12)\n" +
+	"\x04list\x18\x03 \x01(\v2\x15.lockstep.v1.FilePartR\x04list\"l\n" +
 	"\n" +
 	"UploadFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
@@ -582,34 +630,36 @@ func file_lockstep_v1_files_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_files_proto_rawDescData
 }
 
-var file_lockstep_v1_files_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_lockstep_v1_files_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_lockstep_v1_files_proto_goTypes = []any{
-	(*FilePart)(nil),        // 0: lockstep.v1.FilePart
-	(*FileChunk)(nil),       // 1: lockstep.v1.FileChunk
-	(*MissingRequest)(nil),  // 2: lockstep.v1.MissingRequest
-	(*MissingResponse)(nil), // 3: lockstep.v1.MissingResponse
-	(*SendResponse)(nil),    // 4: lockstep.v1.SendResponse
-	(*FetchRequest)(nil),    // 5: lockstep.v1.FetchRequest
-	(*Upload)(nil),          // 6: lockstep.v1.Upload
-	(*UploadFile)(nil),      // 7: lockstep.v1.UploadFile
-	(*DataMissing)(nil),     // 8: lockstep.v1.DataMissing
+	(*FilePart)(nil),          // 0: lockstep.v1.FilePart
+	(*FileChunk)(nil),         // 1: lockstep.v1.FileChunk
+	(*MissingRequest)(nil),    // 2: lockstep.v1.MissingRequest
+	(*MissingResponse)(nil),   // 3: lockstep.v1.MissingResponse
+	(*SendResponse)(nil),      // 4: lockstep.v1.SendResponse
+	(*CheckRoomResponse)(nil), // 5: lockstep.v1.CheckRoomResponse
+	(*FetchRequest)(nil),      // 6: lockstep.v1.FetchRequest
+	(*Upload)(nil),            // 7: lockstep.v1.Upload
+	(*UploadFile)(nil),        // 8: lockstep.v1.UploadFile
+	(*DataMissing)(nil),       // 9: lockstep.v1.DataMissing
 }
 var file_lockstep_v1_files_proto_depIdxs = []int32{
 	0, // 0: lockstep.v1.MissingRequest.files:type_name -> lockstep.v1.FilePart
 	0, // 1: lockstep.v1.MissingResponse.files:type_name -> lockstep.v1.FilePart
 	0, // 2: lockstep.v1.FetchRequest.files:type_name -> lockstep.v1.FilePart
-	7, // 3: lockstep.v1.Upload.files:type_name -> lockstep.v1.UploadFile
-	2, // 4: lockstep.v1.Files.Missing:input_type -> lockstep.v1.MissingRequest
-	1, // 5: lockstep.v1.Files.Send:input_type -> lockstep.v1.FileChunk
-	5, // 6: lockstep.v1.Files.Fetch:input_type -> lockstep.v1.FetchRequest
-	3, // 7: lockstep.v1.Files.Missing:output_type -> lockstep.v1.MissingResponse
-	4, // 8: lockstep.v1.Files.Send:output_type -> lockstep.v1.SendResponse
-	1, // 9: lockstep.v1.Files.Fetch:output_type -> lockstep.v1.FileChunk
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8, // 3: lockstep.v1.Upload.files:type_name -> lockstep.v1.UploadFile
+	0, // 4: lockstep.v1.Upload.list:type_name -> lockstep.v1.FilePart
+	2, // 5: lockstep.v1.Files.Missing:input_type -> lockstep.v1.MissingRequest
+	1, // 6: lockstep.v1.Files.Send:input_type -> lockstep.v1.FileChunk
+	6, // 7: lockstep.v1.Files.Fetch:input_type -> lockstep.v1.FetchRequest
+	3, // 8: lockstep.v1.Files.Missing:output_type -> lockstep.v1.MissingResponse
+	4, // 9: lockstep.v1.Files.Send:output_type -> lockstep.v1.SendResponse
+	1, // 10: lockstep.v1.Files.Fetch:output_type -> lockstep.v1.FileChunk
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_files_proto_init() }
@@ -623,7 +673,7 @@ func file_lockstep_v1_files_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_files_proto_rawDesc), len(file_lockstep_v1_files_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

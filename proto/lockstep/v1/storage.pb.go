@@ -23,6 +23,95 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type MirrorRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in NotSentByRequest; empty for a sender who may use all files.
+	User          string      `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Files         []*FilePart `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MirrorRequest) Reset() {
+	*x = MirrorRequest{}
+	mi := &file_lockstep_v1_storage_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MirrorRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MirrorRequest) ProtoMessage() {}
+
+func (x *MirrorRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_storage_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MirrorRequest.ProtoReflect.Descriptor instead.
+func (*MirrorRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *MirrorRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *MirrorRequest) GetFiles() []*FilePart {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type MirrorResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MirrorResponse) Reset() {
+	*x = MirrorResponse{}
+	mi := &file_lockstep_v1_storage_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MirrorResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MirrorResponse) ProtoMessage() {}
+
+func (x *MirrorResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_storage_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MirrorResponse.ProtoReflect.Descriptor instead.
+func (*MirrorResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{1}
+}
+
 type CommitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The key of the job. The model of a job that has succeeded may also name its id.
@@ -38,7 +127,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_lockstep_v1_storage_proto_msgTypes[0]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -50,7 +139,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_storage_proto_msgTypes[0]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -63,7 +152,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{0}
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CommitRequest) GetJobId() string {
@@ -102,7 +191,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_lockstep_v1_storage_proto_msgTypes[1]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +203,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_storage_proto_msgTypes[1]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +216,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{1}
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{3}
 }
 
 type ReplicateRequest struct {
@@ -149,7 +238,7 @@ type ReplicateRequest struct {
 
 func (x *ReplicateRequest) Reset() {
 	*x = ReplicateRequest{}
-	mi := &file_lockstep_v1_storage_proto_msgTypes[2]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -161,7 +250,7 @@ func (x *ReplicateRequest) String() string {
 func (*ReplicateRequest) ProtoMessage() {}
 
 func (x *ReplicateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_storage_proto_msgTypes[2]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -174,7 +263,7 @@ func (x *ReplicateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicateRequest.ProtoReflect.Descriptor instead.
 func (*ReplicateRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{2}
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReplicateRequest) GetDataRoot() string {
@@ -227,7 +316,7 @@ type ReplicateResponse struct {
 
 func (x *ReplicateResponse) Reset() {
 	*x = ReplicateResponse{}
-	mi := &file_lockstep_v1_storage_proto_msgTypes[3]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +328,7 @@ func (x *ReplicateResponse) String() string {
 func (*ReplicateResponse) ProtoMessage() {}
 
 func (x *ReplicateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_storage_proto_msgTypes[3]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +341,7 @@ func (x *ReplicateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicateResponse.ProtoReflect.Descriptor instead.
 func (*ReplicateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{5}
 }
 
 type NotSentByRequest struct {
@@ -266,7 +355,7 @@ type NotSentByRequest struct {
 
 func (x *NotSentByRequest) Reset() {
 	*x = NotSentByRequest{}
-	mi := &file_lockstep_v1_storage_proto_msgTypes[4]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +367,7 @@ func (x *NotSentByRequest) String() string {
 func (*NotSentByRequest) ProtoMessage() {}
 
 func (x *NotSentByRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_storage_proto_msgTypes[4]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +380,7 @@ func (x *NotSentByRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotSentByRequest.ProtoReflect.Descriptor instead.
 func (*NotSentByRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NotSentByRequest) GetUser() string {
@@ -317,7 +406,7 @@ type NotSentByResponse struct {
 
 func (x *NotSentByResponse) Reset() {
 	*x = NotSentByResponse{}
-	mi := &file_lockstep_v1_storage_proto_msgTypes[5]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -329,7 +418,7 @@ func (x *NotSentByResponse) String() string {
 func (*NotSentByResponse) ProtoMessage() {}
 
 func (x *NotSentByResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_storage_proto_msgTypes[5]
+	mi := &file_lockstep_v1_storage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,7 +431,7 @@ func (x *NotSentByResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotSentByResponse.ProtoReflect.Descriptor instead.
 func (*NotSentByResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NotSentByResponse) GetFiles() []*FilePart {
@@ -356,7 +445,11 @@ var File_lockstep_v1_storage_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19lockstep/v1/storage.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x16lockstep/v1/jobs.proto\x1a\x17lockstep/v1/types.proto\"\xab\x01\n" +
+	"\x19lockstep/v1/storage.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x16lockstep/v1/jobs.proto\x1a\x17lockstep/v1/types.proto\"P\n" +
+	"\rMirrorRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12+\n" +
+	"\x05files\x18\x02 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x10\n" +
+	"\x0eMirrorResponse\"\xab\x01\n" +
 	"\rCommitRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12+\n" +
@@ -385,7 +478,9 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\fStoredModels\x12I\n" +
 	"\bDownload\x12\x1c.lockstep.v1.DownloadRequest\x1a\x1d.lockstep.v1.DownloadResponse0\x012U\n" +
 	"\aSenders\x12J\n" +
-	"\tNotSentBy\x12\x1d.lockstep.v1.NotSentByRequest\x1a\x1e.lockstep.v1.NotSentByResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\tNotSentBy\x12\x1d.lockstep.v1.NotSentByRequest\x1a\x1e.lockstep.v1.NotSentByResponse2I\n" +
+	"\x06Mirror\x12?\n" +
+	"\x04Copy\x12\x1a.lockstep.v1.MirrorRequest\x1a\x1b.lockstep.v1.MirrorResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_storage_proto_rawDescOnce sync.Once
@@ -399,42 +494,47 @@ func file_lockstep_v1_storage_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_storage_proto_rawDescData
 }
 
-var file_lockstep_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_lockstep_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_lockstep_v1_storage_proto_goTypes = []any{
-	(*CommitRequest)(nil),     // 0: lockstep.v1.CommitRequest
-	(*CommitResponse)(nil),    // 1: lockstep.v1.CommitResponse
-	(*ReplicateRequest)(nil),  // 2: lockstep.v1.ReplicateRequest
-	(*ReplicateResponse)(nil), // 3: lockstep.v1.ReplicateResponse
-	(*NotSentByRequest)(nil),  // 4: lockstep.v1.NotSentByRequest
-	(*NotSentByResponse)(nil), // 5: lockstep.v1.NotSentByResponse
-	(*FilePart)(nil),          // 6: lockstep.v1.FilePart
-	(*Cursor)(nil),            // 7: lockstep.v1.Cursor
-	(*DownloadRequest)(nil),   // 8: lockstep.v1.DownloadRequest
-	(*DownloadResponse)(nil),  // 9: lockstep.v1.DownloadResponse
+	(*MirrorRequest)(nil),     // 0: lockstep.v1.MirrorRequest
+	(*MirrorResponse)(nil),    // 1: lockstep.v1.MirrorResponse
+	(*CommitRequest)(nil),     // 2: lockstep.v1.CommitRequest
+	(*CommitResponse)(nil),    // 3: lockstep.v1.CommitResponse
+	(*ReplicateRequest)(nil),  // 4: lockstep.v1.ReplicateRequest
+	(*ReplicateResponse)(nil), // 5: lockstep.v1.ReplicateResponse
+	(*NotSentByRequest)(nil),  // 6: lockstep.v1.NotSentByRequest
+	(*NotSentByResponse)(nil), // 7: lockstep.v1.NotSentByResponse
+	(*FilePart)(nil),          // 8: lockstep.v1.FilePart
+	(*Cursor)(nil),            // 9: lockstep.v1.Cursor
+	(*DownloadRequest)(nil),   // 10: lockstep.v1.DownloadRequest
+	(*DownloadResponse)(nil),  // 11: lockstep.v1.DownloadResponse
 }
 var file_lockstep_v1_storage_proto_depIdxs = []int32{
-	6,  // 0: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
-	7,  // 1: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
-	6,  // 2: lockstep.v1.CommitRequest.parts:type_name -> lockstep.v1.FilePart
-	6,  // 3: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
-	6,  // 4: lockstep.v1.ReplicateRequest.parts:type_name -> lockstep.v1.FilePart
-	6,  // 5: lockstep.v1.NotSentByRequest.files:type_name -> lockstep.v1.FilePart
-	6,  // 6: lockstep.v1.NotSentByResponse.files:type_name -> lockstep.v1.FilePart
-	0,  // 7: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
-	0,  // 8: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
-	2,  // 9: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
-	8,  // 10: lockstep.v1.StoredModels.Download:input_type -> lockstep.v1.DownloadRequest
-	4,  // 11: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
-	1,  // 12: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
-	1,  // 13: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
-	3,  // 14: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
-	9,  // 15: lockstep.v1.StoredModels.Download:output_type -> lockstep.v1.DownloadResponse
-	5,  // 16: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	8,  // 0: lockstep.v1.MirrorRequest.files:type_name -> lockstep.v1.FilePart
+	8,  // 1: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
+	9,  // 2: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
+	8,  // 3: lockstep.v1.CommitRequest.parts:type_name -> lockstep.v1.FilePart
+	8,  // 4: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
+	8,  // 5: lockstep.v1.ReplicateRequest.parts:type_name -> lockstep.v1.FilePart
+	8,  // 6: lockstep.v1.NotSentByRequest.files:type_name -> lockstep.v1.FilePart
+	8,  // 7: lockstep.v1.NotSentByResponse.files:type_name -> lockstep.v1.FilePart
+	2,  // 8: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
+	2,  // 9: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
+	4,  // 10: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
+	10, // 11: lockstep.v1.StoredModels.Download:input_type -> lockstep.v1.DownloadRequest
+	6,  // 12: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
+	0,  // 13: lockstep.v1.Mirror.Copy:input_type -> lockstep.v1.MirrorRequest
+	3,  // 14: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
+	3,  // 15: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
+	5,  // 16: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
+	11, // 17: lockstep.v1.StoredModels.Download:output_type -> lockstep.v1.DownloadResponse
+	7,  // 18: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
+	1,  // 19: lockstep.v1.Mirror.Copy:output_type -> lockstep.v1.MirrorResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_storage_proto_init() }
@@ -451,9 +551,9 @@ func file_lockstep_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_storage_proto_rawDesc), len(file_lockstep_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_lockstep_v1_storage_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_storage_proto_depIdxs,

@@ -74,11 +74,11 @@ class Submission:
             raise InvalidJob(f"the job would not read the given {', '.join(unread)}; remove data.name to upload data")
         with scratch() as folder:
             upload = Upload(*collect(paths, given, Path(request.upload.root), Path(folder)), self.deadline)
-            request.upload.files.extend(upload.entries)
+            upload.list_in(request.upload, Path(folder))
             resends = _RESENDS if upload.entries else 0
             while True:
                 try:
-                    upload.send(connection, self.deadline, self.progress)
+                    upload.send(connection, request, self.progress)
                     return call(request)
                 except (DataMissing, UploadInterrupted):
                     if (resends := resends - 1) < 0:

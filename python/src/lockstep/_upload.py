@@ -1,15 +1,19 @@
 """Sends files to a coordinator, as far as it does not have them."""
 
 import hashlib
+import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from lockstep._connection import Connection, Deadline, Endpoint
-from lockstep._errors import Error
+from lockstep._errors import Error, ResourceExhausted, Unreachable
 from lockstep._progress import bytes_bar
-from lockstep.v1 import files_pb2
+from lockstep.v1 import files_pb2, jobs_pb2
 
 _CHUNK_BYTES = 1 << 20
+_MAX_ANNOUNCED = 4096  # files in one call of Files.Missing
+_MAX_LISTED_BYTES = 32 << 20  # half of the largest message
+_MIN_CHECKED_BYTES = 1 << 20  # a smaller upload costs no more than asking for room
 
 
 class Upload:
@@ -18,36 +22,69 @@ class Upload:
     def __init__(self, files: Mapping[str, Path], categories: Mapping[str, list[str]], deadline: Deadline) -> None:
         self.entries: list[files_pb2.UploadFile] = []
         self._by_hash: dict[bytes, Path] = {}
+        self._deadline = deadline
         for name, path in files.items():
-            digest, size = hashlib.sha256(), 0
-            with path.open("rb") as file:
-                while data := file.read(_CHUNK_BYTES):
-                    deadline.remaining()
-                    digest.update(data)
-                    size += len(data)
-            self.entries.append(files_pb2.UploadFile(path=name, sha256=digest.digest(), size=size, categories=categories.get(name)))
-            self._by_hash[digest.digest()] = path
+            part = self._hash(path)
+            self.entries.append(files_pb2.UploadFile(path=name, sha256=part.sha256, size=part.size, categories=categories.get(name)))
 
-    def send(self, connection: Connection, deadline: Deadline, progress: bool | None) -> None:
-        """Send the files. A broken transfer continues at the next coordinator, after what that one has."""
+    def _hash(self, path: Path) -> files_pb2.FilePart:
+        digest, size = hashlib.sha256(), 0
+        with path.open("rb") as file:
+            while data := file.read(_CHUNK_BYTES):
+                self._deadline.remaining()
+                digest.update(data)
+                size += len(data)
+        self._by_hash[digest.digest()] = path
+        return files_pb2.FilePart(sha256=digest.digest(), size=size)
+
+    def list_in(self, upload: files_pb2.Upload, scratch: Path) -> None:
+        """Name the files in a message, or if they are too many for that, in a file in the directory scratch."""
+        if sum(entry.ByteSize() for entry in self.entries) <= _MAX_LISTED_BYTES:
+            upload.files.extend(self.entries)
+            return
+        path = scratch / "list.json"
+        with path.open("w") as file:
+            for n, entry in enumerate(self.entries):
+                fields = {"path": entry.path, "sha256": entry.sha256.hex(), "size": entry.size, "categories": list(entry.categories)}
+                file.write(("," if n else "[") + json.dumps(fields))
+            file.write("]")
+        upload.list.CopyFrom(self._hash(path))
+
+    def send(self, connection: Connection, request: jobs_pb2.SubmitRequest, progress: bool | None) -> None:
+        """Send the files of a request if they fit. A broken transfer continues at the next coordinator, after what that one has."""
+        if request.upload.HasField("list"):
+            self._send(connection, {request.upload.list.sha256: request.upload.list.size}, False)
         sizes = {entry.sha256: entry.size for entry in self.entries}
-        request = files_pb2.MissingRequest(files=[files_pb2.FilePart(sha256=h, size=size) for h, size in sizes.items()])
-        total, most = sum(sizes.values()), -1
+        if sum(sizes.values()) >= _MIN_CHECKED_BYTES:
+            try:
+                connection.call("Uploads/CheckRoom", request, files_pb2.CheckRoomResponse, self._deadline)
+            except (ResourceExhausted, Unreachable):
+                raise
+            except Error:  # an earlier release lacks the call, and the submission explains other objections
+                pass
+        self._send(connection, sizes, progress)
+
+    def _send(self, connection: Connection, sizes: Mapping[bytes, int], progress: bool | None) -> None:
+        files, most = list(sizes.items()), -1
         with bytes_bar(progress, "uploading") as shown:
-            shown.total = total
+            shown.total = sum(sizes.values())
 
             def attempt(endpoint: Endpoint) -> Iterator[None]:
                 nonlocal most
-                missing = endpoint.unary("Files/Missing", request, files_pb2.MissingResponse).files
-                have = total - sum(part.size - part.have for part in missing)
-                shown.update(have - shown.n)
-                if have > most:
-                    most = have
-                    yield  # tells retry that the upload advances
-                if missing:
-                    self._send_parts(endpoint, missing, shown.update)
+                announced = 0
+                for first in range(0, len(files), _MAX_ANNOUNCED):
+                    parts = [files_pb2.FilePart(sha256=h, size=size) for h, size in files[first : first + _MAX_ANNOUNCED]]
+                    missing = endpoint.unary("Files/Missing", files_pb2.MissingRequest(files=parts), files_pb2.MissingResponse).files
+                    announced += sum(part.size for part in parts)
+                    have = announced - sum(part.size - part.have for part in missing)
+                    shown.update(have - shown.n)
+                    if have > most:
+                        most = have
+                        yield  # tells retry that the upload advances
+                    if missing:
+                        self._send_parts(endpoint, missing, shown.update)
 
-            for _ in connection.retry(attempt, deadline):
+            for _ in connection.retry(attempt, self._deadline):
                 pass
 
     def _send_parts(self, endpoint: Endpoint, parts: Sequence[files_pb2.FilePart], sent: Callable[[int], object]) -> None:

@@ -14,11 +14,18 @@ export async function ask(path, body, signal) {
   return valueOf(answer.status, await answer.text());
 }
 
+// askPatiently is ask for an answer that may take long. The server keeps proxies from giving up: see keepalive.go.
+export async function askPatiently(path, body, signal) {
+  const value = await ask(`${path}?keep_alive`, body, signal);
+  if (value.error) throw Object.assign(new Error(value.error), value, { status: 422 });
+  return value;
+}
+
 // valueOf returns the value of a response. For a refusal, in JSON or plain text, it throws an error with its status and fields.
 export function valueOf(status, text) {
   if (status === 200) return JSON.parse(text);
   if (status === 401) location.reload(); // shows the sign-in form
-  const refusal = text.startsWith('{') ? JSON.parse(text) : { error: text.trim() };
+  const refusal = text.startsWith('{') ? JSON.parse(text) : { error: text.startsWith('<') ? `A proxy answers with HTTP status ${status}.` : text.trim() };
   throw Object.assign(new Error(refusal.error || `HTTP status ${status}`), refusal, { status });
 }
 

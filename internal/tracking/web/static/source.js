@@ -3,7 +3,6 @@ import { bytes, count, h } from './dom.js';
 import { sizeOf } from './upload.js';
 
 const maxShown = 8; // chosen files and folders; more are only counted
-const maxFiles = 200_000; // about what the list of an upload holds
 
 const topOf = (path) => path.split('/')[0];
 
@@ -64,7 +63,6 @@ export class Source {
   filesFor(paths) {
     const remote = paths.find((path) => path.includes('://'));
     if (remote) throw new Error(`The web UI cannot fetch ${remote}: download it and choose it here, or use \`lockstep submit\`.`);
-    if (this.files.size > maxFiles) throw new Error(`${count(this.files.size)} files are too many: pack the folder into a .tar file, and choose that.`);
 
     const [folder, ...others] = this.names();
     if (others.length || this.files.has(folder) || paths.some((path) => topOf(path.replace(/^\.\//, '')) === folder)) return this.files;

@@ -1,9 +1,8 @@
 // The page that submits a job file. What is wrong with it is marked at its lines.
-import { ask } from './data.js';
+import { ask, askPatiently } from './data.js';
 import { choice, refer } from './datasets.js';
-import { bytes, h } from './dom.js';
+import { bytes, count, duration, h } from './dom.js';
 import { Source } from './source.js';
-import { describe, starter } from './starter.js';
 import { upload } from './upload.js';
 
 const example = `name: my-first-job
@@ -49,6 +48,25 @@ const remarks = (error) => error.replace(/^(job\.yaml:\d+:\d+: | *\d* \|).*\n?/g
 
 const stopButton = (controller) => h('button', { type: 'button', onclick: () => controller.abort() }, 'Stop');
 
+// countdown returns a function that says how long the rest of a stage will take, at its rate so far.
+function countdown() {
+  let start = {};
+  return (stage, done, total) => {
+    if (stage !== start.stage || done < start.done) start = { stage, done, time: performance.now() };
+    const seconds = (performance.now() - start.time) / 1000;
+    return seconds > 2 && done > start.done && done < total ? `, about ${duration(seconds * (total - done) / (done - start.done))} left` : '';
+  };
+}
+
+// splitsOf shows the splits that the cluster has found.
+function splitsOf({ splits, notes = [] }) {
+  const line = (name) => {
+    const split = splits.find((s) => s.name === name);
+    return h('div', {}, h('b', {}, `${name}: `), split ? `${count(split.records ?? 0)} records in ${split.path}` : 'no files; the job may hold out training records');
+  };
+  return [...['train', 'validation', 'test'].map(line), ...notes.map((note) => h('div', {}, note))];
+}
+
 class SubmitPage {
   suggested = example; // a job file that the user has not written, so it may be replaced
 
@@ -58,6 +76,7 @@ class SubmitPage {
     this.source = new Source(() => this.suggest());
     this.target = h('label', { hidden: true });
     this.source.element.append(this.target);
+    this.splits = h('div', { className: 'splits', hidden: true });
     this.data = h('div', { className: 'controls', hidden: true });
     this.result = h('div', { className: 'result', role: 'status' });
     const open = h('input', { type: 'file', accept: '.yaml,.yml', className: 'hidden', onclick: () => { open.value = ''; }, onchange: async () => { if (open.files[0]) this.write(await open.files[0].text()); } });
@@ -66,7 +85,7 @@ class SubmitPage {
     const buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), h('button', { type: 'button', className: 'main', onclick: () => this.send(false) }, 'Submit')];
     this.inputs = h('fieldset', {},
       h('div', { className: 'controls' }, h('h1', { className: 'grow' }, 'Submit a job'), plan, h('label', { className: 'button' }, 'Open a job file…', open), ...buttons),
-      this.source.element, this.data, h('div', { className: 'editor' }, this.lines, this.text));
+      this.source.element, this.splits, this.data, h('div', { className: 'editor' }, this.lines, this.text));
     this.element = h('article', { className: 'page stack' }, h('section', { className: 'card' }, this.inputs, this.result));
     this.mark([]);
   }
@@ -78,34 +97,44 @@ class SubmitPage {
 
   edited() {
     this.target.hidden ||= this.text.value !== this.suggested;
+    this.splits.hidden ||= this.text.value !== this.suggested;
     this.mark([]);
   }
 
-  // suggest writes a job file for the chosen data, unless the user has written one.
-  async suggest() {
+  // suggest uploads the chosen data, and has the cluster write a job file for them, unless the user has written one.
+  async suggest(target = '', uploaded = null) {
     const { files } = this.source;
     this.target.hidden = true;
-    if (!files.size) return;
-    const data = await describe(files);
-    if (this.text.value !== this.suggested || files !== this.source.files) return;
+    this.splits.hidden = true;
+    if (!files.size || this.text.value !== this.suggested) return;
 
-    const columns = data.columns ?? [];
-    const select = h('select', {}, columns.map((name) => h('option', { value: name }, name)));
-    select.selectedIndex = columns.length - 1;
-    select.onchange = () => {
-      this.suggested = starter(data, data.columns && (select.value || 'COLUMN TO PREDICT'));
-      this.write(this.suggested);
-    };
-    select.onchange();
-    this.target.replaceChildren('Column to predict', select);
-    this.target.hidden = !columns.length;
+    await this.work(async () => {
+      const send = () => this.upload(files, '');
+      await this.withFiles(uploaded ?? await send(), send, async (listing) => {
+        const found = await this.wait(h('span', {}, 'The cluster is reading the data…'), 'Stopped.', 'api/files/describe', { target, ...listing });
+        this.showFound(found, listing);
+      });
+    });
+  }
+
+  // showFound shows the description of an upload.
+  showFound(found, listing) {
+    this.suggested = found.job_yaml;
+    this.write(this.suggested);
+    const options = (found.columns ?? []).map((name) => h('option', { value: name, selected: name === found.target }, name));
+    this.target.replaceChildren('Column to predict', h('select', { onchange: (e) => this.suggest(e.target.value, listing) }, options));
+    this.target.hidden = !options.length;
+    this.splits.replaceChildren(...splitsOf(found));
+    this.splits.hidden = false;
+    this.result.replaceChildren();
   }
 
   // follow shows the progress of a submission in an element, until the function that it returns is called.
   follow(request, text) {
+    const left = countdown();
     const timer = setInterval(async () => {
       const p = await ask(`api/submissions/${request}`).catch(() => null); // send reports the errors that matter
-      if (p?.doing) text.replaceChildren(`The cluster is ${p.doing}${p.done ? `: ${p.done.toLocaleString('en')}` : ''}${p.total ? ` of ${p.total.toLocaleString('en')}` : ''}…`);
+      if (p?.doing) text.replaceChildren(`The cluster is ${p.doing}${p.done ? `: ${p.done.toLocaleString('en')}` : ''}${p.total ? ` of ${p.total.toLocaleString('en')}` : ''}${left(p.doing, p.done, p.total)}…`);
     }, 1000);
     return () => clearInterval(timer);
   }
@@ -132,14 +161,26 @@ class SubmitPage {
   }
 
   async send(check) {
-    const focused = document.activeElement;
-    this.inputs.disabled = true;
-    try {
-      const { files, root, job } = this.source;
+    const { files, root, job } = this.source;
+    if (files.size && this.text.value === this.suggested && this.splits.hidden) { // the job file is not for these files yet
+      await this.suggest();
+      return;
+    }
+
+    await this.work(async () => {
       const { id, notes } = await (files.size ? this.postWithFiles(check) : this.post(check, { data_root: root.value, data_of: job ?? '' }));
       this.submitted = id;
       this.mark([]);
       this.result.replaceChildren(h('p', { className: 'good' }, id ? 'Submitted: ' : 'Nothing is wrong with it.', id ? h('a', { href: `#/run/${encodeURIComponent(id)}` }, id) : ''), ...notes.map((n) => h('p', {}, n)));
+    });
+  }
+
+  // work locks the form during a task, and shows its error.
+  async work(task) {
+    const focused = document.activeElement;
+    this.inputs.disabled = true;
+    try {
+      await task();
     } catch (error) {
       const found = problems(error.message);
       this.mark(found);
@@ -154,51 +195,65 @@ class SubmitPage {
 
   // post checks or submits the job file. data has the fields that say where its files are.
   async post(check, data) {
-    const running = new AbortController();
     const text = h('span', {}, check ? 'Checking the file and its data…' : 'Submitting…');
-    this.result.replaceChildren(h('div', { className: 'progress buttons' }, stopButton(running), text));
-
+    const stopped = check ? 'Stopped.' : 'Stopped. If the job was queued just before, it is listed under Cluster.';
     const request = `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
     const stop = this.follow(request, text);
     try {
-      return await ask('api/jobs', { file: this.text.value, request_id: request, check, all_machines: this.allMachines.checked, ...data }, running.signal);
-    } catch (error) {
-      if (!running.signal.aborted) throw error;
-      throw new Error(check ? 'Stopped.' : 'Stopped. If the job was queued just before, it is listed under Cluster.');
+      return await this.wait(text, stopped, 'api/jobs', { file: this.text.value, request_id: request, check, all_machines: this.allMachines.checked, ...data });
     } finally {
       stop();
     }
   }
 
-  // postWithFiles first lists no files, so that a mistake in the job file, a quota or a role costs no upload.
-  async postWithFiles(check) {
-    let files = null;
-    let listed = [];
-    for (let uploads = 0; ; uploads++) {
-      try {
-        return await this.post(check, { upload: listed });
-      } catch (error) {
-        if (!error.missing || uploads === maxUploads) throw error;
-        files ??= this.source.filesFor(error.missing);
-      }
-      listed = await this.upload(files);
+  // wait shows an element during a request, and a button that ends it with the message stopped.
+  async wait(text, stopped, path, body) {
+    const running = new AbortController();
+    this.result.replaceChildren(h('div', { className: 'progress buttons' }, stopButton(running), text));
+    try {
+      return await askPatiently(path, body, running.signal);
+    } catch (error) {
+      throw running.signal.aborted ? new Error(stopped) : error;
     }
   }
 
-  // upload sends files with a progress bar, and returns their list.
-  async upload(files) {
+  // postWithFiles first lists no files, so that a mistake in the job file, a quota or a role costs no upload.
+  postWithFiles(check) {
+    let files = null;
+    const send = (paths) => {
+      files ??= this.source.filesFor(paths);
+      return this.upload(files, this.text.value);
+    };
+    return this.withFiles({ upload: [] }, send, (listing) => this.post(check, listing));
+  }
+
+  // withFiles makes a request with a listing. While the cluster lacks files, it repeats it with the listing that send returns.
+  async withFiles(first, send, request) {
+    for (let uploads = 0, listing = first; ; uploads++) {
+      try {
+        return await request(listing);
+      } catch (error) {
+        if (!error.missing || uploads === maxUploads) throw error;
+        listing = await send(error.missing);
+      }
+    }
+  }
+
+  // upload sends the files of a job file with a progress bar, and returns their listing.
+  async upload(files, job) {
+    const left = countdown();
     const running = new AbortController();
     const bar = h('progress', { 'aria-label': 'Upload' });
     const text = h('span', { 'aria-live': 'off' });
     const show = (doing, done, total) => {
       bar.value = total ? done / total : 1;
-      text.textContent = `${doing}: ${bytes(done)} of ${bytes(total)}`;
+      text.textContent = `${doing}: ${bytes(done)} of ${bytes(total)}${left(doing, done, total)}`;
     };
     this.result.replaceChildren(h('div', { className: 'progress buttons' }, bar, stopButton(running), text));
     window.addEventListener('beforeunload', (e) => e.preventDefault(), { signal: running.signal });
 
     try {
-      return await upload(files, show, running.signal);
+      return await upload(files, job, show, running.signal);
     } catch (error) {
       throw running.signal.aborted ? new Error('The upload was stopped. Submit again to continue it.') : error;
     } finally {

@@ -1,8 +1,9 @@
 // Uploads files of this machine, as far as the cluster lacks them. upload.go is the other side.
-import { ask, noAnswer, valueOf } from './data.js';
+import { askPatiently, noAnswer, valueOf } from './data.js';
 import { sha256 } from './sha256.js';
 
-const batchBytes = 32 << 20; // of one request
+const minRequest = 16 << 10; // bytes
+const entryBytes = 400; // more than a request spends on naming a file
 const batchFiles = 500;
 const readers = 4; // files that are hashed at a time
 const maxFailures = 5; // in a row, with no progress between them
@@ -11,15 +12,39 @@ const idle = 120_000; // milliseconds that a request may stand still
 const minDiskSpeed = 20_000; // bytes per millisecond at which a coordinator verifies files
 
 const digests = new WeakMap(); // File -> its hash
+let maxRequest = 32 << 20; // bytes; it shrinks behind a proxy that refuses so many
+
+// tooLarge reports whether a proxy may have refused a request for its size. Some close the connection instead of answering.
+const tooLarge = (error) => error.status === 413 || error.message === noAnswer;
 
 export const sizeOf = (files) => [...files].reduce((sum, f) => sum + f.size, 0);
 
-// upload sends files, a Map by path, and returns their list for a job. It calls show with what it is
-// doing, the bytes done, and their total. The AbortSignal stops it.
-export async function upload(files, show, signal) {
+// upload sends files, a Map by path, unless the cluster lacks the room for them and for the job file's shards. It returns the
+// fields that name them in a request. It calls show with what it is doing, the bytes done, and their total. The AbortSignal stops it.
+export async function upload(files, job, show, signal) {
   await hashAll(files, show, signal);
-  await sendAll(new Map([...files.values()].map((f) => [digests.get(f), f])), show, signal);
-  return [...files].map(([path, f]) => ({ path, sha256: digests.get(f), size: f.size }));
+  const listing = await announce(files, job, show, signal);
+  await sendAll(new Map([...files.values()].map((f) => [digests.get(f), f])), (done, total) => show('Uploading', done, total), signal);
+  return listing;
+}
+
+// announce asks for room. A list that is too long for a request is sent as a file.
+async function announce(files, job, show, signal) {
+  const checked = async (listing) => {
+    await askPatiently('api/files/room', { file: job, ...listing }, signal);
+    return listing;
+  };
+  const entries = [...files].map(([path, f]) => ({ path, sha256: digests.get(f), size: f.size }));
+  const list = new Blob([JSON.stringify(entries)]);
+  try {
+    if (list.size < maxRequest / 2) return await checked({ upload: entries });
+  } catch (error) {
+    if (!tooLarge(error) || signal.aborted) throw error;
+  }
+
+  const digest = await sha256(list, () => signal.throwIfAborted());
+  await sendAll(new Map([[digest, list]]), (done, total) => show('Listing', done, total), signal);
+  return checked({ upload_list: { sha256: digest, size: list.size } });
 }
 
 async function hashAll(files, show, signal) {
@@ -57,28 +82,34 @@ async function sendAll(files, show, signal) {
   const total = sizeOf(files.values());
   const listed = [...files].map(([hash, f]) => ({ sha256: hash, size: f.size }));
   const patience = idle + total / minDiskSpeed;
-  let furthest = 0;
+  let [first, before] = [0, 0]; // files and bytes that have arrived
+  let [furthest, failures] = [0, 0];
 
-  for (let failures = 1; ; failures++) {
+  while (first < listed.length) {
+    const some = listed.slice(first, first + Math.min(batchFiles, Math.floor(maxRequest / entryBytes)));
     let missing = null;
+    let requestBytes = some.length * entryBytes;
     try {
-      missing = Object.entries(await ask('api/files/missing', listed, AbortSignal.any([signal, AbortSignal.timeout(patience)])));
-      let done = missing.reduce((sum, [hash, have]) => sum - files.get(hash).size + have, total);
-      if (done > furthest) {
-        furthest = done;
-        failures = 1;
-      }
+      missing = Object.entries(await askPatiently('api/files/missing', some, AbortSignal.any([signal, AbortSignal.timeout(patience)])));
+      let done = missing.reduce((sum, [hash, have]) => sum - files.get(hash).size + have, before + sizeOf(some));
+      if (done > furthest) [furthest, failures] = [done, 0];
 
-      for (const { form, size } of batches(files, missing)) {
-        show('Uploading', done, total);
-        await post(form, (fraction) => show('Uploading', done + fraction * size, total), patience, signal);
+      for (const { form, size, fields } of batches(files, missing)) {
+        requestBytes = size + fields * entryBytes;
+        show(done, total);
+        await post(form, (fraction) => show(done + fraction * size, total), patience, signal);
         done += size;
       }
-      return;
+      [first, before] = [first + some.length, done];
     } catch (error) {
-      const refused = !missing && error.status < 500; // for lack of room or rights
-      if (refused || signal.aborted) throw error;
-      if (failures === maxFailures) throw new Error(`${error.message}\nSubmit again to continue the upload.`, { cause: error });
+      if (signal.aborted) throw error;
+      if (tooLarge(error) && (missing || error.status) && requestBytes > minRequest) {
+        maxRequest = Math.max(Math.floor(requestBytes / 4), minRequest);
+        continue;
+      }
+      if (error.status === 413) throw new Error('A proxy refuses even small requests. Raise its limit; in nginx that is client_max_body_size.', { cause: error });
+      if (!missing && error.status < 500) throw error; // for lack of room or rights
+      if (++failures === maxFailures) throw new Error(`${error.message}\nSubmit again to continue the upload.`, { cause: error });
       await new Promise((resolve) => setTimeout(resolve, pause));
     }
   }
@@ -88,17 +119,18 @@ async function sendAll(files, show, signal) {
 function* batches(files, missing) {
   const empty = () => ({ form: new FormData(), size: 0, fields: 0 });
   let batch = empty();
+  const room = () => maxRequest - batch.size - (batch.fields + 1) * entryBytes;
   for (const [hash, have] of missing) {
     const file = files.get(hash);
     let from = have;
     do {
-      const to = Math.min(file.size, from + batchBytes - batch.size);
+      const to = Math.min(file.size, from + room());
       batch.form.append(`${hash}:${file.size}:${from}:${to}`, file.slice(from, to));
       batch.size += to - from;
       batch.fields++;
       from = to;
 
-      if (batch.size === batchBytes || batch.fields === batchFiles) {
+      if (room() <= 0) {
         yield batch;
         batch = empty();
       }

@@ -34,7 +34,7 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 		if r.DataRoot != "" || r.Upload.Root != "" {
 			return nil, status.Error(codes.InvalidArgument, "data_root and upload.root must be empty: the paths in upload are those within the dataset")
 		}
-		root, err := s.Blobs.PutList(ctx, pathscope.DataRoot(name), intake.Entries(r.Upload))
+		root, err := s.PutList(ctx, pathscope.DataRoot(name), r.Upload)
 		if err != nil {
 			return nil, err
 		}

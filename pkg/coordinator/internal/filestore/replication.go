@@ -202,7 +202,7 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 	}
 	what := "stored the files"
 	if r.RoomBytes > 0 {
-		what = "room for the model"
+		what = "enough room"
 	}
 	return status.Errorf(code, "%d of %d coordinators have %s, which is not a quorum: %s", copies, len(group), what, strings.Join(problems, "; "))
 }

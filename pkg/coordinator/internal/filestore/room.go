@@ -77,6 +77,45 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 
+// CheckUploadRoom returns blobstore.ErrFull unless a quorum has room for the files of a list and for their shards, besides
+// the models of the jobs that have not ended. Only the list must have been sent.
+func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(some *blobstore.List, whole int64) int64) error {
+	list, err := s.Blobs.FetchList(ctx, id, s.sources(nil), 0)
+	if err != nil {
+		return err
+	}
+	var whole int64
+	for _, f := range list.Files {
+		whole += f.Size
+	}
+	list, files := s.Blobs.Unreserved(list)
+	if files == 0 {
+		return nil
+	}
+
+	_, promised := s.reserved(&cluster.Submit{}, "")
+	need, what := files, "the upload needs "+blobstore.Bytes(files)
+	if shards := shardBytes(list, whole); shards > 0 && !s.conf.SharedCache {
+		need += shards
+		what = fmt.Sprintf("the job needs %s (%s for its files, and about %s for their shards)", blobstore.Bytes(need), blobstore.Bytes(files), blobstore.Bytes(shards))
+	}
+
+	room := s.Blobs.Room() - promised
+	if room < need && need <= s.Blobs.Limit() {
+		if free, total := s.conf.Faults.DiskSpace(s.conf.Dir); free < need+promised && need < total {
+			s.clearPrepared()
+		}
+		room = need - s.freeRoom(need+promised)
+	}
+	if room < need {
+		return fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
+	}
+	if err = s.ensureQuorumRoom(ctx, need+promised); status.Code(err) == codes.ResourceExhausted {
+		return fmt.Errorf("%w: %s; %s", blobstore.ErrFull, what, status.Convert(err).Message())
+	}
+	return err
+}
+
 // ReserveToResume reserves room for a job that gave it up when it failed or was cancelled; see reserve.
 func (s *Store) ReserveToResume(ctx context.Context, j *cluster.Job) (release func(), err error) {
 	op := &cluster.Submit{DataRoot: j.DataRoot, ModelBytes: unstoredBytes(j), Base: j.Base}
@@ -221,6 +260,14 @@ type files struct {
 
 // Missing makes room for an upload, or says how users can.
 func (f *files) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
+	answer, err := f.missing(ctx, r)
+	if !r.Output {
+		f.s.mirror.await(answer.GetFiles())
+	}
+	return answer, err
+}
+
+func (f *files) missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	answer, err := f.Server.Missing(ctx, r)
 	if status.Code(err) != codes.ResourceExhausted || f.s.conf.Limit < 0 {
 		return answer, err

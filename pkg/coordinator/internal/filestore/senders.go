@@ -57,8 +57,7 @@ const sendersTimeout = 10 * time.Second
 
 // FetchOwn gets the files of an upload that the caller names, and checks that they are the caller's.
 func (s *Store) FetchOwn(ctx context.Context, root string) error {
-	sources := s.sources(nil)
-	if err := s.Blobs.Fetch(ctx, root, sources, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
+	if err := s.Fetch(ctx, root, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
 		return intake.Missing(err)
 	} else if err != nil {
 		return Evicted(err)
@@ -71,18 +70,46 @@ func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	if err != nil {
 		return Evicted(err)
 	}
-	unsent := blobstore.Parts(s.Blobs.NotSentBy(who.Name, files, who.Lists))
+	for some := range slices.Chunk(s.Blobs.NotSentBy(who.Name, files, who.Lists), blobstore.MaxAnnounced) {
+		if !s.sentElsewhere(ctx, who.Name, some) {
+			return errNotSent
+		}
+	}
+	return nil
+}
+
+// sentElsewhere reports whether a user has sent each of some files to another coordinator.
+func (s *Store) sentElsewhere(ctx context.Context, user string, files []blobstore.File) bool {
+	unsent, sources := blobstore.Parts(files), s.sources(nil)
 	for i := 0; i < len(sources) && len(unsent) > 0; i++ {
 		ask, cancel := context.WithTimeout(ctx, sendersTimeout)
-		if answer, err := pb.NewSendersClient(sources[i].Conn).NotSentBy(ask, &pb.NotSentByRequest{User: who.Name, Files: unsent}); err == nil {
+		if answer, err := pb.NewSendersClient(sources[i].Conn).NotSentBy(ask, &pb.NotSentByRequest{User: user, Files: unsent}); err == nil {
 			unsent = answer.Files
 		}
 		cancel()
 	}
-	if len(unsent) > 0 {
-		return errNotSent
+	return len(unsent) == 0
+}
+
+// Expand returns an upload with its files in the message. It may be nil.
+func (s *Store) Expand(ctx context.Context, u *pb.Upload) (*pb.Upload, error) {
+	if u.GetList() == nil {
+		return u, nil
 	}
-	return nil
+	u, err := s.Blobs.Expand(ctx, u, s.sources(nil))
+	if errors.Is(err, blobstore.ErrAbsent) {
+		return nil, intake.Missing(err)
+	}
+	return u, Evicted(err)
+}
+
+// PutList stores the list of an upload whose relative paths start at root, and returns its id.
+func (s *Store) PutList(ctx context.Context, root string, u *pb.Upload) (string, error) {
+	u, err := s.Expand(ctx, u)
+	if err != nil {
+		return "", err
+	}
+	return s.Blobs.PutList(ctx, root, intake.Entries(u))
 }
 
 // senders implements the Senders service.

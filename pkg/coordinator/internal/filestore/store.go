@@ -91,6 +91,7 @@ type Store struct {
 	Room    func() float64 // the bytes that still fitted at most a minute ago
 	data    *data
 	outputs *outputs
+	mirror  *mirror
 
 	reserving chan struct{} // holds a token from reserve until its release
 }
@@ -98,7 +99,7 @@ type Store struct {
 // Open opens the store in the data directory.
 func Open(conf Config) (_ *Store, err error) {
 	n := &node{conf: conf, log: conf.Log, CopyEvery: copyEvery, CopyTimeout: copyTimeout}
-	d := &data{node: n}
+	d := &data{node: n, mirror: newMirror(n)}
 	if d.notes, err = openDatasetMarkers(filepath.Join(conf.Dir, "data-sets")); err != nil {
 		return nil, err
 	}
@@ -111,7 +112,7 @@ func Open(conf Config) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n), reserving: make(chan struct{}, 1)}
+	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n), mirror: d.mirror, reserving: make(chan struct{}, 1)}
 	n.Blobs.Faults, n.Blobs.Reclaim = conf.Faults, s.clearPrepared
 	if conf.Limit <= 0 {
 		n.Blobs.UseWholeDisk()
@@ -125,7 +126,8 @@ func Open(conf Config) (_ *Store, err error) {
 
 // Register adds the services through which files reach and leave this node.
 func (s *Store) Register(server *grpc.Server) {
-	pb.RegisterFilesServer(server, &files{blobstore.Server{Store: s.Blobs, Accepts: true, Sender: s.sender}, s})
+	pb.RegisterFilesServer(server, &files{blobstore.Server{Store: s.Blobs, Accepts: true, Sender: s.sender, Received: s.mirror.received}, s})
+	pb.RegisterMirrorServer(server, s.mirror)
 	pb.RegisterStorageServer(server, &storage{Store: s})
 	pb.RegisterStoredModelsServer(server, &storedModels{Store: s})
 	pb.RegisterSendersServer(server, &senders{node: s.node})
@@ -136,6 +138,7 @@ func (s *Store) Run(ctx context.Context) {
 	ctx = s.copies.counting(ctx)
 	var loops sync.WaitGroup
 	loops.Go(func() { s.data.run(ctx) })
+	loops.Go(func() { s.mirror.run(ctx) })
 	loops.Go(func() {
 		for ctxtime.Sleep(ctx, inspectEvery) == nil {
 			s.data.inspect()
@@ -148,5 +151,6 @@ func (s *Store) Run(ctx context.Context) {
 
 // Fetch copies what this node lacks of an upload from the other coordinators; see blobstore.Store.Fetch.
 func (s *Store) Fetch(ctx context.Context, root string, timeout time.Duration) error {
+	defer s.mirror.pause()()
 	return s.Blobs.Fetch(ctx, root, s.sources(nil), timeout)
 }

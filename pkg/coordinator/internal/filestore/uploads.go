@@ -33,6 +33,7 @@ const (
 // one of the nodes is lost.
 type data struct {
 	*node
+	mirror  *mirror
 	damaged atomic.Bool // the store has lost a file since run last looked
 
 	inspecting sync.Mutex // guards deletions
@@ -181,6 +182,9 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 	err := d.copies.attempt(ctx, n.root, func(ctx context.Context) error {
 		if n.shards && d.Blobs.Has(n.root) { // Fetch would read all; they are verified whenever they are served
 			return nil
+		}
+		if last.pause == 0 { // the search for lost data must not keep it from running
+			defer d.mirror.pause()()
 		}
 		return blobstore.Lost(n.ref, d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait))
 	})

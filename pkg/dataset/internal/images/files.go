@@ -136,6 +136,11 @@ func CountInParts(ctx context.Context, e *core.Env, s core.Split) (n int, err er
 	if set, err := findParts(ctx, e, s); len(set.names) == 0 && !parquetName.MatchString(s.Files.Path) {
 		return 0, err
 	}
+	return Count(ctx, e, s)
+}
+
+// Count implements dataset.CountImages.
+func Count(ctx context.Context, e *core.Env, s core.Split) (n int, err error) {
 	err = new(Images).allFiles(ctx, e, s, func(File) error {
 		n++
 		return nil

@@ -5,6 +5,10 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class CheckRoomResponse(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
 class DataMissing(_message.Message):
     __slots__ = ["paths"]
     PATHS_FIELD_NUMBER: _ClassVar[int]
@@ -60,12 +64,14 @@ class SendResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class Upload(_message.Message):
-    __slots__ = ["files", "root"]
+    __slots__ = ["files", "list", "root"]
     FILES_FIELD_NUMBER: _ClassVar[int]
+    LIST_FIELD_NUMBER: _ClassVar[int]
     ROOT_FIELD_NUMBER: _ClassVar[int]
     files: _containers.RepeatedCompositeFieldContainer[UploadFile]
+    list: FilePart
     root: str
-    def __init__(self, files: _Optional[_Iterable[_Union[UploadFile, _Mapping]]] = ..., root: _Optional[str] = ...) -> None: ...
+    def __init__(self, files: _Optional[_Iterable[_Union[UploadFile, _Mapping]]] = ..., root: _Optional[str] = ..., list: _Optional[_Union[FilePart, _Mapping]] = ...) -> None: ...
 
 class UploadFile(_message.Message):
     __slots__ = ["categories", "path", "sha256", "size"]

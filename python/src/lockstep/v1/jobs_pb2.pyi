@@ -279,7 +279,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attach_key", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "omit_cluster_notes", "overrides", "request_id", "resume_cancelled", "supervised", "upload", "validate_only", "with_optimizer"]
+    __slots__ = ["attach_key", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "supervised", "upload", "validate_only", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -295,6 +295,7 @@ class SubmitRequest(_message.Message):
     JOB_YAML_FIELD_NUMBER: _ClassVar[int]
     OMIT_CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
     OVERRIDES_FIELD_NUMBER: _ClassVar[int]
+    PACKED_IMAGES_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     RESUME_CANCELLED_FIELD_NUMBER: _ClassVar[int]
     SUPERVISED_FIELD_NUMBER: _ClassVar[int]
@@ -309,13 +310,14 @@ class SubmitRequest(_message.Message):
     job_yaml: bytes
     omit_cluster_notes: bool
     overrides: _containers.RepeatedScalarFieldContainer[str]
+    packed_images: int
     request_id: str
     resume_cancelled: bool
     supervised: bool
     upload: _files_pb2.Upload
     validate_only: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "job_id", "notes", "reference"]

@@ -1,0 +1,81 @@
+package intake
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func TestDescribe(t *testing.T) {
+	type files = map[string]string
+	const table, image = "a,y\n1,2\n3,4\n", "P6 1 1 255\nabc"
+	for _, c := range []struct {
+		files              files
+		target, want, note string
+	}{
+		{files{"s/jan.csv": table, "s/feb.csv": table, "s/mar.csv": table}, "", `y of ["a" "y"], train s 6`, ""},
+		{files{"jan.csv": table, "feb.csv": table}, "a", `a of ["a" "y"], train . 4`, ""},
+		{files{"My Flats.csv": "\"a; b\";Gr\xf6\xdfe\r\n1;2\r\n"}, "", `Größe of ["a; b" "Größe"], train My Flats.csv 1`, ""},
+		{files{"d/train_1.csv": table, "d/train_2.csv": table, "d/test.csv": table, "d/other.csv": table}, "",
+			`y of ["a" "y"], train d/train_[0-9]*.csv 4, test d/test.csv 2`, "left out other.csv"},
+		{files{"train.csv": table, "test.csv": "a\n1\n"}, "", `y of ["a" "y"], train train.csv 2`, "test.csv is left out"},
+		{files{"p/train/cat/1.ppm": image, "p/train/dog/1.ppm": image, "p/train/dog/notes.md": "no", "p/val/cat/1.ppm": image}, "",
+			` of [], train p/train 2, validation p/val 1`, ""},
+	} {
+		tree, content := t.TempDir(), fstest.MapFS{}
+		for name, text := range c.files {
+			content[name] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if err := os.CopyFS(tree, content); err != nil {
+			t.Fatal(err)
+		}
+		found, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: tree}, Target: c.target})
+		if err != nil {
+			t.Errorf("%s: %v", c.want, err)
+			continue
+		}
+
+		got := fmt.Sprintf("%s of %q", found.Target, found.Columns)
+		for _, s := range found.Splits {
+			got += fmt.Sprintf(", %s %s %d", s.Name, s.Path, s.Records)
+		}
+		if notes := strings.Join(found.Notes, "\n"); got != c.want || !strings.Contains(notes, c.note) || c.note == "" && notes != "" {
+			t.Errorf("got %s with %q, want %s with %q", got, notes, c.want, c.note)
+		}
+		spec, err := job.Reader{}.Decode("job.yaml", []byte(found.JobYaml), nil)
+		if err != nil || spec.Data.Train.Path != found.Splits[0].Path || len(spec.Data.Named()) != len(found.Splits) {
+			t.Errorf("%s: the job has other splits: %v\n%s", c.want, err, found.JobYaml)
+		}
+	}
+}
+
+func TestShardBytesCountOnlyTheData(t *testing.T) {
+	list := &blobstore.List{Root: "/home"}
+	for i := range 1000 {
+		for _, folder := range []string{"photos", "photos2"} {
+			list.Files = append(list.Files, blobstore.Entry{Path: fmt.Sprintf("/home/%s/cat/%d.jpg", folder, i), File: blobstore.File{Size: 50_000}})
+		}
+	}
+	r := &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {format: images, train: photos, size: 100}\nmodel: auto")}
+	in := New(nn.Kinds{}, child.Config{}, time.Minute, zap.NewNop())
+	got := in.ShardBytes(t.Context(), r, list, 100e6)
+	if pixels := int64(1000 * 100 * 100); got < pixels || got > 3*pixels+4000 {
+		t.Errorf("got %d bytes for %d pixels", got, pixels)
+	}
+
+	r.PackedImages = 20_000
+	if packed := in.ShardBytes(t.Context(), r, list, 100e6); packed != 10*got {
+		t.Errorf("got %d bytes for files of ten images each, and %d for files of one", packed, got)
+	}
+}

@@ -1,0 +1,123 @@
+package blobstore
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+)
+
+func TestMoreFilesThanAreAnnouncedAtOnce(t *testing.T) {
+	tier.From(t, tier.CI)
+	files := map[string]string{}
+	for i := range MaxAnnounced + 10 {
+		files[fmt.Sprint(i%10, "/", i)] = fmt.Sprint(i)
+	}
+	p, first, second := pack(t, files), newStore(t, 0), newStore(t, 0)
+	conn := serve(t, first, true)
+	if sent, err := send(t, p, conn); err != nil || sent != sizeOf(p.files) {
+		t.Fatalf("sent %d of %d bytes: %v", sent, sizeOf(p.files), err)
+	}
+	if err := second.Fetch(t.Context(), p.ID, []Source{{Conn: conn}}, 0); err != nil {
+		t.Fatal(err)
+	}
+	check(t, second, p.ID, files)
+}
+
+// listOfLabels stores a list of equal files.
+func listOfLabels(t *testing.T, s *Store, n int) string {
+	t.Helper()
+	label := pack(t, map[string]string{"a": "7"}).files[0]
+	entries := make([]Entry, n)
+	for i := range entries {
+		entries[i] = Entry{fmt.Sprintf("%04d/%07d.cls", i/1000, i), label}
+	}
+	id, err := s.PutList(t.Context(), "/data", entries)
+	if err = errors.Join(err, s.Put(t.Context(), label, strings.NewReader("7"))); err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+func TestListOfAMillionFiles(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newStore(t, 0)
+	if l, err := s.list(listOfLabels(t, s, 1_000_000)); err != nil || len(l.Files) != 1_000_000 {
+		t.Fatalf("the list cannot be read: %v", err)
+	}
+}
+
+func TestMoreEqualFilesThanHardLinks(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newStore(t, 0)
+	check(t, s, listOfLabels(t, s, 66_000), map[string]string{"0000/0000000.cls": "7", "0065/0065999.cls": "7"})
+}
+
+func TestCachedListIsNotShared(t *testing.T) {
+	s := newStore(t, 0)
+	id := listOfLabels(t, s, 10_000)
+	for range 3 {
+		l, err := s.list(id)
+		if err != nil || l.Files[0].Size != 1 || len(s.lists.lists) != 1 {
+			t.Fatalf("the list has changed, or is not cached: %v", err)
+		}
+		clear(l.Files)
+	}
+	if err := s.Drop(id); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.list(id); err == nil {
+		t.Error("the cache has a list that was deleted")
+	}
+}
+
+func TestPhotosAreHashedOnce(t *testing.T) {
+	p, s := pack(t, map[string]string{"a": strings.Repeat("a", 100_000), "b": strings.Repeat("b", 100_000)}), newStore(t, 0)
+	_, err := send(t, p, serve(t, s, true))
+	if err = errors.Join(err, s.Fetch(t.Context(), p.ID, nil, 0), s.Fetch(t.Context(), p.ID, nil, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if hashed := s.sums.hashed.Load(); hashed < p.Bytes || hashed > p.Bytes+10_000 {
+		t.Errorf("hashed %d bytes of an upload of %d", hashed, p.Bytes)
+	}
+}
+
+func TestClaimedSizesDoNotOverflow(t *testing.T) {
+	l := &List{Files: []Entry{{"/a", File{"a", math.MaxInt64}}, {"/b", File{"b", math.MaxInt64}}}}
+	if _, need := newStore(t, 0).Unreserved(l); need < 1<<50 {
+		t.Errorf("they need %d bytes", need)
+	}
+}
+
+const listing = `[{"path": "a", "sha256": "` + emptyHash + `", "size": 0, "categories": ["b"]}]`
+
+func TestListings(t *testing.T) {
+	if files, err := decodeListing(strings.NewReader(listing)); err != nil || files[0].Path != "a" || files[0].Categories[0] != "b" {
+		t.Errorf("got %v, %v", files, err)
+	}
+	bad := []string{listing + "[]", "[{}]", "{}", strings.Replace(listing, "size", "bytes", 1)}
+	for n := range len(listing) {
+		bad = append(bad, listing[:n])
+	}
+	for _, text := range bad {
+		if _, err := decodeListing(strings.NewReader(text)); !errors.Is(err, ErrInvalid) {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+}
+
+func FuzzListing(f *testing.F) {
+	f.Add([]byte(listing))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		files, _ := decodeListing(bytes.NewReader(text))
+		for _, f := range files {
+			if len(f.Sha256) != 32 || f.Size < 0 {
+				t.Errorf("accepted %v", f)
+			}
+		}
+	})
+}

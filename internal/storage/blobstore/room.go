@@ -1,0 +1,37 @@
+package blobstore
+
+import (
+	"context"
+	"slices"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Unreserved returns the entries of a list that need a part of Room, whether they have arrived or not, and
+// the bytes that they take. The others are in use already.
+func (s *Store) Unreserved(l *List) (rest *List, bytes int64) {
+	s.mu.Lock()
+	keep := s.keep()
+	rest = l.clone()
+	rest.Files = slices.DeleteFunc(rest.Files, func(e Entry) bool { return (keep[e.SHA256] || s.pins[e.SHA256]) && s.sizes[e.SHA256] == e.Size })
+	s.mu.Unlock()
+
+	const maxBytes = 1 << 60 // the sizes are the sender's claims
+	for _, f := range rest.files() {
+		bytes = min(bytes+min(f.Size, maxBytes), maxBytes)
+	}
+	return rest, bytes
+}
+
+type jobKey struct{}
+
+// WithJob returns a context in which an upload must leave room for the shards of a job.
+func WithJob(ctx context.Context, r *pb.SubmitRequest) context.Context {
+	return context.WithValue(ctx, jobKey{}, r)
+}
+
+// RoomRequest returns the request of Uploads.CheckRoom, which needs SendList first.
+func (p *Upload) RoomRequest(ctx context.Context) *pb.SubmitRequest {
+	r, _ := ctx.Value(jobKey{}).(*pb.SubmitRequest)
+	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(), PackedImages: r.GetPackedImages()}
+}

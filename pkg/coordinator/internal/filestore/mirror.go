@@ -1,0 +1,151 @@
+package filestore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// maxMirrored bounds the files that a mirror awaits, and those that it has yet to pass on.
+const maxMirrored = 1 << 20
+
+// mirror has the other coordinators copy each file of an upload once it is complete, so that the upload continues
+// with the rest if this one is lost. Nothing relies on it: ReplicateUpload copies what it has missed.
+type mirror struct {
+	pb.UnimplementedMirrorServer
+	*node
+	wake chan struct{} // has a token if files have arrived
+
+	mu      sync.Mutex                  // guards what follows
+	awaited map[blobstore.File]bool     // of uploads, unlike checkpoints and models
+	arrived map[string][]blobstore.File // by sender
+	queued  int                         // files in arrived
+	pauses  int
+	running map[*pb.MirrorRequest]context.CancelFunc
+}
+
+func newMirror(n *node) *mirror {
+	return &mirror{node: n, wake: make(chan struct{}, 1), arrived: map[string][]blobstore.File{}, running: map[*pb.MirrorRequest]context.CancelFunc{}}
+}
+
+// await notes the files that a user is about to send.
+func (m *mirror) await(files []*pb.FilePart) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.awaited) == 0 || len(m.awaited) > maxMirrored {
+		m.awaited = map[blobstore.File]bool{}
+	}
+	for _, f := range files {
+		m.awaited[blobstore.FileOf(f)] = true
+	}
+}
+
+// received is blobstore.Server.Received.
+func (m *mirror) received(user string, f blobstore.File) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.awaited[f] && m.queued < maxMirrored {
+		m.arrived[user] = append(m.arrived[user], f)
+		m.queued++
+		select {
+		case m.wake <- struct{}{}:
+		default:
+		}
+	}
+	delete(m.awaited, f)
+}
+
+// run passes on the files that arrive, until ctx ends.
+func (m *mirror) run(ctx context.Context) {
+	for {
+		select {
+		case <-m.wake:
+		case <-ctx.Done():
+		}
+		if ctxtime.Sleep(ctx, copyEvery) != nil { // more files follow
+			return
+		}
+
+		m.mu.Lock()
+		arrived := m.arrived
+		m.arrived, m.queued = map[string][]blobstore.File{}, 0
+		m.mu.Unlock()
+
+		var calls sync.WaitGroup
+		for _, peer := range m.sources(nil) {
+			calls.Go(func() { m.passOn(ctx, peer, arrived) })
+		}
+		calls.Wait()
+	}
+}
+
+func (m *mirror) passOn(ctx context.Context, peer blobstore.Source, arrived map[string][]blobstore.File) {
+	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
+	defer cancel()
+	for user, files := range arrived {
+		for some := range slices.Chunk(files, blobstore.MaxAnnounced) {
+			if _, err := pb.NewMirrorClient(peer.Conn).Copy(ctx, &pb.MirrorRequest{User: user, Files: blobstore.Parts(some)}); err != nil {
+				m.log.Debug("cannot pass on the files of an upload", zap.String("to", peer.Address), zap.Error(err))
+				return
+			}
+		}
+	}
+}
+
+// Copy fetches files that a user has sent to another coordinator.
+func (m *mirror) Copy(ctx context.Context, r *pb.MirrorRequest) (*pb.MirrorResponse, error) {
+	if m.conf.Limit < 0 { // this node takes no uploads
+		return &pb.MirrorResponse{}, nil
+	}
+	err := m.fetch(ctx, r)
+	for errors.Is(err, context.Canceled) && ctxtime.Sleep(ctx, copyEvery) == nil {
+		err = m.fetch(ctx, r)
+	}
+
+	for _, f := range r.Files {
+		err = errors.Join(err, m.Blobs.NoteSender(r.User, blobstore.FileOf(f)))
+	}
+	return &pb.MirrorResponse{}, m.conf.Status(err)
+}
+
+// fetch is one attempt of Copy. A pause ends it with context.Canceled.
+func (m *mirror) fetch(ctx context.Context, r *pb.MirrorRequest) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	m.mu.Lock()
+	paused := m.pauses > 0
+	m.running[r] = cancel
+	m.mu.Unlock()
+	defer func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.running, r)
+	}()
+
+	if paused {
+		return context.Canceled
+	}
+	return m.Blobs.FetchFiles(ctx, slices.DeleteFunc(blobstore.FilesOf(r.Files), m.Blobs.HasFile), m.sources(nil))
+}
+
+// pause interrupts the calls of Copy while this node fetches a whole upload, so that no file travels twice.
+func (m *mirror) pause() (resume func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.pauses++
+	for _, cancel := range m.running {
+		cancel()
+	}
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.pauses--
+	}
+}

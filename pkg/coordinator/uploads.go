@@ -1,0 +1,58 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// uploads implements the Uploads service. It runs on the leader.
+type uploads struct {
+	pb.UnimplementedUploadsServer
+	c *Coordinator
+}
+
+// CheckRoom refuses an upload that would not fit.
+func (s *uploads) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.CheckRoomResponse, err error) {
+	id := r.DataRoot
+	if r.Upload != nil {
+		if id, err = s.c.files.PutList(ctx, cmp.Or(r.Upload.Root, "/"), r.Upload); err != nil {
+			return nil, refusal(err)
+		}
+	}
+	if err := s.c.files.CheckUploadRoom(ctx, id, func(l *blobstore.List, whole int64) int64 { return s.c.intake.ShardBytes(ctx, r, l, whole) }); err != nil {
+		return nil, refusal(err)
+	}
+	return &pb.CheckRoomResponse{}, nil
+}
+
+// Describe finds the splits of the caller's upload.
+func (s *uploads) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
+	if r.Upload.GetRoot() != "" {
+		return nil, refusal(errors.New("upload.root must be empty: give the paths as the job should name them"))
+	}
+	id, err := s.c.files.PutList(ctx, "/", r.Upload)
+	if err == nil {
+		err = s.c.files.FetchOwn(ctx, id)
+	}
+	if err != nil {
+		return nil, refusal(err)
+	}
+	tree, err := s.c.files.Blobs.Open(id)
+	if err != nil {
+		return nil, refusal(filestore.Evicted(err))
+	}
+	defer tree.Close() // the next start removes what is left
+
+	found, err := s.c.intake.Describe(ctx, intake.Request{Target: r.Target, Files: intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums},
+		Cache: s.c.conf.preparedDir(), Threads: s.c.conf.Threads})
+	if err != nil {
+		return nil, refusal(errors.New(tree.Local(err.Error())))
+	}
+	return found, nil
+}
