@@ -2,6 +2,7 @@ package shard
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -21,5 +22,28 @@ func TestPreshufflingNeverChanges(t *testing.T) {
 	got := []int64{m.FileIndex(0), m.FileIndex(1), m.FileIndex(m.Records - 1)}
 	if want := []int64{1147305, 765922, 551189}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestRecordsInOrderNeedOnlyABoundedWindow(t *testing.T) {
+	const records, size = 100_000, 3 * 224 * 224
+	m := &Manifest{Version: Version, Records: records, Window: records, Shards: Cut(records, size), Planes: []Plane{{Role: RoleX, Type: U8, Count: size}}}
+	for i := range m.Shards {
+		m.Shards[i].SHA256 = strings.Repeat("0", 64)
+	}
+
+	evaluation, err := Sequential(m, 1, 8)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ordered, _ := NewDealer(m, 0, 1, 8)
+	if err := ordered.SetEpochs(1, true, false); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, d := range []*Dealer{evaluation, ordered} {
+		if shards, _ := d.WindowShards(0, 1000, 0); len(shards) > 3 {
+			t.Errorf("a step holds %d of %d shards", len(shards), len(m.Shards))
+		}
 	}
 }
