@@ -116,7 +116,12 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if err != nil {
 		return nil, err
 	}
-	notes := append(j.Notes(), j.ClusterNotes(spec, available)...)
+	notes := append(j.Notes(), resolve.ClusterNotes(j, spec, available)...)
+	if r.Benchmark != nil {
+		if j, err = shorten(j, r.Benchmark); err != nil {
+			return nil, err
+		}
+	}
 	spec = j.Spec // resolved
 	_, epochs := j.Length()
 	var test, validation *shard.Manifest
@@ -128,6 +133,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	}
 	texts := manifests.Encode(j.Train.Manifest, test, validation)
 	settings := slices.DeleteFunc(slices.Clone(r.Overrides), func(s string) bool { return s == defaults.DropField })
+	if r.Benchmark != nil {
+		settings = slices.Insert(settings, 0, benchmarkSetting)
+	}
 	op := &cluster.Submit{
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: texts[0], TestManifest: texts[1], ValidationManifest: texts[2],
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, PreferWorkers: spec.Workers.Prefer, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,

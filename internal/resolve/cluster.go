@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	numberfmt "github.com/lockstep-ml/lockstep/internal/base/number"
@@ -46,7 +45,14 @@ func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	s.Adjust = spec.Scale.Adjust
 
 	value := formatScale(s)
-	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", c, remedy.Set("scale", remedy.Verbatim(value)))
+	found := c.String()
+	if len(c.Slow) > 0 {
+		found += "; " + c.SlowNote()
+		if s.Machines < c.Workers() && s.Machines == c.Useful() {
+			found += ", so the plan is for " + machines(s.Machines)
+		}
+	}
+	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", found, remedy.Set("scale", remedy.Verbatim(value)))
 }
 
 // formatScale returns the value of the field scale in one line.
@@ -63,23 +69,44 @@ func formatScale(s job.Scale) string {
 
 // scaleOf returns the field scale for as much of a cluster as a job allows.
 func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
-	s := job.Scale{Machines: min(c.Workers(), draft.MaxLanes), Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
+	s := job.Scale{Machines: min(max(c.Useful(), given.Workers.Min), c.Workers(), draft.MaxLanes), Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
 	if limit, ok := given.Value("workers.max").(int64); ok { // Workers.Max is also bounded by the lanes, which a plan changes
 		s.Machines = min(s.Machines, int(limit))
 	}
 	return s
 }
 
-// ClusterNotes compares a job and its plan with the workers that it may use. given is the job as the user wrote it.
-func (j *Fitted) ClusterNotes(given *job.Spec, plan Scaling, c survey.Cluster) []string {
+// Resolution is what [ClusterNotes] needs of a Result.
+type Resolution struct {
+	job  *Fitted
+	plan Scaling
+}
+
+// Resolution returns the part of the result that a Resolved embeds.
+func (r *Result) Resolution() Resolution { return Resolution{r.Fitted, r.Scaling} }
+
+// Resolved is a type that embeds a Resolution, as prepare.Job does.
+type Resolved interface {
+	clusterNotes(given *job.Spec, c survey.Cluster) []string
+}
+
+// ClusterNotes compares a job and its plan with the workers that it may use, which may be nil. given is the job as the user wrote it.
+func ClusterNotes(j Resolved, given *job.Spec, workers *survey.Cluster) []string {
+	if workers == nil {
+		return nil
+	}
+	return j.clusterNotes(given, *workers)
+}
+
+func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
+	j := r.job
 	s := scaleOf(given, c)
 	s.Adjust = openSettings(given)
 	notes := slices.Concat(j.differenceNotes(c, s), j.memoryWarnings(c))
 	if c.Source == survey.OneMachine { // its workers share the cores and the memory bus, which plans do not model
 		return notes
 	}
-	search := sync.OnceValue(newPlanner(j, s).search) // it builds many variants of the job
-	return slices.Concat(notes, j.timeNotes(plan, c, s, search), j.suggestScale(s, search))
+	return append(notes, j.timeNotes(r.plan, c, s)...)
 }
 
 // differenceNotes says that the field scale describes other machines than c, whose own scale is actual.
@@ -131,7 +158,7 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 }
 
 // timeNotes gives the machines and the time of a job with and without a plan, and with LoRA if that is much sooner.
-func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale, search func() choice) []string {
+func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string {
 	now := j.asItIs(s)
 	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.seconds))
 	base, soonest := j, now.seconds
@@ -142,13 +169,19 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale, search f
 	case j.Spec.Scale != nil || j.Spec.FeedSteps > 0 || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
 		return []string{note}
 	default:
-		all := search()
+		all := newPlanner(j, s).search()
 		with := remedy.Set("scale.machines", "all")
 		if all.adjusted != nil {
 			with += " and " + remedy.Set("scale.adjust", all.named)
 			all = *all.adjusted
 		}
 		note += "; with " + with + ", " + all.duration()
+		if now.seconds >= muchSooner*all.seconds {
+			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", now.seconds/all.seconds)
+			if all.qualityRisk() != "" {
+				note += " and may lose quality"
+			}
+		}
 		soonest = min(soonest, all.seconds)
 	}
 	return append([]string{note}, base.loraNotes(s, soonest)...)

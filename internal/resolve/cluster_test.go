@@ -50,7 +50,7 @@ func TestClusterNotes(t *testing.T) {
 	} {
 		spec := decode(t, tunedLayers, c.set)
 		workers := &survey.Cluster{Memory: slices.Repeat([]int64{c.memory}, 8), Cores: 1, BitsPerSecond: 1e9, Source: c.source}
-		notes := strings.Join(resolveScaled(t, root, spec).ClusterNotes(spec, workers), "\n")
+		notes := strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
 		if !strings.Contains(notes, c.want) || strings.Contains(notes, c.not) {
 			t.Errorf("%+v: got %s", c, notes)
 		}
@@ -64,18 +64,28 @@ func TestClusterNotesRecommendLoRA(t *testing.T) {
 	for mode, want := range map[string]bool{"full": true, "lora": false} {
 		// The tiny encoder needs a tiny rank for its adapters to be smaller than itself.
 		spec := decode(t, sizedJobs()["texts"]+"epochs: 2000\n", "model.mode="+mode, "model.rank=1", "workers.min=4", eight)
-		notes := strings.Join(resolveScaled(t, root, spec).ClusterNotes(spec, workers), "\n")
+		notes := strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
 		if strings.Contains(notes, "model.mode=lora") != want {
 			t.Errorf("mode %s: %s", mode, notes)
 		}
 	}
 }
 
-func TestClusterNotesSuggestTheProbedLatency(t *testing.T) {
+func TestClusterNotesRecommendAPlanOnce(t *testing.T) {
 	spec := decode(t, tunedLayers)
 	workers := &survey.Cluster{Memory: make([]int64, 100), Cores: 1, BitsPerSecond: 10e9, Latency: time.Millisecond, Source: survey.Probed}
-	notes := strings.Join(resolveScaled(t, scaleRoot(t), spec).ClusterNotes(spec, workers), "\n")
-	if !strings.Contains(notes, "cores: 1, latency: 1ms") {
-		t.Errorf("got %s", notes)
+	notes := resolve.ClusterNotes(resolveScaled(t, scaleRoot(t), spec), spec, workers)
+	if len(notes) != 1 || !strings.Contains(notes[0], "a latency of 1ms") || !strings.Contains(notes[0], "times sooner, but that changes the result") {
+		t.Errorf("got %q", notes)
+	}
+}
+
+func TestExpandMachinesLeavesOutASlowOne(t *testing.T) {
+	c := survey.Cluster{Memory: make([]int64, 4), Cores: 4, BitsPerSecond: 1e9, Slow: []survey.SlowWorker{{ID: "w3", Speed: 0.2}}}
+	for set, want := range map[string]string{"seed=1": "machines: 3", "workers.min=4": "machines: 4"} {
+		got, note := resolve.ExpandMachines(decode(t, tunedLayers, "scale.machines=all", "lanes=4", set), c)
+		if !strings.Contains(got, want) || !strings.Contains(note, "w3 (20%)") {
+			t.Errorf("%s: got %s: %s", set, got, note)
+		}
 	}
 }

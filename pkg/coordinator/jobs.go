@@ -124,8 +124,12 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if l := s.c.leading.Load(); l != nil {
 		advice = append(advice, l.idleWarning(op)...)
 	}
+	estimate, err := s.estimateBenchmark(ctx, r, op)
+	if err != nil {
+		return nil, err
+	}
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
+		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice), Benchmark: estimate}, nil
 	}
 
 	op.RequestID, op.Supervised, op.Settings = r.RequestId, r.Supervised, pathscope.RedactAll(op.Settings)
@@ -168,7 +172,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if op.Resumes != nil && op.Resumes.Job == id {
 		return s.attached(ctx, id, notes), nil
 	}
-	return &pb.SubmitResponse{JobId: id, Reference: s.c.fsm.reference(id), Notes: notes}, nil
+	return &pb.SubmitResponse{JobId: id, Reference: s.c.fsm.reference(id), Notes: notes, Benchmark: estimate}, nil
 }
 
 // checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.

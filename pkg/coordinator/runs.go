@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
@@ -75,7 +76,7 @@ func (r *records) beginAll(ctx context.Context) (begun int) {
 	complete := make(map[*cluster.Job]bool, len(jobs))
 	for _, j := range jobs {
 		switch {
-		case r.recording(j.ID):
+		case r.recording(j.ID), intake.IsBenchmark(j):
 		case r.complete[j] || j.Phase.Ended() && r.store.Has(j.ID):
 			complete[j] = true
 		default:

@@ -104,7 +104,7 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 		return nil, filestore.Evicted(err)
 	}
 	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root,
-		OmitClusterNotes: r.OmitClusterNotes, Feeds: r.Feeds || r.ValidateOnly},
+		OmitClusterNotes: r.OmitClusterNotes, Benchmark: r.Benchmark, Feeds: r.Feeds || r.ValidateOnly},
 		intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums}, labels.Union(required, c.fsm.clone().DataLabels(dataset)))
 	if err == nil {
 		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)

@@ -32,10 +32,14 @@ func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyR
 	if err != nil {
 		return nil, err
 	}
-	return &pb.SurveyResponse{
+	answer := &pb.SurveyResponse{
 		MemoryBytes: c.Memory, Cores: int32(c.Cores),
 		BitsPerSecond: c.BitsPerSecond, Source: pb.SurveyResponse_Source(c.Source), LatencyNanos: int64(c.Latency),
-	}, nil
+	}
+	for _, w := range c.Slow {
+		answer.Slow = append(answer.Slow, &pb.SurveyResponse_SlowWorker{Id: w.ID, Speed: w.Speed})
+	}
+	return answer, nil
 }
 
 // survey describes the workers, once they have had time to find a new leader. Its error is a gRPC status.
@@ -94,11 +98,24 @@ func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 		rate, source = probe.bitsPerSecond, survey.PartlyProbed
 	}
 
-	c := survey.Cluster{Cores: u.Threads, BitsPerSecond: int64(rate), Source: source, Latency: probe.latency}.Rounded()
+	c := survey.Cluster{Cores: u.Threads, BitsPerSecond: int64(rate), Source: source, Latency: probe.latency}
+	speeds := map[string]float64{}
 	for _, w := range u.Workers {
 		c.Memory = append(c.Memory, w.Memory)
+		speeds[w.ID] = w.Speed * float64(max(w.Threads, 1))
 	}
-	return &c
+
+	if c.Slow = survey.FindSlow(speeds); c.Slow != nil {
+		var threads []int
+		for _, w := range u.Workers {
+			if speeds[w.ID] > speeds[c.Slow[0].ID] {
+				threads = append(threads, max(w.Threads, 1))
+			}
+		}
+		slices.Sort(threads)
+		c.Cores = threads[(len(threads)-1)/2]
+	}
+	return new(c.Rounded())
 }
 
 // expandMachines returns a request in which a last override replaces "machines: all", with a note for the user.

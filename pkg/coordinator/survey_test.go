@@ -104,3 +104,13 @@ func TestSurveysDoNotQueueBehindAFailingProbe(t *testing.T) {
 		}
 	})
 }
+
+func TestSurveyNamesSlowWorkers(t *testing.T) {
+	u := cluster.Usable{Threads: 8, Workers: []cluster.Worker{
+		{ID: "a", Speed: 100, Threads: 16}, {ID: "b", Speed: 80, Threads: 16}, {ID: "small", Speed: 80, Threads: 8}, {ID: "old", Speed: 16, Threads: 8},
+	}}
+	c := describeWorkers(u, linkProbe{})
+	if want := "2 workers far below the median speed: old (10%), small (50%)"; c.SlowNote() != want || c.Useful() != 2 || c.Cores != 16 {
+		t.Errorf("got %+v", *c)
+	}
+}

@@ -78,7 +78,12 @@ type Job struct {
 	folders  *folderCheck    // nil from Fit
 	planned  resolve.Scaling // zero unless Resolve has planned the job for a cluster
 	isolated [3]shard.Split  // see Isolated; an array, so that a Job stays comparable
+
+	resolution // zero from Fit
 }
+
+// resolution makes a Job a resolve.Resolved, without an exported field or method.
+type resolution = resolve.Resolution
 
 // Split is one part of a job's data.
 type Split struct {

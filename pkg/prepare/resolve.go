@@ -3,7 +3,6 @@ package prepare
 import (
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -66,7 +65,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	j := r.Estimates.(*Job) // from fitVariant
 	j.Root = root
 	j.Data, j.Table = r.Summary, r.Table
-	j.planned = r.Scaling
+	j.planned, j.resolution = r.Scaling, r.Resolution()
 
 	j.isolate(r.Start)
 	j.Data.Warnings = append(j.Data.Warnings, j.leaks(r.Start)...)
@@ -108,13 +107,4 @@ func (j *Job) ScaleNote() string { return j.planned.Note() }
 // nil. given is the job as the user wrote it; cluster may be nil.
 func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	return j.fitted().SuggestScale(given, cluster)
-}
-
-// ClusterNotes compares the job with the workers that it may use: how long it takes with and without a plan, and
-// where they differ from its field scale. given is the job as the user wrote it; workers may be nil.
-func (j *Job) ClusterNotes(given *job.Spec, workers *survey.Cluster) []string {
-	if workers == nil {
-		return nil
-	}
-	return j.fitted().ClusterNotes(given, j.planned, *workers)
 }

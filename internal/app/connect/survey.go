@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,16 +18,28 @@ import (
 // surveyTimeout is enough for a new leader to find its workers, and for a probe.
 const surveyTimeout = 2 * time.Minute
 
-var errNoSurvey = errors.New("a coordinator runs release 0.8 or older, which cannot describe its workers: upgrade all coordinators, or name a number of machines")
+var errNoSurvey = errors.New("a coordinator runs release 0.8 or older, which cannot describe its workers: upgrade all coordinators")
 
 // Survey asks the running cluster for the workers that a job may use. Only "machines: all" has their links probed.
-func (s *Session) Survey(ctx context.Context, spec *job.Spec) (workers *survey.Cluster, err error) {
+func (s *Session) Survey(ctx context.Context, spec *job.Spec) (*survey.Cluster, error) {
+	return s.survey(ctx, spec, spec.AllMachines())
+}
+
+// Probe is Survey with a probe of the links, for any job.
+func (s *Session) Probe(ctx context.Context, spec *job.Spec) (*survey.Cluster, error) {
+	return s.survey(ctx, spec, true)
+}
+
+func (s *Session) survey(ctx context.Context, spec *job.Spec, probe bool) (workers *survey.Cluster, err error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout+s.Patience)
 	defer cancel()
 
 	err = s.With(ctx, cmp.Or(s.Patience, AnswerPatience), func(ctx context.Context, c *client.Client) error {
-		r, err := c.Survey(ctx, &pb.SurveyRequest{Labels: spec.Workers.Labels, Dataset: spec.Data.Name, Probe: spec.AllMachines()})
+		r, err := c.Survey(ctx, &pb.SurveyRequest{Labels: spec.Workers.Labels, Dataset: spec.Data.Name, Probe: probe})
 		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.Unimplemented {
+			if spec.AllMachines() {
+				return fmt.Errorf("%w, or name a number of machines", errNoSurvey)
+			}
 			return errNoSurvey
 		}
 		if err != nil {
@@ -35,6 +48,9 @@ func (s *Session) Survey(ctx context.Context, spec *job.Spec) (workers *survey.C
 		workers = &survey.Cluster{
 			Memory: r.MemoryBytes, Cores: int(r.Cores),
 			BitsPerSecond: r.BitsPerSecond, Source: survey.Source(r.Source), Latency: time.Duration(r.LatencyNanos),
+		}
+		for _, w := range r.Slow {
+			workers.Slow = append(workers.Slow, survey.SlowWorker{ID: w.Id, Speed: w.Speed})
 		}
 		return nil
 	})

@@ -49,17 +49,27 @@ func withSpare(asked, procs, cpus int) (threads, spare int) {
 	return asked, spareProcs
 }
 
-// coresBelow returns the lowest CPU quota in the files of Linux below root, in cores and rounded up, or 0
-// if there is none.
-func coresBelow(root string) (cores int64) {
+// QuotaFraction returns the fraction of the time in which CPU quotas let a number of threads run, at most 1.
+func QuotaFraction(threads int) float64 {
+	if quota := quotaBelow("/"); quota > 0 {
+		return min(float64(quota)/float64(1000*threads), 1)
+	}
+	return 1
+}
+
+// coresBelow is quotaBelow in cores, rounded up.
+func coresBelow(root string) int64 { return (quotaBelow(root) + 999) / 1000 }
+
+// quotaBelow returns the lowest CPU quota in the files of Linux below root, or 0 if there is none.
+func quotaBelow(root string) (millicores int64) {
 	for _, dir := range cgroups(root, "cpu") {
 		quota, period, found := strings.Cut(read(dir, "cpu.max"), " ")
 		if !found { // version 1
 			quota, period = read(dir, "cpu.cfs_quota_us"), read(dir, "cpu.cfs_period_us")
 		}
 		if q, p := number(quota), number(period); q > 0 && p > 0 {
-			cores = least(cores, (q+p-1)/p)
+			millicores = least(millicores, (1000*q+p-1)/p)
 		}
 	}
-	return cores
+	return millicores
 }

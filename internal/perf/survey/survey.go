@@ -31,7 +31,9 @@ const (
 type Cluster struct {
 	// Memory has the bytes of each worker, or 0 if they are unknown. It is not empty.
 	Memory []int64
-	// Cores is the median of their threads.
+	// Slow lists those that compute much slower than the others, the fastest first.
+	Slow []SlowWorker
+	// Cores is the median of the threads of the Useful ones.
 	Cores int
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64

@@ -173,8 +173,10 @@ type SubmitRequest struct {
 	Feeds bool `protobuf:"varint,33,opt,name=feeds,proto3" json:"feeds,omitempty"`
 	// If true, the notes do not compare the job with the cluster's workers. It is for temporary clusters.
 	OmitClusterNotes bool `protobuf:"varint,41,opt,name=omit_cluster_notes,json=omitClusterNotes,proto3" json:"omit_cluster_notes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If set, only the first steps of the job run. Coordinators of release 0.8 ignore it, and omit SubmitResponse.benchmark.
+	Benchmark     *Benchmark `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -312,6 +314,124 @@ func (x *SubmitRequest) GetOmitClusterNotes() bool {
 	return false
 }
 
+func (x *SubmitRequest) GetBenchmark() *Benchmark {
+	if x != nil {
+		return x.Benchmark
+	}
+	return nil
+}
+
+// Benchmark shortens a job after it has been resolved. It then has no evaluation, no verification, no checkpoint
+// before its end, and no run in the web UI.
+type Benchmark struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The job ends after this many steps. With local_steps it takes whole rounds, and at least four.
+	Steps int32 `protobuf:"varint,1,opt,name=steps,proto3" json:"steps,omitempty"`
+	// The exact number of its workers; 0 keeps the job's own bounds.
+	Workers       int32 `protobuf:"varint,2,opt,name=workers,proto3" json:"workers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Benchmark) Reset() {
+	*x = Benchmark{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Benchmark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Benchmark) ProtoMessage() {}
+
+func (x *Benchmark) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Benchmark.ProtoReflect.Descriptor instead.
+func (*Benchmark) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Benchmark) GetSteps() int32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *Benchmark) GetWorkers() int32 {
+	if x != nil {
+		return x.Workers
+	}
+	return 0
+}
+
+// BenchmarkEstimate is what the scheduler expects of a Benchmark.
+type BenchmarkEstimate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The seconds of a step on 1, 2, 3 … workers, up to all that the job may use; 0 if so many cannot hold it.
+	StepSeconds []float64 `protobuf:"fixed64,1,rep,packed,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`
+	// The number of steps per all-reduce.
+	RoundSteps    int32 `protobuf:"varint,2,opt,name=round_steps,json=roundSteps,proto3" json:"round_steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BenchmarkEstimate) Reset() {
+	*x = BenchmarkEstimate{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BenchmarkEstimate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BenchmarkEstimate) ProtoMessage() {}
+
+func (x *BenchmarkEstimate) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BenchmarkEstimate.ProtoReflect.Descriptor instead.
+func (*BenchmarkEstimate) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BenchmarkEstimate) GetStepSeconds() []float64 {
+	if x != nil {
+		return x.StepSeconds
+	}
+	return nil
+}
+
+func (x *BenchmarkEstimate) GetRoundSteps() int32 {
+	if x != nil {
+		return x.RoundSteps
+	}
+	return 0
+}
+
 type SubmitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if validate_only was set.
@@ -322,14 +442,16 @@ type SubmitResponse struct {
 	// See Job.reference.
 	Reference string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
 	// True if the job was queued by an earlier request: see SubmitRequest.attach_key.
-	Attached      bool `protobuf:"varint,4,opt,name=attached,proto3" json:"attached,omitempty"`
+	Attached bool `protobuf:"varint,4,opt,name=attached,proto3" json:"attached,omitempty"`
+	// Set if the request has a benchmark.
+	Benchmark     *BenchmarkEstimate `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -341,7 +463,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -354,7 +476,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -385,6 +507,13 @@ func (x *SubmitResponse) GetAttached() bool {
 	return false
 }
 
+func (x *SubmitResponse) GetBenchmark() *BenchmarkEstimate {
+	if x != nil {
+		return x.Benchmark
+	}
+	return nil
+}
+
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the answer may lack the newest jobs, so that it does not become too large. The
@@ -402,7 +531,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +543,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +556,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListRequest) GetPaged() bool {
@@ -471,7 +600,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +612,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +625,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -529,7 +658,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -541,7 +670,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -554,7 +683,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetRequest) GetJobId() string {
@@ -573,7 +702,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -585,7 +714,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -598,7 +727,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -617,7 +746,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +758,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +771,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CancelRequest) GetJobId() string {
@@ -661,7 +790,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +802,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +815,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -705,7 +834,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +846,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +859,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResumeRequest) GetJobId() string {
@@ -749,7 +878,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +890,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +903,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeResponse) GetJob() *Job {
@@ -793,7 +922,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -805,7 +934,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -818,7 +947,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteRequest) GetJobId() string {
@@ -836,7 +965,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +977,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +990,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 type WatchRequest struct {
@@ -881,7 +1010,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +1022,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +1035,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchRequest) GetJobId() string {
@@ -956,7 +1085,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1097,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1110,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -1009,7 +1138,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1150,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1163,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LogsRequest) GetJobId() string {
@@ -1060,7 +1189,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1201,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1214,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LogsResponse) GetEvents() []*Event {
@@ -1103,7 +1232,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1244,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1257,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 type NodesResponse struct {
@@ -1147,7 +1276,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1159,7 +1288,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1172,7 +1301,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodesResponse) GetCoordinators() []*Coordinator {
@@ -1223,7 +1352,7 @@ type DownloadRequest struct {
 
 func (x *DownloadRequest) Reset() {
 	*x = DownloadRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1364,7 @@ func (x *DownloadRequest) String() string {
 func (*DownloadRequest) ProtoMessage() {}
 
 func (x *DownloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1377,7 @@ func (x *DownloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadRequest.ProtoReflect.Descriptor instead.
 func (*DownloadRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{20}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DownloadRequest) GetJobId() string {
@@ -1286,7 +1415,7 @@ type DownloadResponse struct {
 
 func (x *DownloadResponse) Reset() {
 	*x = DownloadResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1427,7 @@ func (x *DownloadResponse) String() string {
 func (*DownloadResponse) ProtoMessage() {}
 
 func (x *DownloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1440,7 @@ func (x *DownloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadResponse.ProtoReflect.Descriptor instead.
 func (*DownloadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{21}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DownloadResponse) GetData() []byte {
@@ -1344,7 +1473,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1485,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1498,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{22}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DescribeRequest) GetJobId() string {
@@ -1393,7 +1522,7 @@ type DescribeResponse struct {
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1534,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1547,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{23}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DescribeResponse) GetAbout() []byte {
@@ -1518,7 +1647,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1659,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1672,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{24}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Job) GetId() string {
@@ -1837,7 +1966,7 @@ type Coordinator struct {
 
 func (x *Coordinator) Reset() {
 	*x = Coordinator{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1978,7 @@ func (x *Coordinator) String() string {
 func (*Coordinator) ProtoMessage() {}
 
 func (x *Coordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +1991,7 @@ func (x *Coordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coordinator.ProtoReflect.Descriptor instead.
 func (*Coordinator) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{25}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Coordinator) GetId() string {
@@ -1975,7 +2104,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2116,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2129,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{26}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Worker) GetId() string {
@@ -2147,7 +2276,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xfd\x04\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xb3\x05\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2167,15 +2296,24 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12%\n" +
 	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12\x14\n" +
 	"\x05feeds\x18! \x01(\bR\x05feeds\x12,\n" +
-	"\x12omit_cluster_notes\x18) \x01(\bR\x10omitClusterNotes\x1a>\n" +
+	"\x12omit_cluster_notes\x18) \x01(\bR\x10omitClusterNotes\x124\n" +
+	"\tbenchmark\x182 \x01(\v2\x16.lockstep.v1.BenchmarkR\tbenchmark\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\";\n" +
+	"\tBenchmark\x12\x14\n" +
+	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x18\n" +
+	"\aworkers\x18\x02 \x01(\x05R\aworkers\"W\n" +
+	"\x11BenchmarkEstimate\x12!\n" +
+	"\fstep_seconds\x18\x01 \x03(\x01R\vstepSeconds\x12\x1f\n" +
+	"\vround_steps\x18\x02 \x01(\x05R\n" +
+	"roundSteps\"\xb5\x01\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12\x1c\n" +
 	"\treference\x18\x03 \x01(\tR\treference\x12\x1a\n" +
-	"\battached\x18\x04 \x01(\bR\battached\"t\n" +
+	"\battached\x18\x04 \x01(\bR\battached\x12<\n" +
+	"\tbenchmark\x182 \x01(\v2\x1e.lockstep.v1.BenchmarkEstimateR\tbenchmark\"t\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +
@@ -2357,112 +2495,116 @@ func file_lockstep_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_jobs_proto_rawDescData
 }
 
-var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*SubmissionProgressRequest)(nil),  // 0: lockstep.v1.SubmissionProgressRequest
 	(*SubmissionProgressResponse)(nil), // 1: lockstep.v1.SubmissionProgressResponse
 	(*SubmitRequest)(nil),              // 2: lockstep.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 3: lockstep.v1.SubmitResponse
-	(*ListRequest)(nil),                // 4: lockstep.v1.ListRequest
-	(*ListResponse)(nil),               // 5: lockstep.v1.ListResponse
-	(*GetRequest)(nil),                 // 6: lockstep.v1.GetRequest
-	(*GetResponse)(nil),                // 7: lockstep.v1.GetResponse
-	(*CancelRequest)(nil),              // 8: lockstep.v1.CancelRequest
-	(*CancelResponse)(nil),             // 9: lockstep.v1.CancelResponse
-	(*ResumeRequest)(nil),              // 10: lockstep.v1.ResumeRequest
-	(*ResumeResponse)(nil),             // 11: lockstep.v1.ResumeResponse
-	(*DeleteRequest)(nil),              // 12: lockstep.v1.DeleteRequest
-	(*DeleteResponse)(nil),             // 13: lockstep.v1.DeleteResponse
-	(*WatchRequest)(nil),               // 14: lockstep.v1.WatchRequest
-	(*WatchResponse)(nil),              // 15: lockstep.v1.WatchResponse
-	(*LogsRequest)(nil),                // 16: lockstep.v1.LogsRequest
-	(*LogsResponse)(nil),               // 17: lockstep.v1.LogsResponse
-	(*NodesRequest)(nil),               // 18: lockstep.v1.NodesRequest
-	(*NodesResponse)(nil),              // 19: lockstep.v1.NodesResponse
-	(*DownloadRequest)(nil),            // 20: lockstep.v1.DownloadRequest
-	(*DownloadResponse)(nil),           // 21: lockstep.v1.DownloadResponse
-	(*DescribeRequest)(nil),            // 22: lockstep.v1.DescribeRequest
-	(*DescribeResponse)(nil),           // 23: lockstep.v1.DescribeResponse
-	(*Job)(nil),                        // 24: lockstep.v1.Job
-	(*Coordinator)(nil),                // 25: lockstep.v1.Coordinator
-	(*Worker)(nil),                     // 26: lockstep.v1.Worker
-	nil,                                // 27: lockstep.v1.SubmitRequest.FileDigestsEntry
-	nil,                                // 28: lockstep.v1.Job.NaiveEntry
-	nil,                                // 29: lockstep.v1.Job.BaselineEntry
-	(*Upload)(nil),                     // 30: lockstep.v1.Upload
-	(*StepPoint)(nil),                  // 31: lockstep.v1.StepPoint
-	(*Event)(nil),                      // 32: lockstep.v1.Event
-	(JobState)(0),                      // 33: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil),      // 34: google.protobuf.Timestamp
-	(*Cursor)(nil),                     // 35: lockstep.v1.Cursor
-	(*Member)(nil),                     // 36: lockstep.v1.Member
-	(*EpochResult)(nil),                // 37: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),                 // 38: lockstep.v1.Checkpoint
-	(*Disk)(nil),                       // 39: lockstep.v1.Disk
-	(*Backlog)(nil),                    // 40: lockstep.v1.Backlog
-	(*Load)(nil),                       // 41: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 42: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 43: lockstep.v1.TraceResponse
+	(*Benchmark)(nil),                  // 3: lockstep.v1.Benchmark
+	(*BenchmarkEstimate)(nil),          // 4: lockstep.v1.BenchmarkEstimate
+	(*SubmitResponse)(nil),             // 5: lockstep.v1.SubmitResponse
+	(*ListRequest)(nil),                // 6: lockstep.v1.ListRequest
+	(*ListResponse)(nil),               // 7: lockstep.v1.ListResponse
+	(*GetRequest)(nil),                 // 8: lockstep.v1.GetRequest
+	(*GetResponse)(nil),                // 9: lockstep.v1.GetResponse
+	(*CancelRequest)(nil),              // 10: lockstep.v1.CancelRequest
+	(*CancelResponse)(nil),             // 11: lockstep.v1.CancelResponse
+	(*ResumeRequest)(nil),              // 12: lockstep.v1.ResumeRequest
+	(*ResumeResponse)(nil),             // 13: lockstep.v1.ResumeResponse
+	(*DeleteRequest)(nil),              // 14: lockstep.v1.DeleteRequest
+	(*DeleteResponse)(nil),             // 15: lockstep.v1.DeleteResponse
+	(*WatchRequest)(nil),               // 16: lockstep.v1.WatchRequest
+	(*WatchResponse)(nil),              // 17: lockstep.v1.WatchResponse
+	(*LogsRequest)(nil),                // 18: lockstep.v1.LogsRequest
+	(*LogsResponse)(nil),               // 19: lockstep.v1.LogsResponse
+	(*NodesRequest)(nil),               // 20: lockstep.v1.NodesRequest
+	(*NodesResponse)(nil),              // 21: lockstep.v1.NodesResponse
+	(*DownloadRequest)(nil),            // 22: lockstep.v1.DownloadRequest
+	(*DownloadResponse)(nil),           // 23: lockstep.v1.DownloadResponse
+	(*DescribeRequest)(nil),            // 24: lockstep.v1.DescribeRequest
+	(*DescribeResponse)(nil),           // 25: lockstep.v1.DescribeResponse
+	(*Job)(nil),                        // 26: lockstep.v1.Job
+	(*Coordinator)(nil),                // 27: lockstep.v1.Coordinator
+	(*Worker)(nil),                     // 28: lockstep.v1.Worker
+	nil,                                // 29: lockstep.v1.SubmitRequest.FileDigestsEntry
+	nil,                                // 30: lockstep.v1.Job.NaiveEntry
+	nil,                                // 31: lockstep.v1.Job.BaselineEntry
+	(*Upload)(nil),                     // 32: lockstep.v1.Upload
+	(*StepPoint)(nil),                  // 33: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 34: lockstep.v1.Event
+	(JobState)(0),                      // 35: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil),      // 36: google.protobuf.Timestamp
+	(*Cursor)(nil),                     // 37: lockstep.v1.Cursor
+	(*Member)(nil),                     // 38: lockstep.v1.Member
+	(*EpochResult)(nil),                // 39: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 40: lockstep.v1.Checkpoint
+	(*Disk)(nil),                       // 41: lockstep.v1.Disk
+	(*Backlog)(nil),                    // 42: lockstep.v1.Backlog
+	(*Load)(nil),                       // 43: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 44: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 45: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
-	27, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
-	30, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
-	24, // 2: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	24, // 3: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
-	24, // 4: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	24, // 5: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	24, // 6: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	31, // 7: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	32, // 8: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	25, // 9: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	26, // 10: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	33, // 11: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	34, // 12: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	34, // 13: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	34, // 14: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	35, // 15: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	36, // 16: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	37, // 17: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	38, // 18: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	28, // 19: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	29, // 20: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
-	34, // 21: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	39, // 22: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
-	40, // 23: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
-	34, // 24: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	41, // 25: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	34, // 26: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	2,  // 27: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	4,  // 28: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	6,  // 29: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	8,  // 30: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	10, // 31: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	14, // 32: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	16, // 33: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	18, // 34: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	20, // 35: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	22, // 36: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	42, // 37: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	12, // 38: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	0,  // 39: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	3,  // 40: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	5,  // 41: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	7,  // 42: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	9,  // 43: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	11, // 44: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	15, // 45: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	17, // 46: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	19, // 47: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	21, // 48: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	23, // 49: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	43, // 50: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	13, // 51: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	1,  // 52: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	40, // [40:53] is the sub-list for method output_type
-	27, // [27:40] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	29, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
+	32, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
+	3,  // 2: lockstep.v1.SubmitRequest.benchmark:type_name -> lockstep.v1.Benchmark
+	4,  // 3: lockstep.v1.SubmitResponse.benchmark:type_name -> lockstep.v1.BenchmarkEstimate
+	26, // 4: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	26, // 5: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	26, // 6: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	26, // 7: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	26, // 8: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	33, // 9: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	34, // 10: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	27, // 11: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	28, // 12: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	35, // 13: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	36, // 14: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	36, // 15: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	36, // 16: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	37, // 17: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	38, // 18: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	39, // 19: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	40, // 20: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	30, // 21: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	31, // 22: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
+	36, // 23: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	41, // 24: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
+	42, // 25: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
+	36, // 26: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	43, // 27: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	36, // 28: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	2,  // 29: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	6,  // 30: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	8,  // 31: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	10, // 32: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	12, // 33: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	16, // 34: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	18, // 35: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	20, // 36: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	22, // 37: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	24, // 38: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	44, // 39: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	14, // 40: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	0,  // 41: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	5,  // 42: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	7,  // 43: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	9,  // 44: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	11, // 45: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	13, // 46: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	17, // 47: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	19, // 48: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	21, // 49: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	23, // 50: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	25, // 51: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	45, // 52: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	15, // 53: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	1,  // 54: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	42, // [42:55] is the sub-list for method output_type
+	29, // [29:42] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }
@@ -2478,7 +2620,7 @@ func file_lockstep_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_jobs_proto_rawDesc), len(file_lockstep_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

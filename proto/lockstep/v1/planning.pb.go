@@ -146,13 +146,15 @@ type SurveyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The memory of each worker; 0 if unknown.
 	MemoryBytes []int64 `protobuf:"varint,1,rep,packed,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// The median of their threads.
+	// The median of the threads of those that are not slow.
 	Cores int32 `protobuf:"varint,2,opt,name=cores,proto3" json:"cores,omitempty"`
 	// The rate of the slowest link, and where it comes from.
 	BitsPerSecond int64                 `protobuf:"varint,3,opt,name=bits_per_second,json=bitsPerSecond,proto3" json:"bits_per_second,omitempty"`
 	Source        SurveyResponse_Source `protobuf:"varint,4,opt,name=source,proto3,enum=lockstep.v1.SurveyResponse_Source" json:"source,omitempty"`
 	// The longest one-way delay; 0 if unknown.
-	LatencyNanos  int64 `protobuf:"varint,5,opt,name=latency_nanos,json=latencyNanos,proto3" json:"latency_nanos,omitempty"`
+	LatencyNanos int64 `protobuf:"varint,5,opt,name=latency_nanos,json=latencyNanos,proto3" json:"latency_nanos,omitempty"`
+	// The workers that compute much slower than the others, the fastest first.
+	Slow          []*SurveyResponse_SlowWorker `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -220,6 +222,13 @@ func (x *SurveyResponse) GetLatencyNanos() int64 {
 		return x.LatencyNanos
 	}
 	return 0
+}
+
+func (x *SurveyResponse) GetSlow() []*SurveyResponse_SlowWorker {
+	if x != nil {
+		return x.Slow
+	}
+	return nil
 }
 
 type MeasureLinkRequest struct {
@@ -328,6 +337,59 @@ func (x *MeasureLinkResponse) GetLatencyNanos() int64 {
 	return 0
 }
 
+type SurveyResponse_SlowWorker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// A fraction of the median worker's speed.
+	Speed         float64 `protobuf:"fixed64,2,opt,name=speed,proto3" json:"speed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyResponse_SlowWorker) Reset() {
+	*x = SurveyResponse_SlowWorker{}
+	mi := &file_lockstep_v1_planning_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyResponse_SlowWorker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyResponse_SlowWorker) ProtoMessage() {}
+
+func (x *SurveyResponse_SlowWorker) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_planning_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyResponse_SlowWorker.ProtoReflect.Descriptor instead.
+func (*SurveyResponse_SlowWorker) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_planning_proto_rawDescGZIP(), []int{1, 0}
+}
+
+func (x *SurveyResponse_SlowWorker) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *SurveyResponse_SlowWorker) GetSpeed() float64 {
+	if x != nil {
+		return x.Speed
+	}
+	return 0
+}
+
 var File_lockstep_v1_planning_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_planning_proto_rawDesc = "" +
@@ -336,13 +398,18 @@ const file_lockstep_v1_planning_proto_rawDesc = "" +
 	"\rSurveyRequest\x12\x16\n" +
 	"\x06labels\x18\x01 \x01(\tR\x06labels\x12\x18\n" +
 	"\adataset\x18\x02 \x01(\tR\adataset\x12\x14\n" +
-	"\x05probe\x18\x03 \x01(\bR\x05probe\"\xc6\x02\n" +
+	"\x05probe\x18\x03 \x01(\bR\x05probe\"\xb6\x03\n" +
 	"\x0eSurveyResponse\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x03(\x03R\vmemoryBytes\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\x05R\x05cores\x12&\n" +
 	"\x0fbits_per_second\x18\x03 \x01(\x03R\rbitsPerSecond\x12:\n" +
 	"\x06source\x18\x04 \x01(\x0e2\".lockstep.v1.SurveyResponse.SourceR\x06source\x12#\n" +
-	"\rlatency_nanos\x18\x05 \x01(\x03R\flatencyNanos\"r\n" +
+	"\rlatency_nanos\x18\x05 \x01(\x03R\flatencyNanos\x12:\n" +
+	"\x04slow\x18\x06 \x03(\v2&.lockstep.v1.SurveyResponse.SlowWorkerR\x04slow\x1a2\n" +
+	"\n" +
+	"SlowWorker\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05speed\x18\x02 \x01(\x01R\x05speed\"r\n" +
 	"\x06Source\x12\x12\n" +
 	"\x0eSOURCE_ASSUMED\x10\x00\x12\x16\n" +
 	"\x12SOURCE_ONE_MACHINE\x10\x01\x12\x0f\n" +
@@ -373,27 +440,29 @@ func file_lockstep_v1_planning_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_planning_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_lockstep_v1_planning_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_lockstep_v1_planning_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_lockstep_v1_planning_proto_goTypes = []any{
-	(SurveyResponse_Source)(0),  // 0: lockstep.v1.SurveyResponse.Source
-	(*SurveyRequest)(nil),       // 1: lockstep.v1.SurveyRequest
-	(*SurveyResponse)(nil),      // 2: lockstep.v1.SurveyResponse
-	(*MeasureLinkRequest)(nil),  // 3: lockstep.v1.MeasureLinkRequest
-	(*MeasureLinkResponse)(nil), // 4: lockstep.v1.MeasureLinkResponse
-	(*Member)(nil),              // 5: lockstep.v1.Member
+	(SurveyResponse_Source)(0),        // 0: lockstep.v1.SurveyResponse.Source
+	(*SurveyRequest)(nil),             // 1: lockstep.v1.SurveyRequest
+	(*SurveyResponse)(nil),            // 2: lockstep.v1.SurveyResponse
+	(*MeasureLinkRequest)(nil),        // 3: lockstep.v1.MeasureLinkRequest
+	(*MeasureLinkResponse)(nil),       // 4: lockstep.v1.MeasureLinkResponse
+	(*SurveyResponse_SlowWorker)(nil), // 5: lockstep.v1.SurveyResponse.SlowWorker
+	(*Member)(nil),                    // 6: lockstep.v1.Member
 }
 var file_lockstep_v1_planning_proto_depIdxs = []int32{
 	0, // 0: lockstep.v1.SurveyResponse.source:type_name -> lockstep.v1.SurveyResponse.Source
-	5, // 1: lockstep.v1.MeasureLinkRequest.to:type_name -> lockstep.v1.Member
-	1, // 2: lockstep.v1.Planning.Survey:input_type -> lockstep.v1.SurveyRequest
-	3, // 3: lockstep.v1.LinkMeter.Measure:input_type -> lockstep.v1.MeasureLinkRequest
-	2, // 4: lockstep.v1.Planning.Survey:output_type -> lockstep.v1.SurveyResponse
-	4, // 5: lockstep.v1.LinkMeter.Measure:output_type -> lockstep.v1.MeasureLinkResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	5, // 1: lockstep.v1.SurveyResponse.slow:type_name -> lockstep.v1.SurveyResponse.SlowWorker
+	6, // 2: lockstep.v1.MeasureLinkRequest.to:type_name -> lockstep.v1.Member
+	1, // 3: lockstep.v1.Planning.Survey:input_type -> lockstep.v1.SurveyRequest
+	3, // 4: lockstep.v1.LinkMeter.Measure:input_type -> lockstep.v1.MeasureLinkRequest
+	2, // 5: lockstep.v1.Planning.Survey:output_type -> lockstep.v1.SurveyResponse
+	4, // 6: lockstep.v1.LinkMeter.Measure:output_type -> lockstep.v1.MeasureLinkResponse
+	5, // [5:7] is the sub-list for method output_type
+	3, // [3:5] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_planning_proto_init() }
@@ -408,7 +477,7 @@ func file_lockstep_v1_planning_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_planning_proto_rawDesc), len(file_lockstep_v1_planning_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

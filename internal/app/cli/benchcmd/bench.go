@@ -26,13 +26,14 @@ import (
 func NewBench(r job.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure this machine: kernels, all-reduce and training",
+		Short: "Measure this machine, or a job on a running cluster",
 		Long: `Measure this machine. Each measurement prints one record with the median of
-several runs. With --json, each record is an object on its own line.`,
+several runs. With --json, each record is an object on its own line.
+Only bench job uses a running cluster.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newBenchGemm(), newBenchTrain(), newBenchCores(r), newBenchAllReduce(), newBenchScale(), newBenchRecovery(), newBenchCluster(), newBenchPredict(), newBenchRank(), newScaleRank())
+	cmd.AddCommand(newBenchJob(r), newBenchGemm(), newBenchTrain(), newBenchCores(r), newBenchAllReduce(), newBenchScale(), newBenchRecovery(), newBenchCluster(), newBenchPredict(), newBenchRank(), newScaleRank())
 	return cmd
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -75,5 +76,5 @@ func clusterNotes(ctx context.Context, f *jobfile.File, c *jobfile.Checked, addr
 			fmt.Fprintln(f.Warnings(), "lockstep: warning: no estimate for the cluster:", err)
 		}
 	}
-	return c.Job.ClusterNotes(c.Given, workers)
+	return resolve.ClusterNotes(c.Job, c.Given, workers)
 }

@@ -1,0 +1,76 @@
+package jobbench
+
+import (
+	"math"
+	"slices"
+	"testing"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// worker returns a timeline of eight steps with these seconds, and one of update. The first four take ten times as long.
+func worker(id string, lanes int, data, passes, waiting int64) workerTimeline {
+	w := workerTimeline{Member: &pb.Member{WorkerId: id, Lanes: make([]int32, lanes)}}
+	w.spans = []*pb.Span{{Phase: "checkpoint", Step: 20, Nanos: 1e12}} // the step is of the previous job
+	for step := int64(1); step <= 8; step++ {
+		unit := int64(1e9)
+		if step <= 4 {
+			unit *= 10
+		}
+		w.spans = append(w.spans,
+			&pb.Span{Phase: "data", Step: step, Nanos: data * unit}, &pb.Span{Phase: "forward", Step: step, Nanos: passes * unit},
+			&pb.Span{Phase: "waiting", Step: step, Nanos: waiting * unit}, &pb.Span{Phase: "update", Step: min(step+1, 8), Nanos: unit})
+	}
+	w.spans = append(w.spans, &pb.Span{Phase: "checkpoint", Step: 8, Nanos: 1e12}, &pb.Span{Phase: "update", Step: 8, Nanos: 1e12}, &pb.Span{Phase: "ring", Step: 8, Nanos: 1e12})
+	return w
+}
+
+func TestLimits(t *testing.T) {
+	j := &pb.Job{StepsPerEpoch: 100, History: []*pb.EpochResult{{GlobalStep: 8, Seconds: 800}}}
+	cut := func(spans int) workerTimeline {
+		w := worker("b", 4, 0, 8, 1)
+		w.spans = w.spans[spans:]
+		return w
+	}
+	for name, c := range map[string]struct {
+		a, b      workerTimeline
+		seconds   float64
+		limit     Limit
+		straggler string
+	}{
+		"computing":      {worker("a", 4, 0, 8, 1), worker("b", 4, 0, 8, 1), 10, Computing, ""},
+		"uneven lanes":   {worker("a", 2, 0, 8, 1), worker("b", 1, 0, 4, 5), 10, Computing, ""},
+		"link":           {worker("a", 4, 0, 4, 5), worker("b", 4, 0, 4, 5), 10, Link, ""},
+		"data":           {worker("a", 4, 0, 2, 7), worker("b", 4, 6, 2, 1), 10, Data, ""},
+		"straggler":      {worker("a", 4, 0, 2, 7), worker("b", 4, 0, 8, 1), 10, Straggler, "b"},
+		"lanes moved":    {worker("a", 7, 0, 8, 1), worker("b", 1, 0, 8, 1), 10, Straggler, "b"},
+		"link and slow":  {worker("a", 4, 0, 1, 8), worker("b", 4, 0, 3, 6), 10, Link, "b"},
+		"short timeline": {worker("a", 4, 0, 8, 1), cut(18), 10, Computing, ""},
+		"no timeline":    {worker("a", 4, 0, 8, 1), cut(36), 100, Unknown, ""},
+	} {
+		for _, round := range []int64{1, 2} {
+			got, err := timingOf(j, round, []workerTimeline{c.a, c.b})
+			if err != nil || math.Abs(got.StepSeconds-c.seconds) > 1e-6 || got.Limit != c.limit || got.Straggler != c.straggler {
+				t.Errorf("%s, rounds of %d: got %+v, %v", name, round, got, err)
+			}
+		}
+	}
+}
+
+func TestWorkerCounts(t *testing.T) {
+	if got := workerCounts([]float64{0, 0, 1, 1, 1, 1, 1, 1, 1, 1}); !slices.Equal(got, []int{3, 4, 8, 10}) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestOnlyExactJobsMustAgree(t *testing.T) {
+	for _, exact := range []bool{false, true} {
+		r := Report{Exact: exact}
+		for i, hash := range []string{"a", "a", "b", "a"} {
+			r.add(Trial{WeightsSHA256: hash})
+			if differ := i >= 2; r.HashesAgree == differ || (r.Err() != nil) != (differ && exact) {
+				t.Errorf("%+v: %v", r, r.Err())
+			}
+		}
+	}
+}

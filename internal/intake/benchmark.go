@@ -1,0 +1,57 @@
+package intake
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// benchmarkSetting marks a job in the log, in a form that coordinators of release 0.8 read. No job file has such a field.
+const benchmarkSetting = "benchmark=true"
+
+// minBenchmarkRounds leaves some rounds of local steps to measure after the first, slow ones.
+const minBenchmarkRounds = 4
+
+// IsBenchmark reports whether a job was submitted with a pb.Benchmark.
+func IsBenchmark(j *cluster.Job) bool { return slices.Contains(j.Settings, benchmarkSetting) }
+
+// shorten returns the first steps of a resolved job, on its training records alone. The section data stays as it is,
+// so the records, their encoding and their cache are those of the whole job.
+func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
+	if b.Steps < 1 || j.Spec.FeedSteps > 0 {
+		return nil, errors.New("a benchmark needs at least one step, and a job without the field feed")
+	}
+
+	steps := int(b.Steps)
+	if round := j.Plan.LocalSteps(); round > 0 {
+		steps = round * max(steps/round, minBenchmarkRounds)
+	}
+	all, _ := j.Length()
+	settings := []job.Setting{
+		{Path: "steps", Value: min(steps, all)}, {Path: "checkpoint.every", Value: 1_000_000_000},
+		{Path: "workers.verify", Value: 0}, {Path: "early_stop"}, {Path: "calibrate"}, {Path: "score_answers"},
+	}
+	if b.Workers != 0 {
+		for _, path := range []string{"workers.min", "workers.max", "workers.prefer"} {
+			settings = append(settings, job.Setting{Path: path, Value: int(b.Workers)})
+		}
+	}
+	spec, err := j.Spec.With(settings...)
+	if err != nil {
+		return nil, err
+	}
+
+	train := *j.Train.Manifest
+	train.Refit = nil
+	short, err := prepare.FitOutline(spec, j.Root, dataset.Manifests{Train: &train})
+	if err != nil {
+		return nil, err
+	}
+	short.Data, short.Start = j.Data, j.Start // fitting does not read what these describe
+	return short, nil
+}

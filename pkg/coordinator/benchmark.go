@@ -1,0 +1,50 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// estimateBenchmark prices a step on each number of the usable workers. It returns nil unless the request has a benchmark.
+func (s *jobs) estimateBenchmark(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (*pb.BenchmarkEstimate, error) {
+	if r.Benchmark == nil {
+		return nil, nil
+	}
+	l, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+
+	state := s.c.fsm.clone()
+	usable := cluster.UsableBy(state, l.view(time.Now()), userOf(ctx).name, labels.Union(op.Labels, state.DataLabels(op.Data)))
+	var link cost.Link
+	if len(usable.Machines) > 1 {
+		c := describeWorkers(usable, l.probes.get(usable))
+		link = cost.Link{BitsPerSecond: float64(c.BitsPerSecond), Latency: c.Latency}
+	}
+	return &pb.BenchmarkEstimate{StepSeconds: stepSeconds(op, usable.Workers, link), RoundSteps: int32(cmp.Or(op.Cost.LocalSteps, 1))}, nil
+}
+
+// stepSeconds returns BenchmarkEstimate.StepSeconds for some workers, the fastest first.
+func stepSeconds(op *cluster.Submit, workers []cluster.Worker, link cost.Link) []float64 {
+	capacity := func(w cluster.Worker) int { return placement.Capacity(op.Cost.Memory, op.Lanes, w.Memory, w.Threads) }
+	workers = slices.DeleteFunc(slices.Clone(workers), func(w cluster.Worker) bool { return w.Edition < op.MinEdition || capacity(w) == 0 })
+
+	seconds := make([]float64, min(len(workers), op.MaxWorkers))
+	for n := 1; n <= len(seconds); n++ {
+		var ring []cost.Worker
+		for _, w := range placement.Fit(placement.Limits{Lanes: op.Lanes, Min: n, Max: n}, nil, workers, n, capacity) {
+			ring = append(ring, cost.Worker{Speed: w.Speed, Threads: w.Threads, Int8Speedup: w.Int8Speedup, Int8MixedSpeedup: w.Int8MixedSpeedup, MixedSpeedup: w.MixedSpeedup})
+		}
+		seconds[n-1] = op.Cost.Step(ring, link).Seconds()
+	}
+	return seconds
+}
