@@ -65,7 +65,7 @@ func TestBenchJobLeavesNothing(t *testing.T) {
 
 	c.until("no checkpoint, model or run of a trial remains", func() bool {
 		err := filepath.WalkDir(c.dir, func(path string, _ fs.DirEntry, _ error) error {
-			if strings.HasPrefix(filepath.Base(path), "bench-") {
+			if name := filepath.Base(path); strings.HasPrefix(name, "bench-") || name == r.Trials[0].WeightsSHA256 {
 				return fs.ErrExist
 			}
 			return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -215,6 +216,11 @@ func (o *outputs) neededTextsLocked(jobs []*cluster.Job) map[string]bool {
 	return needed
 }
 
+// deleted reports whether a job was deleted lately. One that this node merely does not know may still arrive in its log.
+func (o *outputs) deleted(id string) bool {
+	return slices.ContainsFunc(read(o.node, (*cluster.State).Deleted), func(key string) bool { return strings.TrimSuffix(key, path.Ext(key)) == id })
+}
+
 // collect deletes the files that neither a job nor a lease refers to.
 func (o *outputs) collect() {
 	o.mu.Lock()
@@ -228,11 +234,12 @@ func (o *outputs) collect() {
 		}
 	}
 	for l, files := range o.leases {
-		j, err := o.job(strings.TrimPrefix(l.job, batchLease))
+		id := strings.TrimPrefix(l.job, batchLease)
+		j, err := o.job(id)
 		switch {
 		case err == nil && refersTo(j, files.parts): // perhaps only since jobs was read, so the lease counts once more
 			delete(o.leases, l)
-		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash:
+		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash, err != nil && o.deleted(id):
 			delete(o.leases, l)
 			continue
 		}
