@@ -45,6 +45,7 @@ func TestLimits(t *testing.T) {
 		"straggler":      {worker("a", 4, 0, 2, 7), worker("b", 4, 0, 8, 1), 10, Straggler, "b"},
 		"lanes moved":    {worker("a", 7, 0, 8, 1), worker("b", 1, 0, 8, 1), 10, Straggler, "b"},
 		"link and slow":  {worker("a", 4, 0, 1, 8), worker("b", 4, 0, 3, 6), 10, Link, "b"},
+		"link and noise": {worker("a", 4, 0, 1, 98), worker("b", 4, 0, 3, 96), 100, Link, ""},
 		"short timeline": {worker("a", 4, 0, 8, 1), cut(18), 10, Computing, ""},
 		"no timeline":    {worker("a", 4, 0, 8, 1), cut(36), 100, Unknown, ""},
 	} {

@@ -25,6 +25,9 @@ const (
 // minLimitFraction of a step must be lost to the link, the data or a straggler for that to be the limit.
 const minLimitFraction = 0.25
 
+// minStragglerFraction of a step must be lost to a slow worker for it to be named. Short computations are noisy.
+const minStragglerFraction = 0.1
+
 // Timing describes the mean step of a trial.
 type Timing struct {
 	StepSeconds float64 `json:"step_seconds"`
@@ -118,8 +121,9 @@ func diagnose(workers []workerTimeline, means []phases) Timing {
 
 	if slow := survey.FindSlow(speeds); slow != nil {
 		even := (lanes + len(workers) - 1) / len(workers)
-		t.Straggler = slow[len(slow)-1].ID
-		t.StragglerSeconds = max(longest-float64(float64(even)*median(perLane))-median(updates), 0)
+		if lost := longest - float64(float64(even)*median(perLane)) - median(updates); lost >= minStragglerFraction*t.StepSeconds {
+			t.Straggler, t.StragglerSeconds = slow[len(slow)-1].ID, lost
+		}
 	}
 
 	switch lost := max(t.LinkSeconds, t.DataSeconds, t.StragglerSeconds); {
