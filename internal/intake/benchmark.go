@@ -4,18 +4,15 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // benchmarkSetting marks a job in the log, in a form that coordinators of release 0.8 read. No job file has such a field.
 const benchmarkSetting = "benchmark=true"
-
-// minBenchmarkRounds leaves some rounds of local steps to measure after the first, slow ones.
-const minBenchmarkRounds = 4
 
 // IsBenchmark reports whether a job was submitted with a pb.Benchmark.
 func IsBenchmark(j *cluster.Job) bool { return slices.Contains(j.Settings, benchmarkSetting) }
@@ -27,21 +24,8 @@ func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 		return nil, errors.New("a benchmark needs at least one step, and a job without the field feed")
 	}
 
-	steps := int(b.Steps)
-	if round := j.Plan.LocalSteps(); round > 0 {
-		steps = round * max(steps/round, minBenchmarkRounds)
-	}
 	all, _ := j.Length()
-	settings := []job.Setting{
-		{Path: "steps", Value: min(steps, all)}, {Path: "checkpoint.every", Value: 1_000_000_000},
-		{Path: "workers.verify", Value: 0}, {Path: "early_stop"}, {Path: "calibrate"}, {Path: "score_answers"},
-	}
-	if b.Workers != 0 {
-		for _, path := range []string{"workers.min", "workers.max", "workers.prefer"} {
-			settings = append(settings, job.Setting{Path: path, Value: int(b.Workers)})
-		}
-	}
-	spec, err := j.Spec.With(settings...)
+	spec, err := resolve.Benchmark(j.Spec, j.Plan.LocalSteps(), all, int(b.Steps), int(b.Workers))
 	if err != nil {
 		return nil, err
 	}
