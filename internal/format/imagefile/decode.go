@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile/baseline"
 )
 
 // maxPixels is the largest image that is read.
@@ -24,6 +25,8 @@ type Rules struct {
 	// Stored takes pixels as they are stored: in their orientation, and multiplied by their
 	// opacity. The first version of lockstep did so.
 	Stored bool
+	// BitDepth is how many of the low bits of a 16-bit sample span black to white, from 8 to 16; 0 means 16.
+	BitDepth int
 }
 
 // Image holds the decoded pixels of a file.
@@ -34,6 +37,8 @@ type Image struct {
 	// Turned says that the stored image was rotated or mirrored. Transparent says that the
 	// background shows somewhere.
 	Turned, Transparent bool
+	// Bits is the Rules.BitDepth that holds 99.9 % of the pixels of a 16-bit image. It is 0 for other images.
+	Bits int
 }
 
 // Decode reads a file. The error says what is wrong with it, and what to do if that is known.
@@ -58,7 +63,7 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 	if err := k.check(size, len(data)); err != nil {
 		return nil, err
 	}
-	img, err := k.decode(bytes.NewReader(data))
+	img, err := k.decodeFile(data)
 	if err != nil {
 		return nil, k.unreadable(err)
 	}
@@ -71,10 +76,20 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the image; copy it again", k.name)
 	}
 	s := newSheet(size.Width, size.Height, rules.Background)
+	img, s.bits = reduceDepth(img, rules.BitDepth)
 	s.draw(img, k.name == "WebP")
 	p = s.toImage(k.name)
 	p.turn(orientation(k.name, data))
 	return p, nil
+}
+
+func (k kind) decodeFile(data []byte) (image.Image, error) {
+	if k.name == "JPEG" {
+		if img := baseline.Decode(data); img != nil {
+			return img, nil
+		}
+	}
+	return k.decode(bytes.NewReader(data))
 }
 
 // Memory estimates the bytes that Decode allocates for a file, from its header.
@@ -107,6 +122,7 @@ func Of(img image.Image, rules Rules) *Image {
 	b := img.Bounds()
 	s := newSheet(b.Dx(), b.Dy(), rules.Background)
 	s.origin = b.Min
+	img, s.bits = reduceDepth(img, rules.BitDepth)
 	if rules.Stored {
 		s.drawStored(img)
 	} else {
@@ -116,7 +132,7 @@ func Of(img image.Image, rules Rules) *Image {
 }
 
 func (s *sheet) toImage(kind string) *Image {
-	return &Image{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent}
+	return &Image{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent, Bits: s.bits}
 }
 
 // check refuses an image that is too large, or larger than its file can hold.

@@ -2,6 +2,7 @@ package imagefile
 
 import (
 	"bufio"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"image"
@@ -59,6 +60,12 @@ func configPNM(r io.Reader) (image.Config, error) {
 	return image.Config{Width: h.width, Height: h.height}, err
 }
 
+// widePNM is a file that declares all 16 bits, and so may use fewer.
+type widePNM struct {
+	*image.NRGBA
+	wide *image.NRGBA64
+}
+
 func decodePNM(r io.Reader) (image.Image, error) {
 	b := bufio.NewReader(r)
 	h, err := readPNM(b)
@@ -78,6 +85,11 @@ func decodePNM(r io.Reader) (image.Image, error) {
 		}
 		return uint8((min(v, h.brightest)*255 + h.brightest/2) / h.brightest)
 	}
+	var wide *image.NRGBA64
+	if h.brightest == 0xffff {
+		wide = image.NewNRGBA64(img.Rect)
+	}
+	at16 := func(i int) uint16 { return binary.BigEndian.Uint16(row[2*i:]) }
 	for y := range h.height {
 		if _, err := io.ReadFull(b, row); err != nil {
 			return nil, err
@@ -85,7 +97,13 @@ func decodePNM(r io.Reader) (image.Image, error) {
 		for x := range h.width {
 			first := x * h.channels
 			img.SetNRGBA(x, y, color.NRGBA{at(first), at(first + h.channels/2), at(first + h.channels - 1), 255})
+			if wide != nil {
+				wide.SetNRGBA64(x, y, color.NRGBA64{at16(first), at16(first + h.channels/2), at16(first + h.channels - 1), 0xffff})
+			}
 		}
+	}
+	if wide != nil {
+		return widePNM{img, wide}, nil
 	}
 	return img, nil
 }

@@ -60,29 +60,33 @@ func cubic(d float64) float64 {
 	return float64(-0.5 * (d - 1) * rest * rest)
 }
 
-// resize writes one channel, whose rows in src are stride apart, to dst.
-func (o Resize) resize(dst, src []byte, stride int, across, down resampling) {
+// resizer returns a function that writes one channel, whose rows in src are stride apart, to dst.
+func (o Resize) resizer(stride int, across, down resampling) func(dst, src []byte) {
 	w := across.count
 	if across.length == across.resized && down.length == down.resized {
-		for y := range down.count {
-			copy(dst[y*w:][:w], src[(down.start+down.skip+y)*stride+across.start+across.skip:])
+		return func(dst, src []byte) {
+			for y := range down.count {
+				copy(dst[y*w:][:w], src[(down.start+down.skip+y)*stride+across.start+across.skip:])
+			}
 		}
-		return
 	}
+
 	x, left, right := trimmed(across.taps(o.Bicubic))
 	y, top, bottom := trimmed(down.taps(o.Bicubic))
-	src = src[top*stride+left:]
 	// The order changes rounding and clipping. Pillow 13 begins with the height if that shrinks
 	// much more than the width; without CropPct the width is always first.
 	if o.CropPct != 0 && down.length-down.resized > 2*max(across.length-across.resized, 0) {
 		short := make([]byte, len(y)*(right-left))
-		resizeColumns(short, src, stride, right-left, y)
-		resizeRows(dst, short, right-left, len(y), x)
-		return
+		return func(dst, src []byte) {
+			resizeColumns(short, src[top*stride+left:], stride, right-left, y)
+			resizeRows(dst, short, right-left, len(y), x)
+		}
 	}
 	narrow := make([]byte, (bottom-top)*w)
-	resizeRows(narrow, src, stride, bottom-top, x)
-	resizeColumns(dst, narrow, w, w, y)
+	return func(dst, src []byte) {
+		resizeRows(narrow, src[top*stride+left:], stride, bottom-top, x)
+		resizeColumns(dst, narrow, w, w, y)
+	}
 }
 
 // trimmed returns the range of source pixels that taps read, and makes the taps relative to it.
@@ -95,48 +99,22 @@ func trimmed(all []taps) (_ []taps, begin, end int) {
 	return all, begin, end
 }
 
-// resizeRows changes the width: src (rows, stride) -> dst (rows, len(x)). Four rows at a time share
-// the loads of the weights; the last row is repeated to fill a group.
+// resizeRows changes the width: src (rows, stride) -> dst (rows, len(x)). It resizes the columns of transposed strips.
 func resizeRows(dst, src []byte, stride, rows int, x []taps) {
-	n := len(x)
-	for r0 := 0; r0 < rows; r0 += 4 {
-		r1, r2, r3 := min(r0+1, rows-1), min(r0+2, rows-1), min(r0+3, rows-1)
-		for i, t := range x {
-			a, b, c, d := dot4(t.weight, src[r0*stride+t.first:], src[r1*stride+t.first:], src[r2*stride+t.first:], src[r3*stride+t.first:])
-			dst[r0*n+i], dst[r1*n+i], dst[r2*n+i], dst[r3*n+i] = pixel(a), pixel(b), pixel(c), pixel(d)
-		}
+	last := x[len(x)-1]
+	width, strip := last.first+len(last.weight), min(rows, 32)
+	before, after := make([]byte, width*strip), make([]byte, len(x)*strip)
+	for y := 0; y < rows; y += strip {
+		y := min(y, rows-strip) // the last strip overlaps
+		transpose(before, strip, src[y*stride:], stride, strip, width)
+		resizeColumns(after, before, strip, strip, x)
+		transpose(dst[y*len(x):], len(x), after, strip, len(x), strip)
 	}
-}
-
-// dot4 returns the weighted sums of the beginnings of four rows.
-// If it is inlined, the sums do not stay in registers.
-//
-//go:noinline
-func dot4(weights []int32, p, q, r, s []byte) (a, b, c, d int64) {
-	p, q, r, s = p[:len(weights)], q[:len(weights)], r[:len(weights)], s[:len(weights)]
-	for i, weight := range weights {
-		w := int64(weight)
-		a, b, c, d = a+w*int64(p[i]), b+w*int64(q[i]), c+w*int64(r[i]), d+w*int64(s[i])
-	}
-	return a, b, c, d
 }
 
 // resizeColumns changes the height: the first width columns of src (rows, stride) -> dst (len(y), width).
 func resizeColumns(dst, src []byte, stride, width int, y []taps) {
-	sums := make([]int64, width)
 	for j, t := range y {
-		clear(sums)
-		for k, w := range t.weight {
-			for i, v := range src[(t.first+k)*stride:][:len(sums)] {
-				sums[i] += int64(w) * int64(v)
-			}
-		}
-		out := dst[j*width:][:len(sums)]
-		for i, sum := range sums {
-			out[i] = pixel(sum)
-		}
+		weighRows(dst[j*width:][:width], src[t.first*stride:], stride, t.weight)
 	}
 }
-
-// pixel rounds and clips a weighted sum.
-func pixel(sum int64) byte { return byte(min(max((sum+1<<(weightBits-1))>>weightBits, 0), 255)) }

@@ -19,9 +19,9 @@ func (o Resize) Encode(out []byte, p *Image) {
 		grey(p.RGB[0], p.RGB[1], p.RGB[2])
 	}
 	across, down := o.resamplings(p.Width, p.Height)
-	size := o.Width * o.Height
+	resize, size := o.resizer(p.Width, across, down), o.Width*o.Height
 	for c := range o.Channels {
-		o.resize(out[c*size:][:size], p.RGB[c], p.Width, across, down)
+		resize(out[c*size:][:size], p.RGB[c])
 	}
 }
 

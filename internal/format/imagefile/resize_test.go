@@ -26,7 +26,7 @@ func TestResize(t *testing.T) {
 		{"double", [4]int{0, 0, 2, 1}, 4, 1, []byte{10, 13, 18, 20}},
 	} {
 		got := make([]byte, c.tw*c.th)
-		Resize{}.resize(got, src, 4, resampling{c.box[0], c.box[2], c.tw, 0, c.tw}, resampling{c.box[1], c.box[3], c.th, 0, c.th})
+		Resize{}.resizer(4, resampling{c.box[0], c.box[2], c.tw, 0, c.tw}, resampling{c.box[1], c.box[3], c.th, 0, c.th})(got, src)
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.name, diff)
 		}
@@ -34,7 +34,7 @@ func TestResize(t *testing.T) {
 	flat := bytes.Repeat([]byte{255}, 7*5)
 	for tw := 1; tw < 12; tw++ {
 		got := make([]byte, tw*3)
-		Resize{Bicubic: tw%2 == 0}.resize(got, flat, 7, resampling{0, 7, tw, 0, tw}, resampling{0, 5, 3, 0, 3})
+		Resize{Bicubic: tw%2 == 0}.resizer(7, resampling{0, 7, tw, 0, tw}, resampling{0, 5, 3, 0, 3})(got, flat)
 		if slices.Min(got) != 255 {
 			t.Errorf("white becomes %d at width %d", slices.Min(got), tw)
 		}
