@@ -27,6 +27,7 @@ type transfer struct {
 	shown     time.Time
 	drawn     bool // whether anything was shown
 	done, all int64
+	estimate  remaining
 }
 
 // NewTransfer returns a Transfer with the label what. Call End after the last update.
@@ -54,6 +55,7 @@ func (t *transfer) Update(done, all int64) {
 		return
 	}
 	t.done, t.all = done, all
+	t.estimate.update(time.Now(), t.what, done, all)
 	every := LineEvery
 	if t.terminal {
 		every = BarEvery
@@ -73,6 +75,9 @@ func (t *transfer) show() {
 		if t.all > 0 {
 			text += " of " + Thousands(t.all)
 		}
+	}
+	if left := t.estimate.left(); left > 0 {
+		text += ", " + left.String() + " left"
 	}
 	if t.terminal {
 		width := TerminalWidth(t.out)
