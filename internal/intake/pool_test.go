@@ -3,7 +3,6 @@ package intake
 import (
 	"bytes"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"image"
@@ -27,15 +26,13 @@ type changingPool struct {
 func (*changingPool) Size() int { return 64 }
 
 func (p *changingPool) Run(ctx context.Context, task offload.Task) ([]byte, error) {
-	var results []offload.Result
-	output, err := p.runner.Run(ctx, task)
-	if err = errors.Join(err, gob.NewDecoder(bytes.NewReader(output)).Decode(&results)); err != nil {
+	output, failed := p.runner.Run(ctx, task)
+	results, err := offload.UnpackResults(output)
+	if err = errors.Join(failed, err); err != nil {
 		return nil, err
 	}
 	p.change(&results[len(results)-1])
-	var changed bytes.Buffer
-	err = gob.NewEncoder(&changed).Encode(results)
-	return changed.Bytes(), err
+	return offload.PackResults(results)
 }
 
 func TestFaultyWorkerChangesNoRecordAndNoCache(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -44,6 +45,7 @@ type encoders struct {
 	workers  map[string]*encoder // by id
 	done     map[string]int      // worker -> the tasks that it has finished
 	repeated int
+	reused   int
 }
 
 // encoder is a worker of the pool.
@@ -116,12 +118,13 @@ func (w *encoder) hangUp() {
 	}
 }
 
-// Run runs a task on the worker with the most unused slots.
+// Run runs a task on the worker that has kept its result, or else on the one with the most unused slots.
 func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error) {
 	if len(setup)+len(input) > maxEncodeMessage {
 		return nil, errNoEncoder
 	}
-	w, call := p.acquire(setupNumber, setup)
+	tag := offload.TagOf(input)
+	w, call := p.acquire(setupNumber, setup, tag)
 	if w == nil {
 		return nil, errNoEncoder
 	}
@@ -130,6 +133,9 @@ func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte
 	defer p.mu.Unlock()
 	if w.running--; err == nil {
 		p.done[w.hello.WorkerId]++
+		if call.keeps(tag) {
+			p.reused++
+		}
 		return output, nil
 	}
 	if p.repeated++; w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
@@ -140,11 +146,15 @@ func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte
 }
 
 // acquire takes a slot. It returns nil if there is none.
-func (p *encoders) acquire(setupNumber int, setup []byte) (best *encoder, _ *encodeCall) {
+func (p *encoders) acquire(setupNumber int, setup []byte, tag offload.Tag) (best *encoder, _ *encodeCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	most := 0
 	for _, w := range p.workers {
+		if w.call.keeps(tag) { // it needs no thread
+			best = w
+			break
+		}
 		if unused := w.slots() - w.running; unused > most {
 			best, most = w, unused
 		}
@@ -185,6 +195,9 @@ func (p *encoders) close() (notes []string) {
 		tasks += n
 	}
 	note := fmt.Sprintf("%s encoded %d of the dataset's batches", strings.Join(slices.Sorted(maps.Keys(p.done)), ", "), tasks)
+	if p.reused > 0 {
+		note += fmt.Sprintf("; %d were kept from an earlier preparation", p.reused)
+	}
 	if p.repeated > 0 {
 		note += fmt.Sprintf("; %d failed on workers and were repeated", p.repeated)
 	}

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 )
 
 // encodeCall is one call of Encoding.Encode.
@@ -22,6 +24,7 @@ type encodeCall struct {
 
 	mu      sync.Mutex // guards what follows
 	lastID  int64
+	kept    map[offload.Tag]bool // the results that the worker had when the call began
 	waiting map[int64]chan []byte
 	silence *time.Timer // runs while tasks wait, and restarts with each result
 }
@@ -66,6 +69,9 @@ func (c *encodeCall) exchange(conn grpc.ClientConnInterface) error {
 func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if r.Id == 0 {
+		c.kept = offload.ParseTags(r.Output)
+	}
 	result := c.waiting[r.Id]
 	if result == nil {
 		return
@@ -75,6 +81,16 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	if c.silence.Stop(); len(c.waiting) > 0 {
 		c.silence.Reset(encodeTimeout)
 	}
+}
+
+// keeps reports whether the worker has the result of a task from an earlier call. c may be nil.
+func (c *encodeCall) keeps(tag offload.Tag) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.kept[tag]
 }
 
 // run returns the result of a task.

@@ -13,3 +13,17 @@ func TestEveryEncodingThreadGetsTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestTaskGoesToTheWorkerThatKeptItsResult(t *testing.T) {
+	idle := &encoder{hello: &pb.Hello{Threads: 8}, call: &encodeCall{}}
+	busy := &encoder{hello: &pb.Hello{}, call: &encodeCall{}, running: tasksPerThread}
+	busy.call.deliver(&pb.EncodeResponse{Output: []byte{7, 0, 0, 0}})
+	p := &encoders{workers: map[string]*encoder{"idle": idle, "busy": busy}}
+
+	if got, _ := p.acquire(0, nil, 7); got != busy {
+		t.Error("a kept result is computed again")
+	}
+	if got, _ := p.acquire(0, nil, 8); got != idle {
+		t.Error("a new task goes to the busy worker")
+	}
+}

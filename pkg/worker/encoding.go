@@ -31,7 +31,7 @@ type encodingServer struct {
 func (w *worker) newEncodingServer() *encodingServer {
 	children := w.config.Children
 	children.Memory = cmp.Or(children.Memory, w.memory.limit/4)
-	return &encodingServer{host: offload.NewHost(children, w.dataThreads), log: w.config.Log, selfTest: sync.OnceValue(selftest.Run)}
+	return &encodingServer{host: offload.NewHost(children, w.dataThreads, w.disk.Journal), log: w.config.Log, selfTest: sync.OnceValue(selftest.Run)}
 }
 
 // Encode runs tasks of the leader until that hangs up.

@@ -23,7 +23,7 @@ func hostWith(t *testing.T, memory int64) *Host {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return NewHost(child.Config{Program: program, Memory: memory}, 2)
+	return NewHost(child.Config{Program: program, Memory: memory}, 2, journalWith(t, 1<<20))
 }
 
 // A bad task fails by itself, and the child goes on with the next.
@@ -40,7 +40,8 @@ func TestHostAnswersEveryTask(t *testing.T) {
 		t.Errorf("a bad task gives %v", got)
 	}
 	inputs <- Numbered{2, input}
-	if got := <-results; got.ID != 2 || unpack(got.Data, new([]Result)) != nil {
+	got := <-results
+	if _, err := UnpackResults(got.Data); got.ID != 2 || err != nil {
 		t.Errorf("the next task gives %v", got)
 	}
 	cancel()

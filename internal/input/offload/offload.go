@@ -11,6 +11,11 @@
 // and returns the results in the order of the items. A result depends on its item alone, so a dataset is
 // the same whoever encodes which part. A task that fails elsewhere is run locally.
 //
+// # Interruptions
+//
+// The same data give the same tasks. Each worker keeps its results in a Journal, and tells the next leader which it
+// has. A repeated preparation therefore reads and sends the files again, but computes only the remaining tasks.
+//
 // # Faulty machines
 //
 // A queue repeats the first and every 16th task that ran elsewhere. If a result differs, the earlier ones
@@ -20,7 +25,6 @@ package offload
 import (
 	"bytes"
 	"context"
-	"encoding/gob"
 	"fmt"
 	"maps"
 	"slices"
@@ -80,15 +84,15 @@ func (r *Runner) Run(ctx context.Context, t Task) (result []byte, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("the setup of the task: %w", err)
 	}
-	var items []Item
-	if err := unpack(t.Input, &items); err != nil {
+	items, err := unpack(t.Input, filesOf)
+	if err != nil {
 		return nil, fmt.Errorf("the input of the task: %w", err)
 	}
 	results, err := encoder.encodeAll(ctx, items)
 	if err != nil {
 		return nil, err
 	}
-	return pack(results)
+	return PackResults(results)
 }
 
 // setup holds the files of each tokenizer, sorted by name.
@@ -113,8 +117,8 @@ func (r *Runner) encoderOf(packed []byte) (Encoder, error) {
 	if r.setup != nil && bytes.Equal(packed, r.setup) {
 		return r.encoder, nil
 	}
-	var all setup
-	if err := unpack(packed, &all); err != nil {
+	all, err := unpack[setup](packed, nil)
+	if err != nil {
 		return nil, err
 	}
 	var encoder Encoder
@@ -132,11 +136,3 @@ func (r *Runner) encoderOf(packed []byte) (Encoder, error) {
 	r.setup, r.encoder = packed, encoder
 	return encoder, nil
 }
-
-func pack(v any) ([]byte, error) {
-	var b bytes.Buffer
-	err := gob.NewEncoder(&b).Encode(v)
-	return b.Bytes(), err
-}
-
-func unpack(b []byte, v any) error { return gob.NewDecoder(bytes.NewReader(b)).Decode(v) }

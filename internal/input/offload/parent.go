@@ -22,38 +22,36 @@ type Workers interface {
 	Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error)
 }
 
-// question is what a ParentPool asks. Without Input or Setup it asks for the size.
-type question struct {
-	// Setup without Input registers a setup; the answer is its number.
-	Setup       []byte
-	SetupNumber int
-	Input       []byte
-}
+// A question of a ParentPool is an input followed by the number of its setup, or it ends in one of these.
+const (
+	askSize        = -1 - iota
+	askSetupNumber // follows a new setup
+)
 
 // WithWorkers returns a context whose child processes reach w through ParentPool.
 func WithWorkers(ctx context.Context, w Workers) context.Context {
 	var mu sync.Mutex // guards setups
 	var setups [][]byte
 	return child.WithAnswerer(ctx, func(ctx context.Context, packed []byte) ([]byte, error) {
-		var q question
-		if err := unpack(packed, &q); err != nil {
+		data, number, err := cutNumber(packed)
+		if err != nil {
 			return nil, err
 		}
 		mu.Lock()
-		if q.Setup != nil {
-			setups = append(setups, q.Setup)
+		if number == askSetupNumber {
+			setups = append(setups, data)
 		}
 		known := setups
 		mu.Unlock()
 		switch {
-		case q.Setup != nil:
-			return pack(len(known) - 1)
-		case q.Input == nil:
-			return pack(w.Size())
-		case q.SetupNumber < 0 || q.SetupNumber >= len(known):
+		case number == askSetupNumber:
+			return withNumber(nil, int64(len(known)-1)), nil
+		case number == askSize:
+			return withNumber(nil, int64(w.Size())), nil
+		case number < 0 || number >= int64(len(known)):
 			return nil, errors.New("unknown setup")
 		}
-		return w.Run(ctx, q.SetupNumber, known[q.SetupNumber], q.Input)
+		return w.Run(ctx, int(number), known[number], data)
 	})
 }
 
@@ -68,18 +66,17 @@ type parentPool struct {
 // ParentPool returns the workers that the caller of a child.Task has given to WithWorkers. Without any its size is 0.
 func ParentPool(ctx context.Context) Pool { return &parentPool{ctx: ctx} }
 
-func ask(ctx context.Context, q question) ([]byte, error) {
-	packed, err := pack(q)
+func (p *parentPool) askNumber(question []byte) (int, error) {
+	answer, err := child.Ask(p.ctx, question)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	return child.Ask(ctx, packed)
+	_, n, err := cutNumber(answer)
+	return int(n), err
 }
 
-func (p *parentPool) Size() (size int) {
-	if answer, err := ask(p.ctx, question{}); err != nil || unpack(answer, &size) != nil {
-		return 0
-	}
+func (p *parentPool) Size() int {
+	size, _ := p.askNumber(withNumber(nil, askSize)) // 0 without a parent
 	return size
 }
 
@@ -88,7 +85,7 @@ func (p *parentPool) Run(ctx context.Context, t Task) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ask(ctx, question{SetupNumber: number, Input: t.Input})
+	return child.Ask(ctx, withNumber(t.Input, int64(number)))
 }
 
 // register sends a setup to the parent unless that has it, and returns its number.
@@ -98,11 +95,10 @@ func (p *parentPool) register(setup []byte) (number int, err error) {
 	if i := slices.IndexFunc(p.setups, func(s []byte) bool { return bytes.Equal(s, setup) }); i >= 0 {
 		return i, nil
 	}
-	answer, err := ask(p.ctx, question{Setup: setup})
+	number, err = p.askNumber(withNumber(slices.Clip(setup), askSetupNumber))
 	if err != nil {
 		return 0, err
 	}
 	p.setups = append(p.setups, setup)
-	err = unpack(answer, &number)
-	return number, err
+	return number, nil
 }

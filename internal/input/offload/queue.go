@@ -27,6 +27,12 @@ const localBatches = 16
 // maxRemote bounds the tasks that a pool runs at once.
 const maxRemote = 1024
 
+// largePool is the size of a pool, per local thread, from which this machine only reads, checks and writes.
+const largePool = 4
+
+// sizeEvery is the number of batches after which the size of the pool is asked again.
+const sizeEvery = 8
+
 // checkEvery is the number of a pool's results of which one is computed again.
 const checkEvery = 16
 
@@ -47,6 +53,8 @@ type Queue struct {
 	// A batch takes a token from one of these channels while it runs.
 	local, remote chan struct{}
 	remoteTokens  int // that exist
+	poolSize      int
+	offered       int // batches that the pool could have got
 
 	open       *batch   // is being filled, or nil
 	started    []*batch // the oldest first
@@ -135,16 +143,34 @@ func (q *Queue) Close() {
 func (q *Queue) start() {
 	b := q.open
 	q.open, q.started, q.cost = nil, append(q.started, b), q.cost+b.cost
-	var remote chan struct{}
-	if q.count++; q.pool != nil && q.count > localBatches && len(b.items) > 0 && !slices.ContainsFunc(b.items, func(i Item) bool { return i.Local != nil }) {
-		q.resize(min(q.pool.Size(), maxRemote))
-		remote = q.remote
-	}
+	q.count++
+	local, remote := q.placesFor(b.items)
 	go func() {
 		defer close(b.done)
 		defer panics.Catch(&b.err)
-		b.results, b.err = q.run(b.items, remote)
+		b.results, b.err = q.run(b.items, local, remote)
 	}()
+}
+
+// placesFor returns the channels from which a batch may take its token.
+func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
+	if q.pool == nil || q.count <= localBatches || len(items) == 0 || slices.ContainsFunc(items, func(i Item) bool { return i.Local != nil }) {
+		return q.local, nil
+	}
+
+	if q.offered%sizeEvery == 0 {
+		q.poolSize = min(q.pool.Size(), maxRemote)
+	}
+	q.offered++
+	q.resize(max(q.poolSize, 1)) // earlier batches may wait for nothing but a remote token
+
+	switch {
+	case q.poolSize == 0:
+		return q.local, nil
+	case q.poolSize >= largePool*cap(q.local):
+		return nil, q.remote
+	}
+	return q.local, q.remote
 }
 
 // resize brings the number of remote tokens to size, as far as they are not in use.
@@ -161,18 +187,18 @@ func (q *Queue) resize(size int) {
 	}
 }
 
-// run encodes items with the first token that is free. remote is nil if they must stay here.
-func (q *Queue) run(items []Item, remote chan struct{}) ([]Result, error) {
+// run encodes items with the first token that is free. One of the channels may be nil.
+func (q *Queue) run(items []Item, local, remote chan struct{}) ([]Result, error) {
 	select {
 	case <-q.ctx.Done():
 		return nil, q.ctx.Err()
-	case token := <-q.local:
-		defer func() { q.local <- token }()
+	case token := <-local:
+		defer func() { local <- token }()
 		return q.encoder.encodeAll(q.ctx, items)
 	case token := <-remote:
 		results := q.send(items)
 		if remote <- token; results == nil {
-			return q.run(items, nil)
+			return q.run(items, q.local, nil)
 		}
 		return results, q.check(items, results)
 	}
@@ -192,7 +218,7 @@ func (q *Queue) check(items []Item, results []Result) error {
 	if len(again) == 0 {
 		return nil
 	}
-	want, err := q.run(again, nil)
+	want, err := q.run(again, q.local, nil)
 	if err != nil || slices.EqualFunc(got, want, Result.equal) {
 		return err
 	}
@@ -206,12 +232,15 @@ func (q *Queue) send(items []Item) (results []Result) {
 	if err != nil {
 		return nil
 	}
-	input, err := pack(items)
+	input, err := pack(items, filesOf(items)...)
 	if err != nil {
 		return nil
 	}
 	output, err := q.pool.Run(q.ctx, Task{Setup: setup, Input: input})
-	if err != nil || unpack(output, &results) != nil || !slices.EqualFunc(results, items, q.encoder.fits) {
+	if err == nil {
+		results, err = UnpackResults(output)
+	}
+	if err != nil || !slices.EqualFunc(results, items, q.encoder.fits) {
 		return nil
 	}
 	return results

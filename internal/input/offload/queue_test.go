@@ -1,8 +1,12 @@
 package offload
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 // work returns an item that is a batch by itself.
@@ -49,5 +53,42 @@ func TestRunnerRefusesBadTasks(t *testing.T) {
 		if _, err := new(Runner).Run(t.Context(), task); err == nil {
 			t.Errorf("task %d was accepted", i)
 		}
+	}
+}
+
+// dyingPool runs some tasks, and then has no workers.
+type dyingPool struct {
+	Runner
+	left atomic.Int64
+}
+
+func (p *dyingPool) Size() int { return largePool * int(min(max(p.left.Load(), 0), 1)) }
+
+func (p *dyingPool) Run(ctx context.Context, t Task) ([]byte, error) {
+	if p.left.Add(-1) < 0 {
+		return nil, errors.New("no worker")
+	}
+	return p.Runner.Run(ctx, t)
+}
+
+func TestLargePoolGetsAllTasksWhileItLives(t *testing.T) {
+	const tasks = 40
+	for _, life := range []int64{1, 9, tasks + 1} {
+		pool := new(dyingPool)
+		pool.left.Store(life)
+		q, right := NewQueue(With(t.Context(), pool), 1), 0
+		for i := range (localBatches + tasks) * maxImages {
+			image := &Image{File: append([]byte("P5 1 1 255\n"), byte(i)), Resize: imagefile.Resize{Channels: 1, Height: 1, Width: 1}}
+			_ = q.Add(func(r []Result) error { // Flush returns the error
+				if r[0].Pixels[0] == byte(i) {
+					right++
+				}
+				return nil
+			}, Item{Image: image})
+		}
+		if err := q.Flush(); err != nil || right != (localBatches+tasks)*maxImages || pool.left.Load() > 1 {
+			t.Errorf("a pool for %d tasks has %d left; %d images are right, error %v", life, pool.left.Load(), right, err)
+		}
+		q.Close()
 	}
 }

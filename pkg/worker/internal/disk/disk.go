@@ -16,9 +16,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
@@ -52,6 +54,7 @@ type Config struct {
 type Disk struct {
 	*outputs
 	Memos        *Memos
+	Journal      *offload.Journal
 	lock         io.Closer
 	sent, shards *blobstore.Store
 	coordinators coordinators
@@ -83,6 +86,7 @@ type Saves struct {
 func Open(c Config) (_ *Disk, err error) {
 	d := &Disk{coordinators: coordinators{c.Cluster}, outputs: &outputs{conf: c, trim: make(chan struct{}, 1), jobs: map[string]*jobFiles{}}}
 	d.budget = &cachebudget.Budget{Dir: d.conf.DataDir, Limit: c.CacheSize, MinLimit: c.ShardCache + max(c.SentData, 0), Files: d.cached, Faults: c.Faults}
+	d.Journal = offload.NewJournal(datacache.Dir(d.path("cache")), d.budget)
 	for _, dir := range []string{d.checkpoints(), d.path("models"), d.path("cache")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
@@ -178,7 +182,10 @@ func (d *outputs) findJobs() error {
 }
 
 // Close unlocks the directory.
-func (d *Disk) Close() error { return d.lock.Close() }
+func (d *Disk) Close() error {
+	d.Journal.Clear()
+	return d.lock.Close()
+}
 
 func (d *outputs) path(name string) string { return filepath.Join(d.conf.DataDir, name) }
 func (d *outputs) checkpoints() string     { return cmp.Or(d.conf.CheckpointDir, d.path("checkpoints")) }

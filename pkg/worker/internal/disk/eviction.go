@@ -28,7 +28,7 @@ const (
 // cached lists the files of all caches for the budget.
 func (d *Disk) cached() []cachebudget.File {
 	since := d.inUseSince()
-	return slices.Concat(d.jobsCached(), d.shards.Cached(since, cachebudget.Active), d.sent.Cached(since, cachebudget.Pinned),
+	return slices.Concat(d.jobsCached(), d.Journal.Cached(), d.shards.Cached(since, cachebudget.Active), d.sent.Cached(since, cachebudget.Pinned),
 		datacache.Dir(d.path("cache")).Cached(since), d.sharedCached(since), []cachebudget.File{{Size: d.Memos.room.Load(), Class: cachebudget.Pinned}})
 }
 

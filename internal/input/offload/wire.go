@@ -1,0 +1,89 @@
+package offload
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/gob"
+	"errors"
+	"slices"
+)
+
+// Items and results travel in gob encoding, followed by their files or pixels as they are: gob would copy those four times.
+
+var errTruncated = errors.New("the message is truncated")
+
+// numberBytes is the size of the number that ends a message on a pipe.
+const numberBytes = 8
+
+// withNumber appends a number, in place if data has room.
+func withNumber(data []byte, n int64) []byte {
+	return binary.LittleEndian.AppendUint64(data, uint64(n))
+}
+
+func cutNumber(message []byte) (data []byte, n int64, err error) {
+	end := len(message) - numberBytes
+	if end < 0 {
+		return nil, 0, errTruncated
+	}
+	if end > 0 {
+		data = message[:end]
+	}
+	return data, int64(binary.LittleEndian.Uint64(message[end:])), nil
+}
+
+// pack encodes v. It moves the attachments, which point into v, behind it.
+func pack(v any, attachments ...*[]byte) ([]byte, error) {
+	contents, size := make([][]byte, len(attachments)), numberBytes
+	for i, a := range attachments {
+		contents[i], *a = *a, nil
+		size += binary.MaxVarintLen64 + len(contents[i])
+	}
+
+	var head bytes.Buffer
+	err := gob.NewEncoder(&head).Encode(v)
+	message := slices.Grow(head.Bytes(), size)
+	for i, content := range contents {
+		message = append(binary.AppendUvarint(message, uint64(len(content))), content...)
+		*attachments[i] = content
+	}
+	return message, err
+}
+
+// unpack reverses pack. The attachments share the memory of the message.
+func unpack[T any](message []byte, attachments func(T) []*[]byte) (v T, err error) {
+	rest := bytes.NewBuffer(message)
+	if err := gob.NewDecoder(rest).Decode(&v); err != nil || attachments == nil {
+		return v, err
+	}
+
+	for _, a := range attachments(v) {
+		size, err := binary.ReadUvarint(rest)
+		if err != nil || size > uint64(rest.Len()) {
+			return v, errTruncated
+		}
+		*a = slices.Clip(rest.Next(int(size)))
+	}
+	return v, nil
+}
+
+func filesOf(items []Item) (files []*[]byte) {
+	for _, item := range items {
+		if item.Image != nil {
+			files = append(files, &item.Image.File)
+		}
+	}
+	return files
+}
+
+func pixelsOf(results []Result) (pixels []*[]byte) {
+	for i := range results {
+		pixels = append(pixels, &results[i].Pixels)
+	}
+	return pixels
+}
+
+// PackResults returns the output of a task.
+func PackResults(results []Result) ([]byte, error) { return pack(results, pixelsOf(results)...) }
+
+// UnpackResults reverses PackResults.
+func UnpackResults(output []byte) ([]Result, error) { return unpack(output, pixelsOf) }
