@@ -201,6 +201,15 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	if err != nil {
 		return nil, err
 	}
+	measured, err := withBitDepth(r.spec, read.summary)
+	if err != nil {
+		return nil, err
+	}
+	if measured != r.spec {
+		r.spec = measured
+		return r.finish(ctx, training)
+	}
+
 	r.data = read.manifests
 	r.spec = recognizeByGroups(r.spec)
 

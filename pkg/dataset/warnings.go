@@ -42,6 +42,7 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 		warnDropped(s, o)
 		length = tables.WithDefaults(o).Text.Length
 	}
+	concludeBitDepth(s, spec)
 	splitFolders := warnSplitFolders(s, spec)
 	warnText(s, length, m.Fit.Tokenizers)
 	warnClasses(s, spec)

@@ -45,6 +45,9 @@ func (d *decoder) fieldOfEdition11() string {
 	if d.root.field("preshuffle") != nil {
 		return "preshuffle"
 	}
+	if data := d.root.field("data"); data.field("bit_depth") != nil || data.field("image").field("bit_depth") != nil {
+		return "bit_depth"
+	}
 	return ""
 }
 

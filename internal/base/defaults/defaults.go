@@ -55,6 +55,8 @@ type Table struct {
 	TestsAllColumns bool
 	// Preshuffles sets preshuffle for training data that exceed a shuffle window.
 	Preshuffles bool
+	// MeasuresBitDepth sets bit_depth for dim 16-bit images.
+	MeasuresBitDepth bool
 
 	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
 	TunesMuon bool
@@ -110,6 +112,7 @@ func (v Version) Table() Table {
 		t.PlansStripes = true
 		t.NormalForm = true
 		t.Preshuffles = true
+		t.MeasuresBitDepth = true
 		t.PlansCounters = true
 		t.SkipsUnreadPositions = true
 	}

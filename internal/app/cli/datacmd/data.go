@@ -90,7 +90,7 @@ func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
 		return err
 	}
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
-	_, seen, err := dataset.Inspect(ctx, resolve.Data(spec, request.GetDataRoot()), request.GetDataRoot())
+	seen, err := resolve.Summary(ctx, spec, request.GetDataRoot())
 	end()
 	switch out := cmd.OutOrStdout(); {
 	case err != nil:

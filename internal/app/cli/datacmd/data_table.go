@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -90,7 +91,7 @@ func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) 
 			t.Columns[i].Type, t.Columns[i].HighCardinality = c.Type, c.HighCardinality
 		}
 	}
-	if _, seen, err := dataset.Inspect(ctx, spec.Data, request.GetDataRoot()); err == nil {
+	if seen, err := resolve.Summary(ctx, spec, request.GetDataRoot()); err == nil {
 		addWarnings(t, seen.Warnings)
 	}
 	return t

@@ -31,6 +31,10 @@ type Hooks struct {
 	// ShardBytes returns a low estimate of the encoded size of some data files.
 	ShardBytes func(files, bytes int64) int64
 
+	// BitDepthField is the field that says how 16-bit images are read, and BitDepth its value or 0.
+	BitDepthField string
+	BitDepth      int
+
 	// Splitting.
 
 	// Splitter returns the version that draws held-out records from a training file, if the job asks for

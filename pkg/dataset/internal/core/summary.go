@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -31,6 +32,8 @@ type Part struct {
 	Text *PartText `json:"text,omitempty"`
 	// Pictures is nil if the records are not image files.
 	Pictures *PartPictures `json:"pictures,omitempty"`
+	// BitDepth is the bit_depth that keeps the contrast of its 16-bit images. It is 0 unless they are dim.
+	BitDepth int `json:"bit_depth,omitempty"`
 
 	notes partNotes
 }
@@ -41,7 +44,8 @@ type partNotes struct {
 	Expected int64 // records, as far as is known before they are encoded
 	Warnings []Warning
 	Sample   []Piece
-	Naive    map[string]float64 // of a series, as in its manifest
+	Bits     imagefile.BitCounts // of its 16-bit images
+	Naive    map[string]float64  // of a series, as in its manifest
 	Inputs   stats.Sketch
 	Names    stats.Sketch       // of the names and titles that a table ignores
 	Labels   map[string][]Count // of each multi-label target, in the order of the fit

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
@@ -87,6 +88,9 @@ func (p *imagePass) record(file File, id imagecache.ID, class int, result offloa
 	if result.Broken != "" {
 		r.Err = file.bad(p.s, errBroken, "%s", result.Broken)
 		return r
+	}
+	if bits, depth := result.Original.Bits, p.o.BitDepth; p.s.Unlabelled && 0 < depth && depth < bits {
+		r.Warnings = []core.Warning{{Field: p.s.Path, File: r.File, Message: fmt.Sprintf("uses %d bits, but the model reads %d; higher values become white", bits, depth)}}
 	}
 	addImage(p.s.Seen, &result.Original)
 	p.decoded.Note(id, result.Original)

@@ -57,6 +57,7 @@ func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(Fi
 	}
 	if s.Seen != nil {
 		s.Seen.Skipped, s.Seen.Pictures = nil, nil // of an earlier pass
+		clear(core.NotesOf(s.Seen).Bits[:])
 	}
 	return o.allFiles(ctx, e, s, func(file File) error {
 		if !belongs(file) {

@@ -37,6 +37,8 @@ type Images struct {
 	CropDown bool
 	// Black puts transparent images on black instead of white.
 	Black bool
+	// BitDepth is how many of the low bits of 16-bit images span black to white, from 8 to 16; 0 means 16.
+	BitDepth int
 	// Broken is the largest fraction of the images of a split that may be broken. They are left
 	// out; with 0, a broken image is an error.
 	Broken float64
@@ -66,6 +68,8 @@ func Format() core.Format {
 				nn.Field{Name: "crop_rounding", Type: nn.TypeText, Default: "even", Values: []string{"even", "down"},
 					Summary: "with crop_pct, how an offset of half a pixel is rounded: even as in timm and torchvision, down as in transformers"},
 				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
+				nn.Field{Name: "bit_depth", Type: nn.TypeInteger, Min: core.Bound(8), Max: core.Bound(16),
+					Summary: "the bits that 16-bit images use, such as 12 for values up to 4095; higher values become white. Version 0.9 measures it; otherwise it is 16"},
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: core.Bound(0), Max: core.Bound(1),
 					Summary: "skips unreadable images if they are at most this fraction of a split; otherwise they are an error"},
 				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: newestDecoder, Min: core.Bound(FirstDecoder), Max: core.Bound(newestDecoder),
@@ -80,7 +84,7 @@ func Format() core.Format {
 func Decode(a nn.Args, bad core.Reporter) core.Options {
 	o := &Images{Grey: a.Bool("grey"), Stretch: a.Bool("stretch"), Black: a.Text("background") == "black",
 		Bicubic: a.Text("interpolation") == "bicubic", CropPct: a.Float("crop_pct"), CropDown: a.Text("crop_rounding") == "down",
-		Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: DecodePixels(a, bad)}
+		BitDepth: a.Int("bit_depth"), Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: DecodePixels(a, bad)}
 	size := a.Ints("size")
 	if len(size) != 1 && len(size) != 2 {
 		bad("size", "has %s; expected height and width, or one number for both", wording.Plural(len(size), "number"))
@@ -240,7 +244,7 @@ func readAll(r io.Reader, size int64) ([]byte, error) {
 
 // Rules say which pixels a file stands for.
 func Rules(o *Images) imagefile.Rules {
-	r := imagefile.Rules{Stored: o.Decoder == FirstDecoder}
+	r := imagefile.Rules{Stored: o.Decoder == FirstDecoder, BitDepth: o.BitDepth}
 	if !o.Black {
 		r.Background = 255
 	}

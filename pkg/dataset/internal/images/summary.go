@@ -13,6 +13,7 @@ func addImage(p *core.Part, of *imagefile.Image) {
 	if p == nil {
 		return
 	}
+	NoteBits(p, of)
 	if p.Pictures == nil {
 		p.Pictures = &core.PartPictures{Heights: [2]int{of.Height, of.Height}, Widths: [2]int{of.Width, of.Width}}
 	}
@@ -24,6 +25,13 @@ func addImage(p *core.Part, of *imagefile.Image) {
 	}
 	if of.Transparent {
 		all.Transparent++
+	}
+}
+
+// NoteBits counts an image if it has 16 bits, and p is not nil.
+func NoteBits(p *core.Part, of *imagefile.Image) {
+	if p != nil && of.Bits > 0 {
+		core.NotesOf(p).Bits[min(of.Bits, 16)]++
 	}
 }
 

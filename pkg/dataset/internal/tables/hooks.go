@@ -16,6 +16,8 @@ func (o *CSV) hooks() core.Hooks {
 		},
 		Splitter:          func(_ string, given int) int { return given },
 		ShardBytes:        o.shardBytes,
+		BitDepth:          o.image().BitDepth,
+		BitDepthField:     "data.image.bit_depth",
 		Groups:            true,
 		NumericStrata:     func() bool { return ColumnType(o, ClassTarget(o)) != core.ColCategory },
 		Prompt:            o.promptOf,

@@ -33,7 +33,7 @@ const (
 // imageField returns the field for image columns. It has the options of format images that need no training data.
 func imageField() nn.Field {
 	fields := slices.DeleteFunc(images.Format().Fields, func(f nn.Field) bool {
-		return !slices.Contains([]string{"size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background", "scale", "mean", "std"}, f.Name)
+		return !slices.Contains([]string{"size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background", "bit_depth", "scale", "mean", "std"}, f.Name)
 	})
 	size := &fields[slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "size" })]
 	size.Required, size.Default = false, defaultSide
@@ -151,6 +151,7 @@ func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 		if r.Broken != "" {
 			return where.Append("%s", r.Broken)
 		}
+		images.NoteBits(c.Seen, &r.Original)
 		copy(col.slot, r.Pixels)
 		return nil
 	})
