@@ -75,6 +75,7 @@ func TestImagesInParts(t *testing.T) {
 		"labels apart":       {"p", one("v1.1.png v1.2.png v1.2.cls=\ufeff07\r\n v1.1.CLS=cat"), "[cat 7]"},
 		"long extensions":    {"p", one("1.input.png 1.output.cls=4 2.input.png 2.cls=5"), "[4 5]"},
 		"JSON":               {"p", one(`1.png 1.json={"label":"x"} 2.png 2.json=3.0 3.png 3.cls=y 3.json={"label":"z"}`), "[x 3 y]"},
+		"JSON of Python":     {"p", one(`1.png 1.json={"label":"e\u0301","score":NaN} 2.png 2.cls=é 3.png 3.cls=a`), "[é é a]"},
 		"metadata":           {"p", files{"p/0.tar": web, "p/0.parquet": nil, "p/0_stats.json": nil}, "[0 1]"},
 		"JSON beside images": {"p", one("a/1.png a/1.json={} b/1.png"), "[a b]"},
 		"keys with folders":  {"p", one("a/1.png a/1.cls=1 b/1.png b/1.cls=0"), "[1 0]"},

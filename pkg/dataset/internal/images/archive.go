@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -139,11 +140,17 @@ func textLabel(text string) (label, flaw string) {
 	if text == "" || len(text) > maxName || !utf8.ValidString(text) || strings.ContainsAny(text, "\x00\r\n") {
 		return "", fmt.Sprintf("its label is %.40q; expected one number or name, in UTF-8", text)
 	}
-	return text, ""
+	return unicode15.NFC.String(text), ""
 }
+
+// notFinite matches the values that Python writes, although JSON lacks them.
+var notFinite = regexp.MustCompile(`([:,\[]\s*)(NaN|-?Infinity)\b`)
 
 // jsonLabel is textLabel for a JSON object with a label, or for a value alone.
 func jsonLabel(content []byte) (label, flaw string) {
+	if !json.Valid(content) {
+		content = notFinite.ReplaceAll(content, []byte("${1}null"))
+	}
 	var value any
 	if err := json.Unmarshal(content, &value); err != nil || !utf8.Valid(content) {
 		return "", "its .json file is not valid JSON in UTF-8; write it again"
