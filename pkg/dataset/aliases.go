@@ -181,6 +181,8 @@ type Options = core.Options
 //		Text *PartText `json:"text,omitempty"`
 //		// Pictures is nil if the records are not image files.
 //		Pictures *PartPictures `json:"pictures,omitempty"`
+//		// BitDepth is the bit_depth that keeps the contrast of its 16-bit images. It is 0 unless they are dim.
+//		BitDepth int `json:"bit_depth,omitempty"`
 //		// contains filtered or unexported fields
 //	}
 //
@@ -421,8 +423,8 @@ type IDX = idx.IDX
 //	type ImageFile []byte
 type ImageFile = images.ImageFile
 
-// Images is a folder of images, or a tar archive of one, gzipped or not. The folder
-// has one folder for each class. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
+// Images is a folder with one folder of images for each class, or any number of tar archives of such
+// folders, WebDataset archives or Parquet files. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
 //
 //	type Images struct {
 //		// Height and Width are what every image is brought to.
@@ -440,6 +442,8 @@ type ImageFile = images.ImageFile
 //		CropDown bool
 //		// Black puts transparent images on black instead of white.
 //		Black bool
+//		// BitDepth is how many of the low bits of 16-bit images span black to white, from 8 to 16; 0 means 16.
+//		BitDepth int
 //		// Broken is the largest fraction of the images of a split that may be broken. They are left
 //		// out; with 0, a broken image is an error.
 //		Broken float64
