@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// What a variant needs to reach the quality of the one-machine job. bench/results/scaling.md has the evidence:
-// train its rows again after a change. Only Muon gets local steps, because Adam and SGD missed that quality with them. Only
+// What a variant needs to reach the quality of the one-machine job. bench/results/plans.md and scaling.md have the evidence:
+// train their rows again after a change. Only Muon gets local steps, because Adam and SGD missed that quality with them. Only
 // their rounds get 4 bits, in which the small gradients of a single step underflow.
 const (
 	// A job of S steps needs at least √S times one of these at any batch.
@@ -28,6 +28,9 @@ const (
 	minScaledWarmup = 0.025
 	// normRecords is the number of records in a lane that suffice for the statistics of batch_norm.
 	normRecords = 32
+	// Below these steps, more epochs do not make up for a larger batch: in fine-tuning, and for models of tables
+	// and heads on frozen models.
+	minTuningSteps, minShallowSteps = 250, 4000
 )
 
 // stretch is size.stretch for a variant whose batch has grown by a factor. Steps and records trade against each
@@ -78,17 +81,29 @@ func (p *planner) fineTunes() bool {
 	return slices.ContainsFunc(p.base.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode != pretrained.Frozen })
 }
 
-// qualityRisk says what the batch of a choice risks, if plans of its kind have missed the quality or were never compared; otherwise "".
+// fewestSteps returns the steps that a job needs with another batch, however many epochs it gets.
+func fewestSteps(base *job.Spec, batch int) int {
+	has := func(mode pretrained.Mode) bool {
+		return slices.ContainsFunc(base.Pretrained, func(m job.Pretrained) bool { return m.Mode == mode })
+	}
+	_, table := base.Data.Options.(*dataset.CSV)
+
+	switch {
+	case batch <= base.GlobalBatch:
+		return 0
+	case has(pretrained.Full), has(pretrained.LoRA) && batch > 2*base.GlobalBatch:
+		return minTuningSteps
+	case !has(pretrained.LoRA) && (table || has(pretrained.Frozen)):
+		return minShallowSteps
+	}
+	return 0
+}
+
+// qualityRisk says what the batch of a choice risks, or "". Only versions before 0.9 make such a choice.
 func (c *choice) qualityRisk() string {
 	from, to := c.base.Spec.GlobalBatch, c.job.Spec.GlobalBatch
-	has := func(mode pretrained.Mode) bool {
-		return slices.ContainsFunc(c.job.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode == mode })
-	}
-	switch raises := fmt.Sprintf("it raises global_batch from %d to %d", from, to); {
-	case has(pretrained.Full) && to > from:
-		return raises + ", which in full fine-tuning has cost up to 3 points of accuracy or F1, and raised the loss by 40 %"
-	case has(pretrained.LoRA) && to > 2*from:
-		return raises + ", and LoRA is known to keep its quality only up to twice the batch"
+	if steps, _ := c.job.Length(); steps < fewestSteps(c.base.Spec, to) {
+		return fmt.Sprintf("it raises global_batch from %d to %d, which leaves only %d steps", from, to, steps)
 	}
 	return ""
 }

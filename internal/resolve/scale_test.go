@@ -52,16 +52,39 @@ func slowestOfEight() float64 {
 	return step.Seconds() / step.Compute
 }
 
-func TestScaleWarnsOfFineTuningWithALargerBatch(t *testing.T) {
+func TestPlansKeepEnoughSteps(t *testing.T) {
+	t.Parallel()
+	root, texts := scaleRoot(t), sizedJobs()["texts"]
+	const table = "data: {train: numbers.csv, target: y}\n"
+	for _, c := range []struct {
+		text, set string
+		most      int // the largest factor of the batch
+	}{
+		{texts, "epochs=2", 1},
+		{texts, "epochs=10", 4},
+		{texts, "epochs=2 model.mode=lora", 2},
+		{texts, "epochs=10 model.mode=frozen", 1},
+		{table, "epochs=30", 1},
+		{table, "epochs=150", 4},
+	} {
+		j := resolved(t, root, c.text, strings.Fields(c.set)...)
+		p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
+		for growth, want := range map[int]bool{c.most: true, 2 * c.most: false} {
+			if _, ok := p.Variant(8, growth); ok != want {
+				t.Errorf("%s%s: %d times the batch is allowed: %t", c.text, c.set, growth, ok)
+			}
+		}
+	}
+}
+
+func TestOlderPlansWarnOfFewSteps(t *testing.T) {
 	root := scaleRoot(t)
 	for set, want := range map[string]string{
-		"seed=1":          "may lose quality",
-		"global_batch=32": "at a risk to the quality", // of the advice to adjust the batch
-		"model.mode=lora global_batch=32 scale.adjust=[global_batch,epochs]":  "may lose quality",
-		"model.mode=lora global_batch=256 scale.adjust=[global_batch,epochs]": "", // the data allow only twice that
+		"version=0.8":                  "may lose quality",
+		"version=0.8 global_batch=128": "at a risk to the quality", // of the advice to adjust the batch
+		"version=0.9":                  "",
 	} {
-		sets := append([]string{"scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"}, strings.Fields(set)...)
-		notes := strings.Join(resolveScaled(t, root, decode(t, sizedJobs()["texts"]+"epochs: 2000\n", sets...)).Notes(), "\n")
+		notes := strings.Join(resolved(t, root, "data: {train: numbers.csv, target: y}\n", append(strings.Fields(set), eight)...).Notes(), "\n")
 		for _, risk := range []string{"may lose quality", "at a risk to the quality"} {
 			if strings.Contains(notes, risk) != (risk == want) {
 				t.Errorf("%s: want %q in: %s", set, want, notes)
