@@ -33,16 +33,28 @@ type size struct {
 	// slowLatency is the one-way delay of slow links.
 	slowLatency time.Duration
 	workers     []int // on which the plan is timed, in this order
-	edition     int   // of the recorded trainings; 0 stands for that of a new job
-	tasks       []task
+	// set has the overrides with which the jobs have the text of their recorded results.
+	set   string
+	tasks []task
 }
 
 // tunedAdam gives a one-machine job the settings that a plan would add, which also help it.
 const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule.cosine.hold=0.6"
 
+// recorded selects the rules of the recorded trainings.
+const recorded = "edition=9 version=0.8"
+
+// largeSize has jobs that are only timed.
+func largeSize() size {
+	return size{name: "large", cores: 8, workers: []int{planned}, set: "version=0.9", tasks: []task{
+		{"distilbert", "DistilBERT", "splits/wordnet", "bench/quality/distilbert.yaml", "", true},
+		{"resnet18", "ResNet-18", "splits/cifar-small", "bench/quality/resnet18.yaml", "", true},
+	}}
+}
+
 func sizes() []size {
 	return []size{
-		{"small", 2, 0, time.Millisecond, nil, 9, []task{
+		{"small", 2, 0, time.Millisecond, nil, recorded, []task{
 			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
 			{"tagging", "BERT-Tiny, F1 of entities", "wnut17", "examples/entities/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", true},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
@@ -53,14 +65,14 @@ func sizes() []size {
 			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
 				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
 		}},
-		{"full", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16, 4, 2}, 9, []task{
+		{"full", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16, 4, 2}, recorded, []task{
 			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
 				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam, false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
 			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},
 		}},
-		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, 9, []task{
+		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, recorded, []task{
 			{"gpt", "long GPT", "gcide", "bench/quality/long-gpt.yaml", "", true},
 			{"lora", "long LoRA", "gcide", "bench/quality/long-lora.yaml", "", true},
 		}},
@@ -84,7 +96,7 @@ func (t target) link(s size) cost.Link {
 	return cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
 }
 
-// plan resolves a task of a size. Only long jobs have their default precision.
+// plan resolves a task of a size. Only long and large jobs have their default precision.
 func (t task) plan(ctx context.Context, data string, s size, to target, set ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(t.file)
 	if err != nil {
@@ -93,15 +105,11 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	link, adjust := to.link(s), slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool { return name == "optimizer" && !to.muon })
 	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
 		to.machines, bitrate.Rate(link.BitsPerSecond), link.Latency, s.cores, strings.Join(adjust, ", "))
-	float32Only := s.name != "long"
+	float32Only := s.name == "small" || s.name == "full"
 	if float32Only {
 		set = append(set, "precision=float32")
 	}
-	if s.edition > 0 {
-		set = append(set, fmt.Sprint("edition=", s.edition))
-	}
-	set = append(set, "version=0.8") // the recorded results are of its plans, and are found by their text
-	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
+	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set, strings.Fields(s.set)))
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@
 //	quality train       trains the plans whose quality is not known yet
 //	quality time        times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
 //	quality report      writes the tables from those results
-//	quality throughput  times only the steps, on one machine and on eight; needs root
+//	quality throughput  prints the table of the large jobs, which are only timed
 package main
 
 import (
@@ -36,7 +36,6 @@ type options struct {
 	seconds  float64
 	timeout  time.Duration
 	again    bool
-	pairs    int
 }
 
 func (o *options) addFlags() {
@@ -44,7 +43,7 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.program, "lockstep", "dist/lockstep", "the program")
 	flag.StringVar(&o.kept, "results", "bench/results/quality.jsonl", "file in which the results of trainings are kept")
 	flag.StringVar(&o.timings, "timings", "bench/results/scaling.jsonl", "file in which the timings are kept")
-	flag.StringVar(&o.size, "size", "long", "train and time: small, full or long, for jobs of about 1, 10 or 60 CPU minutes")
+	flag.StringVar(&o.size, "size", "long", "train and time: small, full or long, for jobs of about 1, 10 or 60 CPU minutes; or large")
 	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
 	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
@@ -53,7 +52,6 @@ func (o *options) addFlags() {
 	flag.Float64Var(&o.seconds, "seconds", 50, "time: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "time: a cell fails after this long")
 	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing; the runs of one commit give medians")
-	flag.IntVar(&o.pairs, "pairs", 3, "throughput: the runs on one machine and on eight, which take turns")
 	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
 	flag.StringVar(&o.workers, "workers", "", "time: only these numbers of workers, such as 1,8")
 }
@@ -82,10 +80,12 @@ func selected(list, name string) bool {
 }
 
 func (o options) chosenSize() (size, error) {
-	if i := slices.IndexFunc(sizes(), func(s size) bool { return s.name == o.size }); i >= 0 {
-		return sizes()[i], nil
+	for _, s := range append(sizes(), largeSize()) {
+		if s.name == o.size {
+			return s, nil
+		}
 	}
-	return size{}, fmt.Errorf("-size %s: expected small, full or long", o.size)
+	return size{}, fmt.Errorf("-size %s: expected small, full, long or large", o.size)
 }
 
 // train trains one seed of all plans before the next, so that it can be interrupted at any time.

@@ -89,28 +89,35 @@ class Layers(nn.Module):
 
 
 class Pretrained(nn.Module):
-    """A language model with LoRA, or an encoder with a classifier of its mean token."""
+    """A language model with LoRA, or an encoder with a classifier."""
 
     def __init__(self, job: Json) -> None:
         import transformers
 
         super().__init__()
         name, _, revision = job["Pretrained"].partition("@")
-        self.classifier: nn.Module | None = None
         if job["LoRA"]:
             import peft
 
-            base = transformers.AutoModelForCausalLM.from_pretrained(name, revision=revision, dtype=torch.float32)
+            base = transformers.AutoModelForCausalLM.from_pretrained(name, revision=revision, dtype=torch.float32, use_cache=False)
             self.model = peft.get_peft_model(base, peft.LoraConfig(r=job["LoRA"], target_modules="all-linear"))
         else:
-            self.model = transformers.AutoModel.from_pretrained(name, revision=revision, add_pooling_layer=False)
-            self.classifier = nn.Linear(self.model.config.hidden_size, job["Classes"])
+            self.model = transformers.AutoModelForSequenceClassification.from_pretrained(name, revision=revision, num_labels=job["Classes"], attn_implementation="eager")
         self.model.train(job["Dropout"])
 
     def forward(self, x: Tensor) -> Tensor:
-        if self.classifier is None:
-            return self.model(x, use_cache=False).logits
-        return self.classifier(self.model(x).last_hidden_state.mean(1))
+        return self.model(x).logits
+
+
+def network(job: Json) -> nn.Module:
+    if not job["Pretrained"]:
+        return Layers(job)
+    if job["Tokens"]:
+        return Pretrained(job)
+
+    import timm
+
+    return timm.create_model("hf-hub:" + job["Pretrained"], pretrained=True, num_classes=job["Classes"])
 
 
 def records(job: Json, count: int) -> Tensor:
@@ -171,7 +178,7 @@ def main() -> None:
     job = json.load(sys.stdin)
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)
-    model = Pretrained(job) if job["Pretrained"] else Layers(job)
+    model = network(job)
     if not job["Tokens"]:
         model.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
     trained = sum(p.numel() for p in model.parameters() if p.requires_grad)

@@ -6,90 +6,48 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
-	"slices"
+	"os"
 
-	"github.com/lockstep-ml/lockstep/bench/table"
-	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-const throughputHeading = `Run at commit %s on %s.
-
-| job | pairs | one machine, ms | eight, ms | **times the records** | without serial code | a worker's part alone | waiting |
-|---|---:|---:|---:|---:|---:|---:|---:|
+const throughputHeading = `| job | machines | plan | records | step, s | threads | waiting | in all, s | **times sooner** | records/s | DDP | **lockstep / DDP** |
+|---|---:|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `
 
-// throughput prints how many times the records of one machine eight process. It needs no training, so it times the
-// edition that a new job gets.
+// throughput prints the timings of the large jobs, which take too long to train.
 func (o options) throughput(ctx context.Context) error {
-	s, err := o.chosenSize()
-	if err != nil {
-		return err
-	}
-	s.edition = 0
-
-	all, err := o.plansOf(ctx, s)
-	if err != nil {
+	kept, err := readTimings(o.timings)
+	all, other := o.plansOf(ctx, largeSize())
+	if err = errors.Join(err, other); err != nil {
 		return err
 	}
 
-	fmt.Printf(throughputHeading, table.Revision(), cpuName())
-	m := &matrix{options: o, samples: map[string]*sample{}}
+	fmt.Print(throughputHeading)
 	for _, p := range all {
-		measured := make(pairs, max(o.pairs, 1))
-		for i := range measured {
-			if measured[i], err = m.timePair(ctx, p); err != nil {
-				return fmt.Errorf("%s: %w", p.title, err)
-			}
+		one, hasOne := kept.best(p.one, lockstep, 1)
+		eight, hasEight := kept.best(p.eight, lockstep, planned)
+		peer, hasPeer := kept.best(p.eight, ddp, planned)
+		if !hasOne || !hasEight || !hasPeer {
+			return fmt.Errorf("%s lacks a timing; run quality -size large time", p.title)
 		}
-		fmt.Println(measured.row(p))
+
+		alone := p.seconds(p.one, one)
+		writeRow(os.Stdout, append(p.timeCells(p.one, one, alone), "", "")...)
+		writeRow(os.Stdout, append(p.timeCells(p.eight, eight, alone), digits(float64(p.eight.Spec.GlobalBatch)/peer.Step), bold(ratio(peer.Step/eight.Step)))...)
 	}
 	return nil
 }
 
-// pair holds the timings of a plan on one machine and on eight.
-type pair struct{ one, eight timing }
-
-func (m *matrix) timePair(ctx context.Context, p plans) (pair, error) {
-	var both [2]timing
-	for i, workers := range []int{1, planned} {
-		c := cell{Job: jobKey(p.eight), Program: lockstep, Workers: workers}
-		limited, cancel := context.WithTimeout(ctx, m.timeout)
-		t, err := m.run(limited, p, p.eight, timing{cell: c, Steps: sampleSteps(p.eight, m.seconds)})
-		cancel()
-		if err != nil {
-			return pair{}, err
-		}
-
-		log.Printf("%s on %d: a step takes %.3g s", p.title, workers, t.step(p.cores))
-		both[i] = t
-	}
-
-	if both[0].SHA256 != both[1].SHA256 {
-		return pair{}, errors.New("one machine and eight have trained different models")
-	}
-	return pair{both[0], both[1]}, nil
+// seconds returns the time of a whole job, if it repeats no step.
+func (p plans) seconds(j *prepare.Job, t timing) float64 {
+	steps, _ := j.Length()
+	return t.seconds(steps, j.Spec.Workers.Verify, p.cores)
 }
 
-type pairs []pair
-
-func (all pairs) values(value func(pair) float64) (values []float64) {
-	for _, p := range all {
-		values = append(values, value(p))
-	}
-	return values
-}
-
-// row returns the medians as a row of the table.
-func (all pairs) row(of plans) string {
-	median := func(value func(pair) float64) float64 { return bench.Median(all.values(value)) }
-	gains := all.values(func(p pair) float64 { return p.one.step(of.cores) / p.eight.step(of.cores) })
-
-	return fmt.Sprintf("| %s | %d | %.0f | %.0f | **%.1f** (%.1f to %.1f) | %.1f | %.1f | %.0f %% |", of.title, len(all),
-		median(func(p pair) float64 { return 1000 * p.one.step(of.cores) }),
-		median(func(p pair) float64 { return 1000 * p.eight.step(of.cores) }),
-		bench.Median(gains), slices.Min(gains), slices.Max(gains),
-		median(func(p pair) float64 { return p.one.Step / p.eight.Step }),
-		median(func(p pair) float64 { return p.one.Alone / p.eight.Alone }),
-		median(func(p pair) float64 { return 100 * p.eight.Waiting / p.eight.Step }))
+// timeCells returns the cells of a row without those of the peer. alone is the time of the one-machine job.
+func (p plans) timeCells(j *prepare.Job, t timing, alone float64) []string {
+	return []string{p.title, fmt.Sprint(t.Workers), settings(j), ratio(epochsOf(j) / epochsOf(p.one)),
+		digits(t.step(p.cores)), ratio(t.ThreadLoss), percent(t.Waiting / t.Step),
+		digits(p.seconds(j, t)), bold(ratio(alone / p.seconds(j, t))), digits(float64(j.Spec.GlobalBatch) / t.Step)}
 }
