@@ -169,10 +169,15 @@ bench-datasets: # measure what 1 and 10 GB of JPEGs, and 30 and 300 million toke
 	dist/datasets --header=false --million-tokens 30
 	dist/datasets --header=false --million-tokens 300
 
-.PHONY: bench-duration bench-quality bench-scaling quality-tables
+.PHONY: bench-duration bench-plans bench-quality bench-scaling quality-tables
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
+
+bench-plans: # compare the quality of one-line jobs with that of their plans; DATA has the folders that bench/results/plans.md names
+	go build -o dist/lockstep ./cmd/lockstep
+	python3 -B bench/plans/datasets.py "$(DATA)"
+	python3 -B bench/plans/train.py "$(DATA)"
 
 bench-quality: # train the plans of the field scale that have no result yet, for the small jobs, or for SIZE=full or long; DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep

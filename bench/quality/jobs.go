@@ -55,8 +55,6 @@ func largeSize() size {
 func sizes() []size {
 	return []size{
 		{"small", 2, 0, time.Millisecond, nil, recorded, []task{
-			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
-			{"tagging", "BERT-Tiny, F1 of entities", "wnut17", "examples/entities/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", true},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
 			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam, false},
 			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
@@ -69,7 +67,6 @@ func sizes() []size {
 			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
 				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam, false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
-			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
 			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},
 		}},
 		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, recorded, []task{

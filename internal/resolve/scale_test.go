@@ -96,10 +96,8 @@ func TestOlderPlansWarnOfFewSteps(t *testing.T) {
 func TestSuggestedScaleNamesItsRisk(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := scaleRoot(t)
-	// With short texts the tiny encoder would gain nothing from more machines.
-	hubtest.Write(t, root, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" the ", 20)))
-	for text, risky := range map[string]bool{tunedLayers: false, sizedJobs()["texts"] + "epochs: 2000\nglobal_batch: 32\n": true} {
-		spec := decode(t, text)
+	for text, risky := range map[string]bool{"version: '0.8'\n" + tunedLayers: true, "version: '0.9'\n" + tunedLayers: false} {
+		spec := decode(t, text, "epochs=100", "model[0].dense=1024", "model[3].dense=1024")
 		notes := resolveScaled(t, root, spec).SuggestScale(spec, &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 10e9})
 		if len(notes) != 1 || strings.Contains(notes[0], "may lose quality") != risky {
 			t.Errorf("want a risk: %t; got %q for\n%s", risky, notes, text)
