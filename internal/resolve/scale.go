@@ -78,7 +78,8 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	}
 	ok = p.setSchedule(d, growth, batch, steps) && ok && (!v.local || p.setLocalSteps(d, steps, lane))
 	if growth > 1 && d.Defaults().PlansCounters {
-		ok = p.setCounters(d, batch, steps) && ok && steps >= fewestSteps(base, batch)
+		switched := p.records < 1 // to Muon, which then has only to reach the quality of the job's own optimizer
+		ok = p.setCounters(d, batch, steps) && ok && (switched || steps >= fewestSteps(base, batch))
 	}
 	if v.gradients != "" {
 		d.Set("gradients", v.gradients)

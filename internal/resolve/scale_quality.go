@@ -28,9 +28,9 @@ const (
 	minScaledWarmup = 0.025
 	// normRecords is the number of records in a lane that suffice for the statistics of batch_norm.
 	normRecords = 32
-	// Below these steps, more epochs do not make up for a larger batch: in fine-tuning, and for models of tables
-	// and heads on frozen models.
-	minTuningSteps, minShallowSteps = 250, 4000
+	// Below these steps, more epochs do not make up for a larger batch: in fine-tuning, in a job that has Muon,
+	// and for models of tables and heads on frozen models.
+	minTuningSteps, minMuonSteps, minShallowSteps = 250, 400, 4000
 )
 
 // stretch is size.stretch for a variant whose batch has grown by a factor. Steps and records trade against each
@@ -93,8 +93,12 @@ func fewestSteps(base *job.Spec, batch int) int {
 		return 0
 	case has(pretrained.Full), has(pretrained.LoRA) && batch > 2*base.GlobalBatch:
 		return minTuningSteps
-	case !has(pretrained.LoRA) && (table || has(pretrained.Frozen)):
+	case has(pretrained.LoRA):
+		return 0
+	case table, has(pretrained.Frozen):
 		return minShallowSteps
+	case base.Net.Optimizer.Kind == "muon":
+		return minMuonSteps
 	}
 	return 0
 }

@@ -254,8 +254,12 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	a.Because("schedule.cosine.max_warmup", "shortens the warm-up if you shorten the job")
 
 	if a.Sets("data.validation") && !t.LastEpoch {
-		a.SetWhole("early_stop", object{"patience": max(epochs/3, 3)})
-		a.Because("early_stop", "a third of the epochs, and at least 3")
+		patience, why := max(epochs/3, 3), "a third of the epochs, and at least 3"
+		if t.Muon && a.Defaults().PlansCounters {
+			patience, why = epochs, "keeps the best of all epochs, since evaluations are erratic until the rate falls"
+		}
+		a.SetWhole("early_stop", object{"patience": patience})
+		a.Because("early_stop", "%s", why)
 	}
 	a.SetWhole("checkpoint", object{"every": max(stepsPerEpoch, 500)})
 	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
