@@ -271,12 +271,16 @@ GLOBL transposed<>(SB), RODATA|NOPTR, $32
 
 // func int8Quantize_avx2(p *int8Rows)
 // Requires: AVX, AVX2, FMA3, MMX+
-TEXT ·int8Quantize_avx2(SB), $0-8
+TEXT ·int8Quantize_avx2(SB), $704-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	MOVQ 16(AX), DX
 	MOVQ 32(AX), BX
 	MOVQ 48(AX), SI
+	MOVL $0x00000000, R9
+	LEAQ 63(SP), DI
+	ANDQ $-64, DI
+	LEAQ 320(DI), R8
 
 block:
 	PREFETCHT0   2048(DX)
@@ -374,93 +378,120 @@ block:
 	VSUBPS       Y4, Y0, Y4
 	VADDPS       Y7, Y3, Y0
 	VSUBPS       Y7, Y3, Y7
+	VMOVUPS      Y5, (DI)
+	VMOVUPS      Y6, 32(DI)
+	VMOVUPS      Y8, 64(DI)
+	VMOVUPS      Y0, 96(DI)
+	VMOVUPS      Y1, 128(DI)
+	VMOVUPS      Y2, 160(DI)
+	VMOVUPS      Y4, 192(DI)
+	VMOVUPS      Y7, 224(DI)
 	VBROADCASTSS 56(AX), Y3
-	VANDPS       words7fffffff<>+0(SB), Y5, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y6, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y8, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y0, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y1, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y2, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y4, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y7, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VPERM2F128   $0x01, Y3, Y3, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VSHUFPS      $0x4e, Y3, Y3, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VSHUFPS      $0xb1, Y3, Y3, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VSUBSS       X3, X3, X9
-	VADDSS       X3, X9, X9
-	VMOVSS       X9, 128(CX)
-	VMOVSS       words42fe0000<>+0(SB), X9
-	VDIVSS       X3, X9, X9
-	VBROADCASTSS X9, Y3
-	VMULPS       Y3, Y5, Y5
-	VCVTPS2DQ    Y5, Y5
-	VMULPS       Y3, Y6, Y6
-	VCVTPS2DQ    Y6, Y6
-	VMULPS       Y3, Y8, Y8
-	VCVTPS2DQ    Y8, Y8
-	VMULPS       Y3, Y0, Y0
-	VCVTPS2DQ    Y0, Y0
-	VMULPS       Y3, Y1, Y1
-	VCVTPS2DQ    Y1, Y1
-	VMULPS       Y3, Y2, Y2
-	VCVTPS2DQ    Y2, Y2
-	VMULPS       Y3, Y4, Y4
-	VCVTPS2DQ    Y4, Y4
-	VMULPS       Y3, Y7, Y7
-	VCVTPS2DQ    Y7, Y7
-	VPADDD       Y5, Y6, Y3
-	VPADDD       Y8, Y3, Y3
-	VPADDD       Y0, Y3, Y3
-	VPADDD       Y1, Y3, Y3
-	VPADDD       Y2, Y3, Y3
-	VPADDD       Y4, Y3, Y3
-	VPADDD       Y7, Y3, Y3
-	VPERM2F128   $0x01, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VSHUFPS      $0x4e, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VSHUFPS      $0xb1, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VMOVD        X3, DI
-	SHLL         $0x07, DI
-	NEGL         DI
-	MOVL         DI, 132(CX)
-	VMOVUPS      packed<>+0(SB), Y3
-	VPACKSSDW    Y6, Y5, Y5
-	VPACKSSDW    Y0, Y8, Y8
-	VPACKSSWB    Y8, Y5, Y5
-	VPERMD       Y5, Y3, Y5
-	VPSRAW       $0x08, Y5, Y6
-	VMOVUPS      Y6, 64(CX)
-	VPSLLW       $0x08, Y5, Y5
-	VPSRAW       $0x08, Y5, Y5
-	VMOVUPS      Y5, (CX)
-	VMOVUPS      packed<>+0(SB), Y0
-	VPACKSSDW    Y2, Y1, Y1
-	VPACKSSDW    Y7, Y4, Y4
-	VPACKSSWB    Y4, Y1, Y1
-	VPERMD       Y1, Y0, Y1
-	VPSRAW       $0x08, Y1, Y2
-	VMOVUPS      Y2, 96(CX)
-	VPSLLW       $0x08, Y1, Y1
-	VPSRAW       $0x08, Y1, Y1
-	VMOVUPS      Y1, 32(CX)
-	ADDQ         24(AX), DX
-	ADDQ         8(AX), CX
-	ADDQ         40(AX), BX
-	DECQ         SI
-	JNE          block
+	VANDPS       words7fffffff<>+0(SB), Y5, Y5
+	VPMAXUD      Y5, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y6, Y5
+	VPMAXUD      Y5, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y8, Y5
+	VPMAXUD      Y5, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y0, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y1, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y2, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y4, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y7, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VPERM2F128   $0x01, Y3, Y3, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VSHUFPS      $0x4e, Y3, Y3, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VSHUFPS      $0xb1, Y3, Y3, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VSUBSS       X3, X3, X0
+	VADDSS       X3, X0, X0
+	VMOVSS       X0, 128(CX)
+	VMOVSS       words42fe0000<>+0(SB), X0
+	VDIVSS       X3, X0, X0
+	VBROADCASTSS X0, Y0
+	VMOVUPS      Y0, 256(DI)
+	TESTQ        R9, R9
+	JEQ          next
+
+round:
+	VMOVUPS    (R8), Y0
+	VMOVUPS    32(R8), Y1
+	VMOVUPS    64(R8), Y2
+	VMOVUPS    96(R8), Y3
+	VMOVUPS    128(R8), Y4
+	VMOVUPS    160(R8), Y5
+	VMOVUPS    192(R8), Y6
+	VMOVUPS    224(R8), Y7
+	VMOVUPS    256(R8), Y8
+	VMULPS     Y8, Y0, Y0
+	VCVTPS2DQ  Y0, Y0
+	VMULPS     Y8, Y1, Y1
+	VCVTPS2DQ  Y1, Y1
+	VMULPS     Y8, Y2, Y2
+	VCVTPS2DQ  Y2, Y2
+	VMULPS     Y8, Y3, Y3
+	VCVTPS2DQ  Y3, Y3
+	VMULPS     Y8, Y4, Y4
+	VCVTPS2DQ  Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VCVTPS2DQ  Y5, Y5
+	VMULPS     Y8, Y6, Y6
+	VCVTPS2DQ  Y6, Y6
+	VMULPS     Y8, Y7, Y7
+	VCVTPS2DQ  Y7, Y7
+	VPADDD     Y0, Y1, Y8
+	VPADDD     Y2, Y8, Y8
+	VPADDD     Y3, Y8, Y8
+	VPADDD     Y4, Y8, Y8
+	VPADDD     Y5, Y8, Y8
+	VPADDD     Y6, Y8, Y8
+	VPADDD     Y7, Y8, Y8
+	VPERM2F128 $0x01, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VSHUFPS    $0x4e, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VSHUFPS    $0xb1, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VMOVD      X8, R10
+	SHLL       $0x07, R10
+	NEGL       R10
+	MOVL       R10, 132(R9)
+	VMOVUPS    packed<>+0(SB), Y8
+	VPACKSSDW  Y1, Y0, Y0
+	VPACKSSDW  Y3, Y2, Y2
+	VPACKSSWB  Y2, Y0, Y0
+	VPERMD     Y0, Y8, Y0
+	VPSRAW     $0x08, Y0, Y1
+	VMOVUPS    Y1, 64(R9)
+	VPSLLW     $0x08, Y0, Y0
+	VPSRAW     $0x08, Y0, Y0
+	VMOVUPS    Y0, (R9)
+	VMOVUPS    packed<>+0(SB), Y0
+	VPACKSSDW  Y5, Y4, Y4
+	VPACKSSDW  Y7, Y6, Y6
+	VPACKSSWB  Y6, Y4, Y4
+	VPERMD     Y4, Y0, Y4
+	VPSRAW     $0x08, Y4, Y5
+	VMOVUPS    Y5, 96(R9)
+	VPSLLW     $0x08, Y4, Y4
+	VPSRAW     $0x08, Y4, Y4
+	VMOVUPS    Y4, 32(R9)
+
+next:
+	XCHGQ DI, R8
+	MOVQ  CX, R9
+	ADDQ  24(AX), DX
+	ADDQ  8(AX), CX
+	ADDQ  40(AX), BX
+	DECQ  SI
+	JGT   block
+	JEQ   round
 	VZEROUPPER
 	RET
 
@@ -1919,6 +1950,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 864(DI)
 	PREFETCHT0 928(DI)
 	PREFETCHT0 992(DI)
@@ -2303,12 +2345,16 @@ words:
 
 // func int8Quantize_avx2vnni(p *int8Rows)
 // Requires: AVX, AVX2, FMA3, MMX+
-TEXT ·int8Quantize_avx2vnni(SB), $0-8
+TEXT ·int8Quantize_avx2vnni(SB), $704-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	MOVQ 16(AX), DX
 	MOVQ 32(AX), BX
 	MOVQ 48(AX), SI
+	MOVL $0x00000000, R9
+	LEAQ 63(SP), DI
+	ANDQ $-64, DI
+	LEAQ 320(DI), R8
 
 block:
 	PREFETCHT0   2048(DX)
@@ -2405,85 +2451,112 @@ block:
 	VSUBPS       Y4, Y0, Y4
 	VADDPS       Y7, Y3, Y0
 	VSUBPS       Y7, Y3, Y7
+	VMOVUPS      Y5, (DI)
+	VMOVUPS      Y6, 32(DI)
+	VMOVUPS      Y8, 64(DI)
+	VMOVUPS      Y0, 96(DI)
+	VMOVUPS      Y1, 128(DI)
+	VMOVUPS      Y2, 160(DI)
+	VMOVUPS      Y4, 192(DI)
+	VMOVUPS      Y7, 224(DI)
 	VBROADCASTSS 56(AX), Y3
-	VANDPS       words7fffffff<>+0(SB), Y5, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y6, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y8, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y0, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y1, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y2, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y4, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VANDPS       words7fffffff<>+0(SB), Y7, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VPERM2F128   $0x01, Y3, Y3, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VSHUFPS      $0x4e, Y3, Y3, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VSHUFPS      $0xb1, Y3, Y3, Y9
-	VPMAXUD      Y9, Y3, Y3
-	VSUBSS       X3, X3, X9
-	VADDSS       X3, X9, X9
-	VMOVSS       X9, 64(CX)
-	VMOVSS       words42fe0000<>+0(SB), X9
-	VDIVSS       X3, X9, X9
-	VBROADCASTSS X9, Y3
-	VMULPS       Y3, Y5, Y5
-	VCVTPS2DQ    Y5, Y5
-	VMULPS       Y3, Y6, Y6
-	VCVTPS2DQ    Y6, Y6
-	VMULPS       Y3, Y8, Y8
-	VCVTPS2DQ    Y8, Y8
-	VMULPS       Y3, Y0, Y0
-	VCVTPS2DQ    Y0, Y0
-	VMULPS       Y3, Y1, Y1
-	VCVTPS2DQ    Y1, Y1
-	VMULPS       Y3, Y2, Y2
-	VCVTPS2DQ    Y2, Y2
-	VMULPS       Y3, Y4, Y4
-	VCVTPS2DQ    Y4, Y4
-	VMULPS       Y3, Y7, Y7
-	VCVTPS2DQ    Y7, Y7
-	VPADDD       Y5, Y6, Y3
-	VPADDD       Y8, Y3, Y3
-	VPADDD       Y0, Y3, Y3
-	VPADDD       Y1, Y3, Y3
-	VPADDD       Y2, Y3, Y3
-	VPADDD       Y4, Y3, Y3
-	VPADDD       Y7, Y3, Y3
-	VPERM2F128   $0x01, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VSHUFPS      $0x4e, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VSHUFPS      $0xb1, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VMOVD        X3, DI
-	SHLL         $0x07, DI
-	NEGL         DI
-	MOVL         DI, 68(CX)
-	VMOVUPS      packed<>+0(SB), Y3
-	VPACKSSDW    Y6, Y5, Y5
-	VPACKSSDW    Y0, Y8, Y8
-	VPACKSSWB    Y8, Y5, Y5
-	VPERMD       Y5, Y3, Y5
-	VMOVUPS      Y5, (CX)
-	VMOVUPS      packed<>+0(SB), Y0
-	VPACKSSDW    Y2, Y1, Y1
-	VPACKSSDW    Y7, Y4, Y4
-	VPACKSSWB    Y4, Y1, Y1
-	VPERMD       Y1, Y0, Y1
-	VMOVUPS      Y1, 32(CX)
-	ADDQ         24(AX), DX
-	ADDQ         8(AX), CX
-	ADDQ         40(AX), BX
-	DECQ         SI
-	JNE          block
+	VANDPS       words7fffffff<>+0(SB), Y5, Y5
+	VPMAXUD      Y5, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y6, Y5
+	VPMAXUD      Y5, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y8, Y5
+	VPMAXUD      Y5, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y0, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y1, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y2, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y4, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VANDPS       words7fffffff<>+0(SB), Y7, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VPERM2F128   $0x01, Y3, Y3, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VSHUFPS      $0x4e, Y3, Y3, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VSHUFPS      $0xb1, Y3, Y3, Y0
+	VPMAXUD      Y0, Y3, Y3
+	VSUBSS       X3, X3, X0
+	VADDSS       X3, X0, X0
+	VMOVSS       X0, 64(CX)
+	VMOVSS       words42fe0000<>+0(SB), X0
+	VDIVSS       X3, X0, X0
+	VBROADCASTSS X0, Y0
+	VMOVUPS      Y0, 256(DI)
+	TESTQ        R9, R9
+	JEQ          next
+
+round:
+	VMOVUPS    (R8), Y0
+	VMOVUPS    32(R8), Y1
+	VMOVUPS    64(R8), Y2
+	VMOVUPS    96(R8), Y3
+	VMOVUPS    128(R8), Y4
+	VMOVUPS    160(R8), Y5
+	VMOVUPS    192(R8), Y6
+	VMOVUPS    224(R8), Y7
+	VMOVUPS    256(R8), Y8
+	VMULPS     Y8, Y0, Y0
+	VCVTPS2DQ  Y0, Y0
+	VMULPS     Y8, Y1, Y1
+	VCVTPS2DQ  Y1, Y1
+	VMULPS     Y8, Y2, Y2
+	VCVTPS2DQ  Y2, Y2
+	VMULPS     Y8, Y3, Y3
+	VCVTPS2DQ  Y3, Y3
+	VMULPS     Y8, Y4, Y4
+	VCVTPS2DQ  Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VCVTPS2DQ  Y5, Y5
+	VMULPS     Y8, Y6, Y6
+	VCVTPS2DQ  Y6, Y6
+	VMULPS     Y8, Y7, Y7
+	VCVTPS2DQ  Y7, Y7
+	VPADDD     Y0, Y1, Y8
+	VPADDD     Y2, Y8, Y8
+	VPADDD     Y3, Y8, Y8
+	VPADDD     Y4, Y8, Y8
+	VPADDD     Y5, Y8, Y8
+	VPADDD     Y6, Y8, Y8
+	VPADDD     Y7, Y8, Y8
+	VPERM2F128 $0x01, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VSHUFPS    $0x4e, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VSHUFPS    $0xb1, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VMOVD      X8, R10
+	SHLL       $0x07, R10
+	NEGL       R10
+	MOVL       R10, 68(R9)
+	VMOVUPS    packed<>+0(SB), Y8
+	VPACKSSDW  Y1, Y0, Y0
+	VPACKSSDW  Y3, Y2, Y2
+	VPACKSSWB  Y2, Y0, Y0
+	VPERMD     Y0, Y8, Y0
+	VMOVUPS    Y0, (R9)
+	VMOVUPS    packed<>+0(SB), Y0
+	VPACKSSDW  Y5, Y4, Y4
+	VPACKSSDW  Y7, Y6, Y6
+	VPACKSSWB  Y6, Y4, Y4
+	VPERMD     Y4, Y0, Y4
+	VMOVUPS    Y4, 32(R9)
+
+next:
+	XCHGQ DI, R8
+	MOVQ  CX, R9
+	ADDQ  24(AX), DX
+	ADDQ  8(AX), CX
+	ADDQ  40(AX), BX
+	DECQ  SI
+	JGT   block
+	JEQ   round
 	VZEROUPPER
 	RET
 
@@ -3664,6 +3737,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 480(DI)
 	PREFETCHT0 544(DI)
 	PREFETCHT0 608(DI)
@@ -3994,12 +4078,16 @@ words:
 
 // func int8Quantize_avx2paired(p *int8Rows)
 // Requires: AVX, AVX2, FMA3, MMX+
-TEXT ·int8Quantize_avx2paired(SB), $0-8
+TEXT ·int8Quantize_avx2paired(SB), $704-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	MOVQ 16(AX), DX
 	MOVQ 32(AX), BX
 	MOVQ 48(AX), SI
+	MOVL $0x00000000, R9
+	LEAQ 63(SP), DI
+	ANDQ $-64, DI
+	LEAQ 320(DI), R8
 
 block:
 	PREFETCHT0   2048(DX)
@@ -4096,6 +4184,14 @@ block:
 	VSUBPS       Y4, Y0, Y4
 	VADDPS       Y7, Y3, Y0
 	VSUBPS       Y7, Y3, Y7
+	VMOVUPS      Y5, (DI)
+	VMOVUPS      Y6, 32(DI)
+	VMOVUPS      Y8, 64(DI)
+	VMOVUPS      Y0, 96(DI)
+	VMOVUPS      Y1, 128(DI)
+	VMOVUPS      Y2, 160(DI)
+	VMOVUPS      Y4, 192(DI)
+	VMOVUPS      Y7, 224(DI)
 	VBROADCASTSS 56(AX), Y3
 	VANDPS       words7fffffff<>+0(SB), Y5, Y9
 	VSHUFPS      $0xb1, Y9, Y9, Y10
@@ -4135,95 +4231,114 @@ block:
 	VPMAXUD      Y9, Y3, Y3
 	VSHUFPS      $0xb1, Y3, Y3, Y9
 	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y5, Y5, Y10
-	VMULPS       Y6, Y6, Y9
-	VFMADD231PS  Y8, Y8, Y10
-	VFMADD231PS  Y0, Y0, Y9
-	VFMADD231PS  Y1, Y1, Y10
-	VFMADD231PS  Y2, Y2, Y9
-	VFMADD231PS  Y4, Y4, Y10
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y10, Y10
-	VSHUFPS      $0xb1, Y10, Y10, Y9
-	VADDPS       Y9, Y10, Y10
-	VSHUFPS      $0x4e, Y10, Y10, Y9
-	VPMAXUD      Y9, Y10, Y10
-	VPERM2F128   $0x01, Y10, Y10, Y9
-	VPMAXUD      Y9, Y10, Y10
-	VADDSS       words00800000<>+0(SB), X10, X10
-	VSQRTSS      X10, X10, X10
-	VMULSS       words3f6f0f0f<>+0(SB), X10, X10
-	VMULSS       words40400000<>+0(SB), X3, X9
-	VPMINUD      X9, X10, X10
-	VPMAXUD      X10, X3, X3
-	VSUBSS       X3, X3, X9
-	VADDSS       X3, X9, X9
-	VMOVSS       X9, 64(CX)
-	VMOVSS       words42fe0000<>+0(SB), X9
-	VDIVSS       X3, X9, X9
-	VBROADCASTSS X9, Y3
-	VMULPS       Y3, Y5, Y5
-	VCVTPS2DQ    Y5, Y5
-	VMULPS       Y3, Y6, Y6
-	VCVTPS2DQ    Y6, Y6
-	VMULPS       Y3, Y8, Y8
-	VCVTPS2DQ    Y8, Y8
-	VMULPS       Y3, Y0, Y0
-	VCVTPS2DQ    Y0, Y0
-	VMULPS       Y3, Y1, Y1
-	VCVTPS2DQ    Y1, Y1
-	VMULPS       Y3, Y2, Y2
-	VCVTPS2DQ    Y2, Y2
-	VMULPS       Y3, Y4, Y4
-	VCVTPS2DQ    Y4, Y4
-	VMULPS       Y3, Y7, Y7
-	VCVTPS2DQ    Y7, Y7
-	VPADDD       Y5, Y6, Y3
-	VPADDD       Y8, Y3, Y3
-	VPADDD       Y0, Y3, Y3
-	VPADDD       Y1, Y3, Y3
-	VPADDD       Y2, Y3, Y3
-	VPADDD       Y4, Y3, Y3
-	VPADDD       Y7, Y3, Y3
-	VPERM2F128   $0x01, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VSHUFPS      $0x4e, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VSHUFPS      $0xb1, Y3, Y3, Y9
-	VPADDD       Y9, Y3, Y3
-	VMOVD        X3, DI
-	SHLL         $0x07, DI
-	NEGL         DI
-	MOVL         DI, 68(CX)
-	VMOVUPS      packed<>+0(SB), Y3
-	VPACKSSDW    Y6, Y5, Y5
-	VPACKSSDW    Y0, Y8, Y8
-	VPACKSSWB    Y8, Y5, Y5
-	VPERMD       Y5, Y3, Y5
-	VMOVUPS      Y5, (CX)
-	VMOVUPS      packed<>+0(SB), Y0
-	VPACKSSDW    Y2, Y1, Y1
-	VPACKSSDW    Y7, Y4, Y4
-	VPACKSSWB    Y4, Y1, Y1
-	VPERMD       Y1, Y0, Y1
-	VMOVUPS      Y1, 32(CX)
-	VMOVUPS      words80808080<>+0(SB), Y0
-	VPMADDUBSW   Y5, Y0, Y5
-	VMOVUPS      words80808080<>+0(SB), Y0
-	VPMADDUBSW   Y1, Y0, Y1
-	VPADDW       Y1, Y5, Y5
-	VPERM2F128   $0x01, Y5, Y5, Y0
-	VPADDW       Y0, Y5, Y5
+	VMULPS       Y5, Y5, Y5
+	VMULPS       Y6, Y6, Y6
+	VFMADD231PS  Y8, Y8, Y5
+	VFMADD231PS  Y0, Y0, Y6
+	VFMADD231PS  Y1, Y1, Y5
+	VFMADD231PS  Y2, Y2, Y6
+	VFMADD231PS  Y4, Y4, Y5
+	VFMADD231PS  Y7, Y7, Y6
+	VADDPS       Y6, Y5, Y5
+	VSHUFPS      $0xb1, Y5, Y5, Y0
+	VADDPS       Y0, Y5, Y5
 	VSHUFPS      $0x4e, Y5, Y5, Y0
-	VPADDW       Y0, Y5, Y5
-	VMOVUPS      words00000000<>+0(SB), Y0
-	VPSUBW       Y5, Y0, Y0
-	VMOVQ        X0, 72(CX)
-	ADDQ         24(AX), DX
-	ADDQ         8(AX), CX
-	ADDQ         40(AX), BX
-	DECQ         SI
-	JNE          block
+	VPMAXUD      Y0, Y5, Y5
+	VPERM2F128   $0x01, Y5, Y5, Y0
+	VPMAXUD      Y0, Y5, Y5
+	VADDSS       words00800000<>+0(SB), X5, X5
+	VSQRTSS      X5, X5, X5
+	VMULSS       words3f6f0f0f<>+0(SB), X5, X5
+	VMULSS       words40400000<>+0(SB), X3, X0
+	VPMINUD      X0, X5, X5
+	VPMAXUD      X5, X3, X3
+	VSUBSS       X3, X3, X0
+	VADDSS       X3, X0, X0
+	VMOVSS       X0, 64(CX)
+	VMOVSS       words42fe0000<>+0(SB), X0
+	VDIVSS       X3, X0, X0
+	VBROADCASTSS X0, Y0
+	VMOVUPS      Y0, 256(DI)
+	TESTQ        R9, R9
+	JEQ          next
+
+round:
+	VMOVUPS    (R8), Y0
+	VMOVUPS    32(R8), Y1
+	VMOVUPS    64(R8), Y2
+	VMOVUPS    96(R8), Y3
+	VMOVUPS    128(R8), Y4
+	VMOVUPS    160(R8), Y5
+	VMOVUPS    192(R8), Y6
+	VMOVUPS    224(R8), Y7
+	VMOVUPS    256(R8), Y8
+	VMULPS     Y8, Y0, Y0
+	VCVTPS2DQ  Y0, Y0
+	VMULPS     Y8, Y1, Y1
+	VCVTPS2DQ  Y1, Y1
+	VMULPS     Y8, Y2, Y2
+	VCVTPS2DQ  Y2, Y2
+	VMULPS     Y8, Y3, Y3
+	VCVTPS2DQ  Y3, Y3
+	VMULPS     Y8, Y4, Y4
+	VCVTPS2DQ  Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VCVTPS2DQ  Y5, Y5
+	VMULPS     Y8, Y6, Y6
+	VCVTPS2DQ  Y6, Y6
+	VMULPS     Y8, Y7, Y7
+	VCVTPS2DQ  Y7, Y7
+	VPADDD     Y0, Y1, Y8
+	VPADDD     Y2, Y8, Y8
+	VPADDD     Y3, Y8, Y8
+	VPADDD     Y4, Y8, Y8
+	VPADDD     Y5, Y8, Y8
+	VPADDD     Y6, Y8, Y8
+	VPADDD     Y7, Y8, Y8
+	VPERM2F128 $0x01, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VSHUFPS    $0x4e, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VSHUFPS    $0xb1, Y8, Y8, Y9
+	VPADDD     Y9, Y8, Y8
+	VMOVD      X8, R10
+	SHLL       $0x07, R10
+	NEGL       R10
+	MOVL       R10, 68(R9)
+	VMOVUPS    packed<>+0(SB), Y8
+	VPACKSSDW  Y1, Y0, Y0
+	VPACKSSDW  Y3, Y2, Y2
+	VPACKSSWB  Y2, Y0, Y0
+	VPERMD     Y0, Y8, Y0
+	VMOVUPS    Y0, (R9)
+	VMOVUPS    packed<>+0(SB), Y1
+	VPACKSSDW  Y5, Y4, Y4
+	VPACKSSDW  Y7, Y6, Y6
+	VPACKSSWB  Y6, Y4, Y4
+	VPERMD     Y4, Y1, Y4
+	VMOVUPS    Y4, 32(R9)
+	VMOVUPS    words80808080<>+0(SB), Y1
+	VPMADDUBSW Y0, Y1, Y0
+	VMOVUPS    words80808080<>+0(SB), Y1
+	VPMADDUBSW Y4, Y1, Y4
+	VPADDW     Y4, Y0, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VPADDW     Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VPADDW     Y1, Y0, Y0
+	VMOVUPS    words00000000<>+0(SB), Y1
+	VPSUBW     Y0, Y1, Y1
+	VMOVQ      X1, 72(R9)
+
+next:
+	XCHGQ DI, R8
+	MOVQ  CX, R9
+	ADDQ  24(AX), DX
+	ADDQ  8(AX), CX
+	ADDQ  40(AX), BX
+	DECQ  SI
+	JGT   block
+	JEQ   round
 	VZEROUPPER
 	RET
 
@@ -5310,6 +5425,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 480(DI)
 	PREFETCHT0 544(DI)
 	PREFETCHT0 608(DI)
@@ -5608,6 +5734,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 480(DI)
 	PREFETCHT0 544(DI)
 	PREFETCHT0 608(DI)

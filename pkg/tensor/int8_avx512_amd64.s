@@ -170,12 +170,16 @@ GLOBL signs8<>(SB), RODATA|NOPTR, $64
 
 // func int8Quantize_avx512(p *int8Rows)
 // Requires: AVX, AVX512BW, AVX512DQ, AVX512F, MMX+
-TEXT ·int8Quantize_avx512(SB), $0-8
+TEXT ·int8Quantize_avx512(SB), $704-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	MOVQ 16(AX), DX
 	MOVQ 32(AX), BX
 	MOVQ 48(AX), SI
+	MOVL $0x00000000, R9
+	LEAQ 63(SP), DI
+	ANDQ $-64, DI
+	LEAQ 320(DI), R8
 
 block:
 	PREFETCHT0   2048(DX)
@@ -233,67 +237,86 @@ block:
 	VSUBPS       Z0, Z4, Z0
 	VADDPS       Z3, Z1, Z4
 	VSUBPS       Z3, Z1, Z3
+	VMOVUPS      Z2, (DI)
+	VMOVUPS      Z4, 64(DI)
+	VMOVUPS      Z0, 128(DI)
+	VMOVUPS      Z3, 192(DI)
 	VBROADCASTSS 56(AX), Z1
-	VANDPS       words7fffffff<>+0(SB), Z2, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VANDPS       words7fffffff<>+0(SB), Z4, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VANDPS       words7fffffff<>+0(SB), Z0, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VANDPS       words7fffffff<>+0(SB), Z3, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFF32X4   $0x4e, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFF32X4   $0xb1, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFPS      $0x4e, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFPS      $0xb1, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSUBSS       X1, X1, X5
-	VADDSS       X1, X5, X5
-	VMOVSS       X5, 128(CX)
-	VMOVSS       words42fe0000<>+0(SB), X5
-	VDIVSS       X1, X5, X5
-	VBROADCASTSS X5, Z1
-	VMULPS       Z1, Z2, Z2
-	VCVTPS2DQ    Z2, Z2
-	VMULPS       Z1, Z4, Z4
-	VCVTPS2DQ    Z4, Z4
-	VMULPS       Z1, Z0, Z0
-	VCVTPS2DQ    Z0, Z0
-	VMULPS       Z1, Z3, Z3
-	VCVTPS2DQ    Z3, Z3
-	VPADDD       Z2, Z4, Z1
-	VPADDD       Z0, Z1, Z1
-	VPADDD       Z3, Z1, Z1
-	VSHUFF32X4   $0x4e, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFF32X4   $0xb1, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFPS      $0x4e, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFPS      $0xb1, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VMOVD        X1, DI
-	SHLL         $0x07, DI
-	NEGL         DI
-	MOVL         DI, 132(CX)
-	VMOVUPS      packed<>+0(SB), Z1
-	VPACKSSDW    Z4, Z2, Z2
-	VPACKSSDW    Z3, Z0, Z0
-	VPACKSSWB    Z0, Z2, Z2
-	VPERMD       Z2, Z1, Z2
-	VPSRAW       $0x08, Z2, Z4
-	VMOVUPS      Z4, 64(CX)
-	VPSLLW       $0x08, Z2, Z2
-	VPSRAW       $0x08, Z2, Z2
-	VMOVUPS      Z2, (CX)
-	ADDQ         24(AX), DX
-	ADDQ         8(AX), CX
-	ADDQ         40(AX), BX
-	DECQ         SI
-	JNE          block
+	VANDPS       words7fffffff<>+0(SB), Z2, Z2
+	VPMAXUD      Z2, Z1, Z1
+	VANDPS       words7fffffff<>+0(SB), Z4, Z2
+	VPMAXUD      Z2, Z1, Z1
+	VANDPS       words7fffffff<>+0(SB), Z0, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VANDPS       words7fffffff<>+0(SB), Z3, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFF32X4   $0x4e, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFF32X4   $0xb1, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFPS      $0x4e, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFPS      $0xb1, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSUBSS       X1, X1, X0
+	VADDSS       X1, X0, X0
+	VMOVSS       X0, 128(CX)
+	VMOVSS       words42fe0000<>+0(SB), X0
+	VDIVSS       X1, X0, X0
+	VBROADCASTSS X0, Z0
+	VMOVUPS      Z0, 256(DI)
+	TESTQ        R9, R9
+	JEQ          next
+
+round:
+	VMOVUPS    (R8), Z0
+	VMOVUPS    64(R8), Z1
+	VMOVUPS    128(R8), Z2
+	VMOVUPS    192(R8), Z3
+	VMOVUPS    256(R8), Z4
+	VMULPS     Z4, Z0, Z0
+	VCVTPS2DQ  Z0, Z0
+	VMULPS     Z4, Z1, Z1
+	VCVTPS2DQ  Z1, Z1
+	VMULPS     Z4, Z2, Z2
+	VCVTPS2DQ  Z2, Z2
+	VMULPS     Z4, Z3, Z3
+	VCVTPS2DQ  Z3, Z3
+	VPADDD     Z0, Z1, Z4
+	VPADDD     Z2, Z4, Z4
+	VPADDD     Z3, Z4, Z4
+	VSHUFF32X4 $0x4e, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFF32X4 $0xb1, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFPS    $0x4e, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFPS    $0xb1, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VMOVD      X4, R10
+	SHLL       $0x07, R10
+	NEGL       R10
+	MOVL       R10, 132(R9)
+	VMOVUPS    packed<>+0(SB), Z4
+	VPACKSSDW  Z1, Z0, Z0
+	VPACKSSDW  Z3, Z2, Z2
+	VPACKSSWB  Z2, Z0, Z0
+	VPERMD     Z0, Z4, Z0
+	VPSRAW     $0x08, Z0, Z1
+	VMOVUPS    Z1, 64(R9)
+	VPSLLW     $0x08, Z0, Z0
+	VPSRAW     $0x08, Z0, Z0
+	VMOVUPS    Z0, (R9)
+
+next:
+	XCHGQ DI, R8
+	MOVQ  CX, R9
+	ADDQ  24(AX), DX
+	ADDQ  8(AX), CX
+	ADDQ  40(AX), BX
+	DECQ  SI
+	JGT   block
+	JEQ   round
 	VZEROUPPER
 	RET
 
@@ -5808,6 +5831,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 1728(DI)
 	PREFETCHT0 1792(DI)
 	PREFETCHT0 1856(DI)
@@ -6505,12 +6539,16 @@ words:
 
 // func int8Quantize_avx512vnni(p *int8Rows)
 // Requires: AVX, AVX512BW, AVX512DQ, AVX512F, MMX+
-TEXT ·int8Quantize_avx512vnni(SB), $0-8
+TEXT ·int8Quantize_avx512vnni(SB), $704-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	MOVQ 16(AX), DX
 	MOVQ 32(AX), BX
 	MOVQ 48(AX), SI
+	MOVL $0x00000000, R9
+	LEAQ 63(SP), DI
+	ANDQ $-64, DI
+	LEAQ 320(DI), R8
 
 block:
 	PREFETCHT0   2048(DX)
@@ -6567,63 +6605,82 @@ block:
 	VSUBPS       Z0, Z4, Z0
 	VADDPS       Z3, Z1, Z4
 	VSUBPS       Z3, Z1, Z3
+	VMOVUPS      Z2, (DI)
+	VMOVUPS      Z4, 64(DI)
+	VMOVUPS      Z0, 128(DI)
+	VMOVUPS      Z3, 192(DI)
 	VBROADCASTSS 56(AX), Z1
-	VANDPS       words7fffffff<>+0(SB), Z2, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VANDPS       words7fffffff<>+0(SB), Z4, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VANDPS       words7fffffff<>+0(SB), Z0, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VANDPS       words7fffffff<>+0(SB), Z3, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFF32X4   $0x4e, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFF32X4   $0xb1, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFPS      $0x4e, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSHUFPS      $0xb1, Z1, Z1, Z5
-	VPMAXUD      Z5, Z1, Z1
-	VSUBSS       X1, X1, X5
-	VADDSS       X1, X5, X5
-	VMOVSS       X5, 64(CX)
-	VMOVSS       words42fe0000<>+0(SB), X5
-	VDIVSS       X1, X5, X5
-	VBROADCASTSS X5, Z1
-	VMULPS       Z1, Z2, Z2
-	VCVTPS2DQ    Z2, Z2
-	VMULPS       Z1, Z4, Z4
-	VCVTPS2DQ    Z4, Z4
-	VMULPS       Z1, Z0, Z0
-	VCVTPS2DQ    Z0, Z0
-	VMULPS       Z1, Z3, Z3
-	VCVTPS2DQ    Z3, Z3
-	VPADDD       Z2, Z4, Z1
-	VPADDD       Z0, Z1, Z1
-	VPADDD       Z3, Z1, Z1
-	VSHUFF32X4   $0x4e, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFF32X4   $0xb1, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFPS      $0x4e, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFPS      $0xb1, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VMOVD        X1, DI
-	SHLL         $0x07, DI
-	NEGL         DI
-	MOVL         DI, 68(CX)
-	VMOVUPS      packed<>+0(SB), Z1
-	VPACKSSDW    Z4, Z2, Z2
-	VPACKSSDW    Z3, Z0, Z0
-	VPACKSSWB    Z0, Z2, Z2
-	VPERMD       Z2, Z1, Z2
-	VMOVUPS      Z2, (CX)
-	ADDQ         24(AX), DX
-	ADDQ         8(AX), CX
-	ADDQ         40(AX), BX
-	DECQ         SI
-	JNE          block
+	VANDPS       words7fffffff<>+0(SB), Z2, Z2
+	VPMAXUD      Z2, Z1, Z1
+	VANDPS       words7fffffff<>+0(SB), Z4, Z2
+	VPMAXUD      Z2, Z1, Z1
+	VANDPS       words7fffffff<>+0(SB), Z0, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VANDPS       words7fffffff<>+0(SB), Z3, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFF32X4   $0x4e, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFF32X4   $0xb1, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFPS      $0x4e, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSHUFPS      $0xb1, Z1, Z1, Z0
+	VPMAXUD      Z0, Z1, Z1
+	VSUBSS       X1, X1, X0
+	VADDSS       X1, X0, X0
+	VMOVSS       X0, 64(CX)
+	VMOVSS       words42fe0000<>+0(SB), X0
+	VDIVSS       X1, X0, X0
+	VBROADCASTSS X0, Z0
+	VMOVUPS      Z0, 256(DI)
+	TESTQ        R9, R9
+	JEQ          next
+
+round:
+	VMOVUPS    (R8), Z0
+	VMOVUPS    64(R8), Z1
+	VMOVUPS    128(R8), Z2
+	VMOVUPS    192(R8), Z3
+	VMOVUPS    256(R8), Z4
+	VMULPS     Z4, Z0, Z0
+	VCVTPS2DQ  Z0, Z0
+	VMULPS     Z4, Z1, Z1
+	VCVTPS2DQ  Z1, Z1
+	VMULPS     Z4, Z2, Z2
+	VCVTPS2DQ  Z2, Z2
+	VMULPS     Z4, Z3, Z3
+	VCVTPS2DQ  Z3, Z3
+	VPADDD     Z0, Z1, Z4
+	VPADDD     Z2, Z4, Z4
+	VPADDD     Z3, Z4, Z4
+	VSHUFF32X4 $0x4e, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFF32X4 $0xb1, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFPS    $0x4e, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFPS    $0xb1, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VMOVD      X4, R10
+	SHLL       $0x07, R10
+	NEGL       R10
+	MOVL       R10, 68(R9)
+	VMOVUPS    packed<>+0(SB), Z4
+	VPACKSSDW  Z1, Z0, Z0
+	VPACKSSDW  Z3, Z2, Z2
+	VPACKSSWB  Z2, Z0, Z0
+	VPERMD     Z0, Z4, Z0
+	VMOVUPS    Z0, (R9)
+
+next:
+	XCHGQ DI, R8
+	MOVQ  CX, R9
+	ADDQ  24(AX), DX
+	ADDQ  8(AX), CX
+	ADDQ  40(AX), BX
+	DECQ  SI
+	JGT   block
+	JEQ   round
 	VZEROUPPER
 	RET
 
@@ -7640,6 +7697,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 480(DI)
 	PREFETCHT0 544(DI)
 	PREFETCHT0 608(DI)
@@ -7931,12 +7999,16 @@ words:
 
 // func int8Quantize_avx512paired(p *int8Rows)
 // Requires: AVX, AVX512BW, AVX512DQ, AVX512F, MMX+
-TEXT ·int8Quantize_avx512paired(SB), $0-8
+TEXT ·int8Quantize_avx512paired(SB), $704-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	MOVQ 16(AX), DX
 	MOVQ 32(AX), BX
 	MOVQ 48(AX), SI
+	MOVL $0x00000000, R9
+	LEAQ 63(SP), DI
+	ANDQ $-64, DI
+	LEAQ 320(DI), R8
 
 block:
 	PREFETCHT0   2048(DX)
@@ -7993,6 +8065,10 @@ block:
 	VSUBPS       Z0, Z4, Z0
 	VADDPS       Z3, Z1, Z4
 	VSUBPS       Z3, Z1, Z3
+	VMOVUPS      Z2, (DI)
+	VMOVUPS      Z4, 64(DI)
+	VMOVUPS      Z0, 128(DI)
+	VMOVUPS      Z3, 192(DI)
 	VBROADCASTSS 56(AX), Z1
 	VANDPS       words7fffffff<>+0(SB), Z2, Z5
 	VSHUFPS      $0xb1, Z5, Z5, Z6
@@ -8018,75 +8094,90 @@ block:
 	VPMAXUD      Z5, Z1, Z1
 	VSHUFPS      $0xb1, Z1, Z1, Z5
 	VPMAXUD      Z5, Z1, Z1
-	VMULPS       Z2, Z2, Z6
-	VFMADD231PS  Z4, Z4, Z6
-	VFMADD231PS  Z0, Z0, Z6
-	VFMADD231PS  Z3, Z3, Z6
-	VSHUFF32X4   $0x4e, Z6, Z6, Z5
-	VADDPS       Z5, Z6, Z6
-	VSHUFPS      $0xb1, Z6, Z6, Z5
-	VADDPS       Z5, Z6, Z6
-	VSHUFPS      $0x4e, Z6, Z6, Z5
-	VPMAXUD      Z5, Z6, Z6
-	VSHUFF32X4   $0xb1, Z6, Z6, Z5
-	VPMAXUD      Z5, Z6, Z6
-	VADDSS       words00800000<>+0(SB), X6, X6
-	VSQRTSS      X6, X6, X6
-	VMULSS       words3f6f0f0f<>+0(SB), X6, X6
-	VMULSS       words40400000<>+0(SB), X1, X5
-	VPMINUD      X5, X6, X6
-	VPMAXUD      X6, X1, X1
-	VSUBSS       X1, X1, X5
-	VADDSS       X1, X5, X5
-	VMOVSS       X5, 64(CX)
-	VMOVSS       words42fe0000<>+0(SB), X5
-	VDIVSS       X1, X5, X5
-	VBROADCASTSS X5, Z1
-	VMULPS       Z1, Z2, Z2
-	VCVTPS2DQ    Z2, Z2
-	VMULPS       Z1, Z4, Z4
-	VCVTPS2DQ    Z4, Z4
-	VMULPS       Z1, Z0, Z0
-	VCVTPS2DQ    Z0, Z0
-	VMULPS       Z1, Z3, Z3
-	VCVTPS2DQ    Z3, Z3
-	VPADDD       Z2, Z4, Z1
-	VPADDD       Z0, Z1, Z1
-	VPADDD       Z3, Z1, Z1
-	VSHUFF32X4   $0x4e, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFF32X4   $0xb1, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFPS      $0x4e, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VSHUFPS      $0xb1, Z1, Z1, Z5
-	VPADDD       Z5, Z1, Z1
-	VMOVD        X1, DI
-	SHLL         $0x07, DI
-	NEGL         DI
-	MOVL         DI, 68(CX)
-	VMOVUPS      packed<>+0(SB), Z1
-	VPACKSSDW    Z4, Z2, Z2
-	VPACKSSDW    Z3, Z0, Z0
-	VPACKSSWB    Z0, Z2, Z2
-	VPERMD       Z2, Z1, Z2
-	VMOVUPS      Z2, (CX)
-	VMOVUPS      words80808080<>+0(SB), Z0
-	VPMADDUBSW   Z2, Z0, Z2
+	VMULPS       Z2, Z2, Z2
+	VFMADD231PS  Z4, Z4, Z2
+	VFMADD231PS  Z0, Z0, Z2
+	VFMADD231PS  Z3, Z3, Z2
 	VSHUFF32X4   $0x4e, Z2, Z2, Z0
-	VPADDW       Z0, Z2, Z2
-	VSHUFF32X4   $0xb1, Z2, Z2, Z0
-	VPADDW       Z0, Z2, Z2
+	VADDPS       Z0, Z2, Z2
+	VSHUFPS      $0xb1, Z2, Z2, Z0
+	VADDPS       Z0, Z2, Z2
 	VSHUFPS      $0x4e, Z2, Z2, Z0
-	VPADDW       Z0, Z2, Z2
-	VMOVUPS      words00000000<>+0(SB), Z0
-	VPSUBW       Z2, Z0, Z0
-	VMOVQ        X0, 72(CX)
-	ADDQ         24(AX), DX
-	ADDQ         8(AX), CX
-	ADDQ         40(AX), BX
-	DECQ         SI
-	JNE          block
+	VPMAXUD      Z0, Z2, Z2
+	VSHUFF32X4   $0xb1, Z2, Z2, Z0
+	VPMAXUD      Z0, Z2, Z2
+	VADDSS       words00800000<>+0(SB), X2, X2
+	VSQRTSS      X2, X2, X2
+	VMULSS       words3f6f0f0f<>+0(SB), X2, X2
+	VMULSS       words40400000<>+0(SB), X1, X0
+	VPMINUD      X0, X2, X2
+	VPMAXUD      X2, X1, X1
+	VSUBSS       X1, X1, X0
+	VADDSS       X1, X0, X0
+	VMOVSS       X0, 64(CX)
+	VMOVSS       words42fe0000<>+0(SB), X0
+	VDIVSS       X1, X0, X0
+	VBROADCASTSS X0, Z0
+	VMOVUPS      Z0, 256(DI)
+	TESTQ        R9, R9
+	JEQ          next
+
+round:
+	VMOVUPS    (R8), Z0
+	VMOVUPS    64(R8), Z1
+	VMOVUPS    128(R8), Z2
+	VMOVUPS    192(R8), Z3
+	VMOVUPS    256(R8), Z4
+	VMULPS     Z4, Z0, Z0
+	VCVTPS2DQ  Z0, Z0
+	VMULPS     Z4, Z1, Z1
+	VCVTPS2DQ  Z1, Z1
+	VMULPS     Z4, Z2, Z2
+	VCVTPS2DQ  Z2, Z2
+	VMULPS     Z4, Z3, Z3
+	VCVTPS2DQ  Z3, Z3
+	VPADDD     Z0, Z1, Z4
+	VPADDD     Z2, Z4, Z4
+	VPADDD     Z3, Z4, Z4
+	VSHUFF32X4 $0x4e, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFF32X4 $0xb1, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFPS    $0x4e, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VSHUFPS    $0xb1, Z4, Z4, Z5
+	VPADDD     Z5, Z4, Z4
+	VMOVD      X4, R10
+	SHLL       $0x07, R10
+	NEGL       R10
+	MOVL       R10, 68(R9)
+	VMOVUPS    packed<>+0(SB), Z4
+	VPACKSSDW  Z1, Z0, Z0
+	VPACKSSDW  Z3, Z2, Z2
+	VPACKSSWB  Z2, Z0, Z0
+	VPERMD     Z0, Z4, Z0
+	VMOVUPS    Z0, (R9)
+	VMOVUPS    words80808080<>+0(SB), Z1
+	VPMADDUBSW Z0, Z1, Z0
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VPADDW     Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VPADDW     Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VPADDW     Z1, Z0, Z0
+	VMOVUPS    words00000000<>+0(SB), Z1
+	VPSUBW     Z0, Z1, Z1
+	VMOVQ      X1, 72(R9)
+
+next:
+	XCHGQ DI, R8
+	MOVQ  CX, R9
+	ADDQ  24(AX), DX
+	ADDQ  8(AX), CX
+	ADDQ  40(AX), BX
+	DECQ  SI
+	JGT   block
+	JEQ   round
 	VZEROUPPER
 	RET
 
@@ -9678,6 +9769,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 480(DI)
 	PREFETCHT0 544(DI)
 	PREFETCHT0 608(DI)
@@ -10177,6 +10279,17 @@ panel:
 	ADDQ SI, R11
 
 block:
+	MOVQ       80(AX), R12
+	CMPQ       R12, 96(AX)
+	JEQ        prefetched
+	PREFETCHT1 (R12)
+	PREFETCHT1 64(R12)
+	PREFETCHT1 128(R12)
+	PREFETCHT1 192(R12)
+	ADDQ       88(AX), R12
+	MOVQ       R12, 80(AX)
+
+prefetched:
 	PREFETCHT0 480(DI)
 	PREFETCHT0 544(DI)
 	PREFETCHT0 608(DI)

@@ -141,6 +141,9 @@ func (p *int8Product) part(w *worker, part int) {
 		i, j, rows := p.firstUnit(run)
 		run.from += blocksOf(rows, len(p.form.multiply))
 		clear(s.sums[:rows*Int8Block])
+		s.tile.out, s.tile.outStep = uintptr(pointer(p.c, i*p.Ldc+j*Int8Block)), uintptr(4*p.Ldc)
+		s.tile.outEnd = s.tile.out + uintptr(rows)*s.tile.outStep
+
 		for k := 0; k < p.depth; k += s.tile.blocks {
 			p.selectTiles(w, j, k, rows)
 			p.multiplyRows(w, i, k, rows)

@@ -98,6 +98,8 @@ type int8Tile struct {
 	spare  unsafe.Pointer // room for the integer sums of a panel
 	// The tiles that the next call reads, for prefetching. They need not exist.
 	ahead, aheadStep uintptr
+	// The rows of C that the sums will go to, for prefetching. A kernel may advance out, up to outEnd.
+	out, outStep, outEnd uintptr
 }
 
 // int8Scratch is the memory of a worker for int8 operations.

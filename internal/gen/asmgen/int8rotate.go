@@ -92,9 +92,18 @@ func (g *int8Writer) rotate(f layout) {
 	g.end()
 }
 
+// quantize writes a software pipeline: it rounds a block only after it has rotated the next one, because
+// the scale of a block ends a long chain of dependent instructions.
 func (g *int8Writer) quantize(f layout, form int8Form) {
 	arg := g.begin("int8Quantize"+g.suffix(form), "int8Rows", f)
 	dst, src, factors, n := g.field(arg("dst")), g.field(arg("src")), g.field(arg("factors")), g.field(arg("n"))
+
+	const slotSize = 256 + 64 // a rotated block and its inverse scale
+	slot, other, pending := g.GP64(), g.GP64(), g.count(0)
+	g.LEAQ(g.AllocLocal(2*slotSize+64).Offset(63), slot)
+	g.ANDQ(operand.I8(-64), slot)
+	g.LEAQ(operand.Mem{Base: slot, Disp: slotSize}, other)
+
 	g.Label("block")
 	for at := 0; at < 256; at += 64 {
 		g.PREFETCHT0(operand.Mem{Base: src, Disp: prefetchDistance + at})
@@ -105,7 +114,32 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	v := g.block(src)
 	g.combine(g.VMULPS, v, factors)
 	g.hadamard(v)
+	for i, x := range v {
+		g.VMOVUPS(x, operand.Mem{Base: slot, Disp: i * g.isa.bytes()})
+	}
 	inverse := g.scale(v, arg("least"), operand.Mem{Base: dst, Disp: form.values()}, form)
+	g.VMOVUPS(inverse, operand.Mem{Base: slot, Disp: 256})
+	g.TESTQ(pending, pending)
+	g.JEQ(operand.LabelRef("next"))
+
+	g.Label("round")
+	g.roundBlock(other, pending, form)
+
+	g.Label("next")
+	g.XCHGQ(slot, other)
+	g.MOVQ(dst, pending)
+	g.ADDQ(arg("srcStep"), src)
+	g.ADDQ(arg("dstStep"), dst)
+	g.ADDQ(arg("factorStep"), factors)
+	g.DECQ(n)
+	g.JGT(operand.LabelRef("block"))
+	g.JEQ(operand.LabelRef("round"))
+	g.end()
+}
+
+// roundBlock rounds the block in a slot of quantize, and stores its values and offsets in the record at dst.
+func (g *int8Writer) roundBlock(slot, dst reg.GPVirtual, form int8Form) {
+	v, inverse := g.block(slot), g.load(operand.Mem{Base: slot, Disp: 256})
 	for _, x := range v {
 		g.VMULPS(inverse, x, x)
 		g.VCVTPS2DQ(x, x)
@@ -117,11 +151,6 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	if form == formPaired {
 		g.groupOffsets(v, operand.Mem{Base: dst, Disp: form.values() + 8})
 	}
-	g.ADDQ(arg("srcStep"), src)
-	g.ADDQ(arg("dstStep"), dst)
-	g.ADDQ(arg("factorStep"), factors)
-	g.repeat("block", n)
-	g.end()
 }
 
 // scale stores the scale of a block and returns 127 divided by it. Magnitudes are compared as

@@ -72,6 +72,9 @@ func (t *int8Tile) write(arg func(string) operand.Mem) {
 	t.MOVQ(first, a)
 	t.ADDQ(line, ahead)
 	t.Label("block")
+	if t.tallest {
+		t.prefetchOut(arg)
+	}
 	lines := t.tile(a, b, c, scales, ahead, arg("spare"))
 	t.ADDQ(arg("aBlock"), a)
 	t.ADDQ(operand.Imm(4), scales)
@@ -84,6 +87,19 @@ func (t *int8Tile) write(arg func(string) operand.Mem) {
 	t.ANDQ(operand.U32(4095), line)
 	t.repeat("panel", panels)
 	t.end()
+}
+
+// prefetchOut prefetches the next row of C, if one is left. Memory is otherwise idle while tiles are multiplied.
+func (t *int8Tile) prefetchOut(arg func(string) operand.Mem) {
+	out := t.field(arg("out"))
+	t.CMPQ(out, arg("outEnd"))
+	t.JEQ(operand.LabelRef("prefetched"))
+	for at := 0; at < 256; at += 64 {
+		t.PREFETCHT1(operand.Mem{Base: out, Disp: at})
+	}
+	t.ADDQ(arg("outStep"), out)
+	t.MOVQ(out, arg("out"))
+	t.Label("prefetched")
 }
 
 // tile multiplies the tile at b, and moves b to the next one. It prefetches from ahead on, moves
