@@ -23,6 +23,7 @@ Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl) and the t
 The machines have 8 cores and links of 1 Gbit/s. **They are emulated on one host, by time dilation**: real workers with TLS run a few steps, each on a
 fraction of a core and on a link that is slower by the same factor. The quality is that of the whole job. See [the method and its limits](../quality/README.md).
 Every gain is over the best one-machine job with the same optimizer and precision. The long jobs are sized for an hour on one core, and the others take about ten minutes.
+The plans are those of version 0.8.
 
 `
 
@@ -82,7 +83,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	for seed := 1; seed <= maxSeeds; seed++ {
 		a, trained := r.find(j, seed)
 		if b, compared := r.find(one, seed); trained && compared {
-			got.Loss, got.Accuracy, want.Loss, want.Accuracy, seeds = got.Loss+a.Loss, got.Accuracy+a.score(), want.Loss+b.Loss, want.Accuracy+b.score(), seeds+1
+			got.Loss, got.Accuracy, want.Loss, want.Accuracy, seeds = got.Loss+a.Loss, got.Accuracy+a.Accuracy, want.Loss+b.Loss, want.Accuracy+b.Accuracy, seeds+1
 		}
 	}
 	n, reached := float64(seeds), false

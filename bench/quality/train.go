@@ -4,7 +4,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -28,16 +27,12 @@ type result struct {
 	About    string  `json:"about"`
 	Loss     float64 `json:"loss"`
 	Accuracy float64 `json:"accuracy,omitempty"`
-	F1       float64 `json:"entity_f1,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
 	Repeated int     `json:"repeated_steps,omitempty"`
 	// CPUSeconds is the CPU time of the training since its last interruption.
 	CPUSeconds int    `json:"cpu_seconds,omitempty"`
 	Commit     string `json:"commit"`
 }
-
-// score returns the F1 of a tagger, the accuracy of a classifier, or 0.
-func (r result) score() float64 { return cmp.Or(r.F1, r.Accuracy) }
 
 // results are those in a file of JSON lines.
 type results struct {
@@ -113,7 +108,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if err != nil {
 		return err
 	}
-	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, F1: trained.Metrics.F1,
+	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy,
 		SHA256: trained.SHA256, Repeated: trained.Repeated, CPUSeconds: int((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()), Commit: table.Revision()})
 }
 

@@ -13,7 +13,14 @@ func Benchmark(spec *job.Spec, localSteps, length, steps, workers int) (*job.Spe
 	}
 
 	const never = 1_000_000_000
+	warmup := 0.0
+	if schedule := spec.Net.Schedule; schedule.Kind != "" {
+		warmup = min(number("schedule", schedule, "warmup"), number("schedule", schedule, "max_warmup")*float64(length))
+	}
+
 	settings := []job.Setting{
+		// The job's own schedule would be compressed into these steps, or wait for evaluations.
+		{Path: "schedule", Value: object{"constant": object{"warmup": int(warmup)}}},
 		{Path: "steps", Value: min(steps, length)}, {Path: "checkpoint.every", Value: never},
 		{Path: "workers.verify", Value: 0}, {Path: "early_stop"}, {Path: "calibrate"}, {Path: "score_answers"},
 	}

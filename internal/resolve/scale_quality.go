@@ -103,13 +103,15 @@ func fewestSteps(base *job.Spec, batch int) int {
 	return 0
 }
 
-// qualityRisk says what the batch of a choice risks, or "". Only versions before 0.9 make such a choice.
+// qualityRisk says what the batch of a choice risks by the rules of versions before 0.9, or "".
 func (c *choice) qualityRisk() string {
 	from, to := c.base.Spec.GlobalBatch, c.job.Spec.GlobalBatch
-	if steps, _ := c.job.Length(); steps < fewestSteps(c.base.Spec, to) {
-		return fmt.Sprintf("it raises global_batch from %d to %d, which leaves only %d steps", from, to, steps)
+	steps, _ := c.job.Length()
+	fewest := fewestSteps(c.base.Spec, to)
+	if markOf(c.base.Spec).Version.Table().PlansCounters || fewest != minTuningSteps && steps >= fewest {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("it raises global_batch from %d to %d and leaves %d steps, without the limits of version 0.9", from, to, steps)
 }
 
 // qualityWarnings says what a plan risks.

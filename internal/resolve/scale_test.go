@@ -54,7 +54,7 @@ func slowestOfEight() float64 {
 
 func TestPlansKeepEnoughSteps(t *testing.T) {
 	t.Parallel()
-	root, texts := scaleRoot(t), sizedJobs()["texts"]
+	root, texts := textRoot(t), sizedJobs()["texts"]
 	const table = "data: {train: numbers.csv, target: y}\n"
 	for _, c := range []struct {
 		text, set string
@@ -64,6 +64,7 @@ func TestPlansKeepEnoughSteps(t *testing.T) {
 		{texts, "epochs=10", 4},
 		{texts, "epochs=2 model.mode=lora", 2},
 		{texts, "epochs=10 model.mode=frozen", 1},
+		{nextCharacter, "version=0.9 epochs=10 optimizer=muon", 2},
 		{table, "epochs=30", 1},
 		{table, "epochs=150", 4},
 	} {

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
@@ -22,7 +23,8 @@ const (
 func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	bytes := disk.BytesOf(s.Tensors)
 	pays := a.threads >= minCloneThreads && bytes >= minCloneBytes && !j.saveFailed && !t.span.over(position{Epoch: s.Cursor.Epoch})
-	own := min(float64(a.threads)/float64(runtime.NumCPU()), 0.5) // other workers of the machine have the same limit
+	cores := float64(runtime.NumCPU()) * machine.QuotaFraction(runtime.NumCPU())
+	own := min(float64(a.threads)/cores, 0.5) // other workers on these cores have the same limit
 	if !pays || !a.memory.reserveCopy(bytes, own) {
 		return a.keep(j, t, s, written)
 	}

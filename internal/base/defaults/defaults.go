@@ -73,8 +73,11 @@ type Table struct {
 	// PlansStripes lets a plan count the cores that sum quantized gradients on links above 1 Gbit/s.
 	PlansStripes bool
 
-	// PlansCounters lets a plan with a larger batch also adjust patience and lr_decay, and keep enough steps for batch_norm.
+	// PlansCounters lets a plan with a larger batch also adjust patience and lr_decay, and keep enough steps.
 	PlansCounters bool
+
+	// FinishesHeldRates keeps a default model whose schedule holds its rate from stopping early.
+	FinishesHeldRates bool
 
 	// SizesAsIfUnnamed treats a batch, lanes and epochs that equal their defaults as unnamed, and lets the rate
 	// follow any other named batch up to the default one. Otherwise a named batch gets the rate of a small job.
@@ -114,6 +117,7 @@ func (v Version) Table() Table {
 		t.Preshuffles = true
 		t.MeasuresBitDepth = true
 		t.PlansCounters = true
+		t.FinishesHeldRates = true
 		t.SkipsUnreadPositions = true
 	}
 	return t

@@ -255,7 +255,7 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 
 	if a.Sets("data.validation") && !t.LastEpoch {
 		patience, why := max(epochs/3, 3), "a third of the epochs, and at least 3"
-		if t.Muon && a.Defaults().PlansCounters {
+		if t.Muon && a.Defaults().FinishesHeldRates {
 			patience, why = epochs, "keeps the best of all epochs, since evaluations are erratic until the rate falls"
 		}
 		a.SetWhole("early_stop", object{"patience": patience})

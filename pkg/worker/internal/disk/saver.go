@@ -19,8 +19,8 @@ import (
 // returns, they do not change.
 type saveFunc func(s *checkpoint.State, written func()) (checkpoint.Entry, error)
 
-// Saver writes checkpoints of one job from the replica's own memory. Training waits until the operating
-// system has the bytes, and continues while a goroutine hashes and syncs them. If the previous checkpoint
+// Saver writes checkpoints of one job while it trains. Training waits until the operating
+// system or a copy has the bytes, and continues while a goroutine hashes and syncs them. If the previous checkpoint
 // is still being synced, the next one waits for it, so a slow disk slows down training.
 type Saver struct {
 	job     string
