@@ -74,6 +74,7 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 		worked, err := p.SendList(ctx, conn)
 		if err == nil {
 			_, err = pb.NewUploadsClient(conn).CheckRoom(ctx, p.RoomRequest(ctx))
+			p.AtOnce = status.Code(err) == codes.Unimplemented
 		}
 		if status.Code(err) == codes.ResourceExhausted || err != nil && unavailable(err) {
 			return worked, err

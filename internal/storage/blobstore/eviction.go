@@ -115,7 +115,26 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve))
 		}
 	}
-	if short = max(short, used+need-s.limit); short <= 0 {
+	return s.evictOldestLocked(max(short, used+need-s.limit), parts, keep)
+}
+
+// FreeDisk evicts files until the disk has room for need bytes outside the store, or none is left to evict.
+func (s *Store) FreeDisk(need int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	free, total := s.Faults.DiskSpace(s.dir)
+	parts, err := s.partsLocked()
+	if err != nil || total <= 0 {
+		return err
+	}
+
+	_, _, pending := s.usageLocked(parts, nil)
+	return s.evictOldestLocked(need+pending+min(total/20, maxReserve)-free, parts, s.keep())
+}
+
+// evictOldestLocked removes the least recently used files until it has freed short bytes.
+func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[string]bool) error {
+	if short <= 0 {
 		return nil
 	}
 	all := append(s.unpinnedLocked(), parts...)
@@ -188,6 +207,15 @@ func (s *Store) Room() int64 {
 	parts, _ := s.partsLocked() // without the files that cannot be read
 	used, spare, pending := s.usageLocked(parts, s.keep())
 	return spare + s.unused(used, pending)
+}
+
+// Usable returns by how much Room would grow if others freed some bytes of the disk.
+func (s *Store) Usable(freed int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	parts, _ := s.partsLocked() // without the files that cannot be read
+	used, _, pending := s.usageLocked(parts, nil)
+	return min(freed, s.limit-used-s.unused(used, pending))
 }
 
 // unused returns how many more bytes fit into the limit and onto the disk, given the results of usageLocked.

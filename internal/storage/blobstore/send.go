@@ -29,6 +29,9 @@ type Upload struct {
 	// Files and Bytes are the numbers of files and of their bytes.
 	Files int
 	Bytes int64
+	// AtOnce makes Send announce all files together. A leader of release 0.8 checks the room only for those of one
+	// announcement, and would evict the earlier ones.
+	AtOnce bool
 
 	content Content // of the list, or of the only file of an Output
 	output  bool
@@ -97,8 +100,13 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 // bytes that are there and that of all. worked reports whether it sent anything before an
 // error; another call continues.
 func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
+	chunk := MaxAnnounced
+	if p.AtOnce {
+		chunk = max(chunk, len(p.files))
+	}
+
 	before, all := int64(0), sizeOf(p.files)
-	for files := range slices.Chunk(p.files, MaxAnnounced) {
+	for files := range slices.Chunk(p.files, chunk) {
 		sent, err := p.sendSome(ctx, to, files, func(done int64) { progress(before+done, all) })
 		if worked = worked || sent; err != nil {
 			return worked, err
@@ -120,7 +128,7 @@ func sizeOf(files []File) (bytes int64) {
 	return bytes
 }
 
-// sendSome is Send for at most MaxAnnounced files.
+// sendSome is Send for the files of one announcement.
 func (p *Upload) sendSome(ctx context.Context, to grpc.ClientConnInterface, files []File, progress func(done int64)) (worked bool, err error) {
 	worked, continued, err := p.attempt(ctx, to, files, progress)
 	// The beginning of a file may have come from a damaged copy. The coordinator has dropped it now.

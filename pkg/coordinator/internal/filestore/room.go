@@ -69,7 +69,7 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	if own+promised == 0 {
 		return nil
 	}
-	short := s.freeRoom(own + promised)
+	short := s.freeRoomIfEnough(own + promised)
 	if short <= 0 {
 		return nil
 	}
@@ -78,16 +78,13 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 }
 
 // CheckUploadRoom returns blobstore.ErrFull unless a quorum has room for the files of a list and for their shards, besides
-// the models of the jobs that have not ended. Only the list must have been sent.
+// the models of the jobs that have not ended. Only the list must have been sent. A refusal deletes nothing.
 func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(some *blobstore.List, whole int64) int64) error {
 	list, err := s.Blobs.FetchList(ctx, id, s.sources(nil), 0)
 	if err != nil {
 		return err
 	}
-	var whole int64
-	for _, f := range list.Files {
-		whole += f.Size
-	}
+	whole, inChunks := listBytes(list), len(list.Files) >= blobstore.MaxAnnounced
 	list, files := s.Blobs.Unreserved(list)
 	if files == 0 {
 		return nil
@@ -96,22 +93,25 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	_, promised := s.reserved(&cluster.Submit{}, "")
 	need, what := files, "the upload needs "+blobstore.Bytes(files)
 	if shards := shardBytes(list, whole); shards > 0 && !s.conf.SharedCache {
+		s.estimates.put(id, shards)
 		need += shards
 		what = fmt.Sprintf("the job needs %s (%s for its files, and about %s for their shards)", blobstore.Bytes(need), blobstore.Bytes(files), blobstore.Bytes(shards))
 	}
 
-	room := s.Blobs.Room() - promised
-	if room < need && need <= s.Blobs.Limit() {
-		if free, total := s.conf.Faults.DiskSpace(s.conf.Dir); free < need+promised && need < total {
-			s.clearPrepared()
-		}
-		room = need - s.freeRoom(need+promised)
+	if s.Blobs.Room() < need+promised && s.leads() {
+		s.outputs.collect() // the files of deleted jobs
 	}
+	reclaimable := s.reclaimable()
+	room := s.Blobs.Room() + reclaimable - promised
 	if room < need {
 		return fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
 	}
-	if err = s.ensureQuorumRoom(ctx, need+promised); status.Code(err) == codes.ResourceExhausted {
+	if err = s.ensureQuorumRoom(ctx, need+promised-reclaimable); status.Code(err) == codes.ResourceExhausted {
 		return fmt.Errorf("%w: %s; %s", blobstore.ErrFull, what, status.Convert(err).Message())
+	}
+
+	if err == nil && inChunks { // a later chunk would evict the earlier ones first
+		s.reclaim(files + promised)
 	}
 	return err
 }
@@ -276,7 +276,7 @@ func (f *files) missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingR
 	for _, file := range f.Store.Missing(blobstore.FilesOf(r.Files)) {
 		need += file.Size
 	}
-	if f.s.freeRoom(need) <= 0 {
+	if f.s.freeRoomIfEnough(need) <= 0 {
 		return f.Server.Missing(ctx, r)
 	}
 	return nil, status.Errorf(codes.ResourceExhausted, "%s. %s", status.Convert(err).Message(), f.s.whatToDelete())

@@ -32,7 +32,7 @@ func (s *Store) clearPrepared() {
 }
 
 // StoreShards makes the shards of a checked job durable, and names them in its command. If the stores have
-// no room for them and the model, it adds a warning to the command instead. It fails unless a quorum has room for the model.
+// no room for them, two checkpoints and the model, it adds a warning to the command instead. It fails unless a quorum has room for the model.
 // Call release after proposing it. The error is a gRPC status.
 func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
 	names := shardNames(op)
@@ -45,7 +45,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	if err == nil {
 		var releaseRoom func()
 		if err = s.replicateList(ctx, id); err == nil {
-			releaseRoom, err = s.reserve(ctx, op, id)
+			releaseRoom, err = s.reserve(ctx, withCheckpoints(op), id)
 		}
 		if err == nil {
 			op.Shards = id
@@ -65,6 +65,13 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	}
 	op.Notes = append(op.Notes, "warning: the coordinators cannot store the dataset's shards, so each worker reads all data files: "+why)
 	return s.reserve(ctx, op, "")
+}
+
+// withCheckpoints returns a copy of a command that also needs room for a checkpoint and for the one that replaces it.
+func withCheckpoints(op *cluster.Submit) *cluster.Submit {
+	larger := *op
+	larger.ModelBytes = cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)) + 2*int64(op.Cost.StateBytes)
+	return &larger
 }
 
 // shardNames returns the checksums of the shards in a job's manifests.

@@ -21,6 +21,7 @@ import (
 	"context"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -94,6 +95,8 @@ type Store struct {
 	mirror  *mirror
 
 	reserving chan struct{} // holds a token from reserve until its release
+	preparing atomic.Int64  // the number of jobs that are being checked
+	estimates estimates
 }
 
 // Open opens the store in the data directory.
