@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -142,10 +143,22 @@ func candidates(root, format string, split shard.Split) (names []string, err err
 			return
 		}
 		entries, _ := os.ReadDir(filepath.Join(root, name))
+		var files []string
 		for _, e := range entries {
+			if !e.IsDir() {
+				files = append(files, e.Name())
+			}
 			if !strings.HasPrefix(e.Name(), ".") && (e.IsDir() || e.Type()&fs.ModeSymlink != 0 || mayHold(format, strings.ToLower(e.Name()))) {
 				visit(path.Join(name, e.Name()), level+1)
 			}
+		}
+
+		if found := layout.OfNames(files, format == "images").Splits[string(split)]; found != "" {
+			found = path.Join(name, found)
+			if _, listed := unlikely[found]; !listed {
+				names = append(names, found)
+			}
+			unlikely[found] = level - maxDepth
 		}
 	}
 	visit(".", 0)
@@ -156,7 +169,7 @@ func candidates(root, format string, split shard.Split) (names []string, err err
 // mayHold reports whether a file of that name can be a split.
 func mayHold(format, name string) bool {
 	if format == "images" {
-		return strings.Contains(name, ".tar") || strings.HasSuffix(name, ".tgz")
+		return strings.Contains(name, ".tar") || strings.HasSuffix(name, ".tgz") || path.Ext(name) == ".parquet"
 	}
 	return !slices.Contains([]string{".safetensors", ".onnx", ".yaml", ".yml", ".jpg", ".jpeg", ".png", ".webp"}, path.Ext(name))
 }

@@ -53,6 +53,25 @@ func TestTablesAreTriedBeforePrograms(t *testing.T) {
 	}
 }
 
+func TestSplitsInPartsAreTriedFirst(t *testing.T) {
+	for _, c := range []struct{ format, ext string }{{"images", ".parquet"}, {"images", ".tar"}, {"csv", ".parquet"}} {
+		dir, files := t.TempDir(), fstest.MapFS{}
+		for _, stem := range []string{"train-00000", "train-00001", "test-00000", "test-00001"} {
+			files["hub/data/"+stem+"-of-00002"+c.ext] = &fstest.MapFile{}
+		}
+		if err := os.CopyFS(dir, files); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, split := range []shard.Split{shard.Train, shard.Test} {
+			got, err := candidates(dir, c.format, split)
+			if err != nil || !strings.HasPrefix(got[0], "hub/data/"+string(split)+"-[0-9]*") {
+				t.Errorf("%v, %s: got %q, %v", c, split, got, err)
+			}
+		}
+	}
+}
+
 // A continued job encodes its records as its start model does, so the search must too.
 func TestDataOfContinuedModelAreFound(t *testing.T) {
 	must := func(err error) {

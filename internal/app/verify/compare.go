@@ -8,8 +8,10 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -65,6 +67,7 @@ func tensorDifferences(got, want *model.File) []string {
 func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err error) {
 	var recorded [2]*model.Provenance
 	var normal [2]any
+	var order [2]dataset.Preshuffle
 	for i, file := range files {
 		if recorded[i], err = file.Provenance(); err != nil {
 			return err
@@ -74,6 +77,7 @@ func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err er
 			return err
 		}
 		normal[i] = resolve.Comparable(file.KeepRules(spec)).Value("")
+		order[i] = spec.Data.Preshuffle
 	}
 
 	a, b := recorded[0], recorded[1]
@@ -81,14 +85,18 @@ func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err er
 	c.OnlySpelling = len(c.Settings) == 0 && a.Job != b.Job
 
 	for _, split := range []shard.Split{shard.Train, shard.Validation, shard.Test} {
-		if x, y := a.Data[split], b.Data[split]; x.SHA256 != y.SHA256 {
+		switch x, y := a.Data[split], b.Data[split]; {
+		case x.SHA256 == y.SHA256:
+		case split == shard.Train && order[0] != order[1] && x.Records == y.Records:
+			c.Notes = append(c.Notes, "the records of data.train are not compared, because only one of the jobs preshuffles them")
+		default:
 			c.Notes = append(c.Notes, fmt.Sprintf("the records of data.%s differ; there are %d and %d", split, x.Records, y.Records))
 		}
 	}
 	if a.BatchesSHA256 != b.BatchesSHA256 {
 		c.Notes = append(c.Notes, "their loaders fed different batches")
 	}
-	if a.Edition != b.Edition {
+	if edition.Numerics(a.Edition) != edition.Numerics(b.Edition) {
 		c.Notes = append(c.Notes, fmt.Sprintf("they have the numerics of editions %d and %d", a.Edition, b.Edition))
 	}
 	for i, p := range recorded {

@@ -27,6 +27,14 @@ const (
 	Newest = 11
 )
 
+// Numerics returns the edition whose numerics an edition has.
+func Numerics(edition int) int {
+	if edition == 11 {
+		return 10
+	}
+	return edition
+}
+
 // Job has the properties of a job that decide which differences touch it.
 type Job struct {
 	// Kinds has the kinds of its layers, operations, losses and optimizer.

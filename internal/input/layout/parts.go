@@ -69,6 +69,21 @@ func (f *Folder) Parts() Layout {
 	return l
 }
 
+// OfNames returns the splits that the names of the files in one folder show: those of images in parts, or else of tables.
+func OfNames(names []string, images bool) Layout {
+	archives := images && slices.ContainsFunc(names, IsArchive)
+	outline := &Folder{}
+	for _, name := range names {
+		switch {
+		case !images:
+			outline.add(name, false)
+		case IsArchive(name), !archives && filepath.Ext(name) == ".parquet":
+			outline.insert(name, false)
+		}
+	}
+	return outline.Tables()
+}
+
 // lacksLabels reports whether no image in the Parquet files of a split has a class. Errors are left to the reader of the data.
 func (f *Folder) lacksLabels(split string) bool {
 	return !slices.ContainsFunc(f.parquet, func(name string) bool {
