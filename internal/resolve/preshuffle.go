@@ -20,9 +20,9 @@ func Data(spec *job.Spec, root string) dataset.Spec {
 		return data
 	}
 
-	// The stage draws compares the records with those of the start model, in their order.
+	// A job keeps the order of its start model, whose records are recognized by a digest that depends on it.
 	start, _ := startmodel.Read(spec, root) // loading the weights reports the error
-	if start.Training == nil || start.Training.Draws <= 1 || spec.Has("draws") {
+	if start.Training == nil || start.Training.Data.Preshuffle == dataset.PreshuffleAlways {
 		data.Preshuffle = dataset.PreshuffleLarge
 	}
 	return data
@@ -35,10 +35,11 @@ func leavesPreshuffleOpen(spec *job.Spec) bool {
 	return mark.Version.Table().Preshuffles && !mark.EndsDefaults() && !needsOrder && !declines
 }
 
-// preshuffle states the field for data that exceed a shuffle window, the only ones for which the default matters.
+// preshuffle states the field where it is true by default. It writes false only in the trial of normalize, so that
+// a job that declines the default keeps saying so.
 func (r *resolver) preshuffle(context.Context) (*job.Spec, error) {
 	d, m := r.draft(), r.data.Train
-	if leavesPreshuffleOpen(r.spec) && m.Records > shard.WindowFor(m.RecordBytes()) {
+	if m.Records > shard.WindowFor(m.RecordBytes()) && Data(r.spec, r.root).Preshuffle == dataset.PreshuffleLarge {
 		d.Set("preshuffle", m.Preshuffled)
 	}
 	return d.Apply()

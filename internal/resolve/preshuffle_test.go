@@ -48,6 +48,7 @@ func TestOnlyNewJobsBeyondAWindowArePreshuffled(t *testing.T) {
 		{"version=0.9 shuffle=lane", 11, true, false},
 		{"version=0.9 edition=10", 11, true, false},
 		{"version=0.9 edition=9", 9, false, true},
+		{"version=0.9 edition=11 preshuffle=true", 11, true, false},
 		{"version=0.9 preshuffle=false", 11, false, true},
 		{"version=0.9 shuffle=none", 9, false, false},
 		{"version=0.9 shuffle=none preshuffle=true", 11, false, false},
@@ -59,6 +60,9 @@ func TestOnlyNewJobsBeyondAWindowArePreshuffled(t *testing.T) {
 		warned := slices.ContainsFunc(j.Warnings(), func(w dataset.Warning) bool { return w.Field == "preshuffle" })
 		if j.Spec.Edition != c.edition || j.Train.Manifest.Preshuffled != c.preshuffled || warned != c.warned {
 			t.Errorf("%+v: edition %d, preshuffled %v, warned %v", c, j.Spec.Edition, j.Train.Manifest.Preshuffled, warned)
+		}
+		if notes := strings.Join(j.Notes(), "\n"); warned && !strings.Contains(notes, "`--set edition=11`") {
+			t.Errorf("%s: the remedy lacks the edition: %s", c.sets, notes)
 		}
 
 		verified := provenance.MarkResolved(string(j.Spec.Canonical()), j.Spec.Edition)

@@ -36,7 +36,7 @@ func concludeBitDepth(s *Summary, spec Spec) {
 
 		switch {
 		case h.BitDepth == 0 && p.BitDepth > 0 && p == s.Train:
-			addWarning(s, name, p.File, "the 16-bit images use only %d bits, and become dark or black; use %s", p.BitDepth, remedy.Set(h.BitDepthField, p.BitDepth))
+			addWarning(s, name, p.File, "the 16-bit images use only %d bits, and become dark or black; use %s", p.BitDepth, remedy.SetInEdition(h.BitDepthField, p.BitDepth, 11))
 		case h.BitDepth > 0 && h.BitDepth < counts.Depth(0):
 			addWarning(s, name, p.File, "%d of %d 16-bit images exceed %d bits, and their higher values become white; to keep those, use %s",
 				counts.Above(h.BitDepth), all, h.BitDepth, remedy.Set(h.BitDepthField, counts.Depth(0)))

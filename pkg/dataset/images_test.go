@@ -143,11 +143,11 @@ func TestImagesRefuses(t *testing.T) {
 		files   map[string][]byte
 		section map[string]any
 	}{
-		"p: pets/train/dog/b.png: is a PNG file that ends too early; copy it again; data.broken leaves": {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
-		`p: pets/test/emu/d.png: class "emu" is not in the training set`:                                {map[string][]byte{"p": archive(t, with2(files, "pets/test/emu/d.png", files["pets/test/dog/d.png"]))}, tested},
-		"p: is neither a tar archive nor a folder":                                                      {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
-		"p: record 0: is cut off at pets/test/dog/d.png":                                                             {map[string][]byte{"p": archive(t, files)[:1300]}, section},
-		"p: record 0: is not a whole gzip file":                                                                   {map[string][]byte{"p": packed(archive(t, files))[:200]}, section},
+		"p: pets/train/dog/b.png: is a PNG file that ends too early; copy it again; data.broken leaves":                                      {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
+		`p: pets/test/emu/d.png: class "emu" is not in the training set`:                                                                     {map[string][]byte{"p": archive(t, with2(files, "pets/test/emu/d.png", files["pets/test/dog/d.png"]))}, tested},
+		"p: is neither a tar archive nor a folder":                                                                                           {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
+		"p: record 0: is cut off at pets/test/dog/d.png":                                                                                     {map[string][]byte{"p": archive(t, files)[:1300]}, section},
+		"p: record 0: is not a whole gzip file":                                                                                              {map[string][]byte{"p": packed(archive(t, files))[:200]}, section},
 		`p: has no image in a folder of a class under "elsewhere"; check path, under, skip and take; its first image is pets/test/dog/d.png`: {map[string][]byte{"p": archive(t, files)}, with(section, map[string]any{"train": map[string]any{"path": "p", "under": "elsewhere"}})},
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, c.section), writeFiles(t, c.files)); err == nil || !strings.Contains(err.Error(), want) {

@@ -49,6 +49,9 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 	}
 
 	stored, err := t.Save(ctx, m, recordstore.Target{Cache: dir, Spill: s.Decoding.spill()})
+	if errors.Is(err, recordstore.ErrWrite) && s.Rules() == 0 { // no room to preshuffle: gather the records as they are read
+		return tableSet(m, t, true), nil
+	}
 	if err != nil && checkNow {
 		return nil, errors.Join(core.Public(err), t.Close())
 	}

@@ -57,7 +57,7 @@ func (j *Job) orderWarnings() []dataset.Warning {
 	}
 	return []dataset.Warning{{Field: "preshuffle", File: j.Data.Train.File, Message: fmt.Sprintf(
 		"the training records are sorted, and only %d of the %d are shuffled at a time, so the model may forget what it saw first; "+
-			"to shuffle all, which changes the hash, use %s", together, m.Records, remedy.Set("preshuffle", true))}}
+			"to shuffle all, which changes the hash, use %s", together, m.Records, remedy.SetInEdition("preshuffle", true, 11))}}
 }
 
 // withoutSpellings returns the warnings of the data, except those on pairs of classes that a warning of the table sums up.

@@ -14,6 +14,8 @@ import (
 //	{"computed":{"job":…,"gen":…,"attempt":…,"epoch":…,"step":…,"lane":…,"records":[…]}}
 //	{"committed":{"job":…,"gen":…,"attempt":…,"epoch":…,"step":…}}
 //
+// Records are numbered in the order of the shards. For a preshuffled job, shard.Manifest.FileIndex gives their places in the files.
+//
 // A computed line is written before the lane's gradient is summed, a committed line after
 // this worker has finished the step. Only the last committed attempt at a step counts. Lines
 // survive kill -9 of the worker, but perhaps not a crash of the machine. A nil audit writes

@@ -28,6 +28,11 @@ func Set(path string, value any) string {
 	return "`--set " + ShellWord(path+"="+format(value)) + "`"
 }
 
+// SetInEdition is [Set] for a field that needs an edition, and so contradicts a stated edition 9.
+func SetInEdition(path string, value any, edition int) string {
+	return Set(path, value) + ", with " + Set("edition", edition) + " if the job states edition 9"
+}
+
 // Column is [Set] for the type of a table's column.
 func Column(name, columnType string) string {
 	special := func(r rune) bool { return r == '=' || r == '`' || r == '\\' || !unicode.IsPrint(r) }

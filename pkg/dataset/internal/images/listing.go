@@ -118,8 +118,7 @@ func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name 
 // usesLabels reports whether labels give the classes. They do if there are any, except in a single archive whose
 // folders may be classes: release 0.8 reads that by its folders.
 func (l *listing) usesLabels() bool {
-	folders, labels := map[string]bool{}, map[string]bool{}
-	flawed := false
+	var folders, labels, flawed bool
 	for _, members := range l.members {
 		for _, m := range members {
 			if m.name == "" {
@@ -129,23 +128,16 @@ func (l *listing) usesLabels() bool {
 			if !ok || !m.isImage || (rules{}).hidden(rest) {
 				continue
 			}
-			if folder, _, ok := strings.Cut(rest, "/"); ok {
-				folders[folder] = true
-			}
-			if m.label != "" {
-				labels[m.label] = true
-			}
+			folders = folders || strings.Contains(rest, "/")
+			labels = labels || m.label != ""
 			flawed = flawed || m.flaw != ""
 		}
 	}
 
-	switch {
-	case len(folders) == 0:
-		return len(labels) > 0 || flawed
-	case l.single:
-		return len(folders) == 1 && len(labels) > 1
+	if !folders {
+		return labels || flawed
 	}
-	return len(labels) > 0
+	return labels && !l.single
 }
 
 // walk visits the members in order. A part is opened only when one of its files is read.
