@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
@@ -55,7 +56,7 @@ func (r *resolver) respell() error {
 
 // normalize gives a resolved job its normal form. That leaves out every default, unless resolving the job again would
 // fill the gap: with the value of the start model, say. To find those, it runs the stages on the job without them.
-func (r *resolver) normalize(ctx context.Context, training []stage) error {
+func (r *resolver) normalize(ctx context.Context, training []stage, seen *dataset.Summary) error {
 	if !r.normalizes() {
 		return nil
 	}
@@ -72,6 +73,9 @@ func (r *resolver) normalize(ctx context.Context, training []stage) error {
 		return err
 	}
 	if trial.spec, err = without(trial.spec, "edition"); err != nil {
+		return err
+	}
+	if trial.spec, err = withBitDepth(trial.spec, seen); err != nil {
 		return err
 	}
 	inheriting := []stage{{run: (*resolver).inherit}, {run: (*resolver).splitter}}

@@ -220,7 +220,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	if err := checkDeferred(r.spec); err != nil {
 		return nil, err
 	}
-	if err := r.normalize(ctx, training); err != nil {
+	if err := r.normalize(ctx, training, read.summary); err != nil {
 		return nil, read.explainClasses(r.spec, err)
 	}
 

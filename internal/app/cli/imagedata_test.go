@@ -70,19 +70,21 @@ func TestDim16BitImagesKeepTheirContrast(t *testing.T) {
 			}
 		}
 
-		resolved := [3][]byte{[]byte(text + `version: "0.9"`)}
-		for i := range 2 {
-			checked, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Content: resolved[i]})
-			if err != nil {
-				t.Fatal(err)
+		for stated, want := range map[string]int{"": 11, "\nedition: 9": 9} { // 11 keeps workers of release 0.8 away
+			resolved := [3][]byte{[]byte(text + `version: "0.9"` + stated)}
+			for i := range 2 {
+				checked, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Content: resolved[i]})
+				if err != nil {
+					t.Fatal(err)
+				}
+				resolved[i+1] = resolve.File(checked.Spec)
+				if checked.Spec.Edition != want {
+					t.Errorf("%s: edition %d, want %d", records, checked.Spec.Edition, want)
+				}
 			}
-			resolved[i+1] = resolve.File(checked.Spec)
-			if checked.Spec.Edition != 11 {
-				t.Errorf("%s: edition %d admits workers of release 0.8", records, checked.Spec.Edition)
+			if !bytes.Equal(resolved[1], resolved[2]) {
+				t.Errorf("resolving again changes\n%s\nto\n%s", resolved[1], resolved[2])
 			}
-		}
-		if !bytes.Equal(resolved[1], resolved[2]) {
-			t.Errorf("resolving again changes\n%s\nto\n%s", resolved[1], resolved[2])
 		}
 	}
 }
