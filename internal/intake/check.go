@@ -68,6 +68,15 @@ func WithWorkers(ctx context.Context, w offload.Workers) context.Context {
 	return offload.WithWorkers(ctx, w)
 }
 
+// Tag identifies a task of those workers, so that the one who has kept its result can get it again.
+type Tag = offload.Tag
+
+// TagOf returns the tag of a task.
+func TagOf(input []byte) Tag { return offload.TagOf(input) }
+
+// ParseTags reads the list of the results that a worker has kept.
+func ParseTags(list []byte) map[Tag]bool { return offload.ParseTags(list) }
+
 func checkStep() step[Checked] { return step[Checked]{"check", check} }
 
 func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err error) {

@@ -66,7 +66,7 @@ func TestPlansKeepEnoughSteps(t *testing.T) {
 		{texts, "epochs=10 model.mode=frozen", 1},
 		{nextCharacter, "version=0.9 epochs=10 optimizer=muon", 2},
 		{table, "epochs=30", 1},
-		{table, "epochs=150", 4},
+		{table, "epochs=150 global_batch=128", 4},
 	} {
 		j := resolved(t, root, c.text, strings.Fields(c.set)...)
 		p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
@@ -242,7 +242,7 @@ func TestScaleCountsTheScheduleInEpochs(t *testing.T) {
 
 func TestScaleNoteNamesAllChanges(t *testing.T) {
 	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, eight, adjustAll, "epochs=200", "optimizer={adamw: {beta2: 0.9, ema: 0.999}}"))
-	if note := j.ScaleNote(); !regexp.MustCompile(`, beta1 0.8, ema 0.98\d+, hold 0.6`).MatchString(note) {
+	if note := j.ScaleNote(); !regexp.MustCompile(`, beta1 0.8, ema 0.993\d+, hold 0.6`).MatchString(note) {
 		t.Error(note)
 	}
 }

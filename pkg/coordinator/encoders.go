@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
-	"github.com/lockstep-ml/lockstep/internal/input/offload"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -123,7 +123,7 @@ func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte
 	if len(setup)+len(input) > maxEncodeMessage {
 		return nil, errNoEncoder
 	}
-	tag := offload.TagOf(input)
+	tag := intake.TagOf(input)
 	w, call := p.acquire(setupNumber, setup, tag)
 	if w == nil {
 		return nil, errNoEncoder
@@ -146,7 +146,7 @@ func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte
 }
 
 // acquire takes a slot. It returns nil if there is none.
-func (p *encoders) acquire(setupNumber int, setup []byte, tag offload.Tag) (best *encoder, _ *encodeCall) {
+func (p *encoders) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *encoder, _ *encodeCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	most := 0

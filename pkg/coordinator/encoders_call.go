@@ -9,9 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
-
-	"github.com/lockstep-ml/lockstep/internal/input/offload"
 )
 
 // encodeCall is one call of Encoding.Encode.
@@ -24,7 +23,7 @@ type encodeCall struct {
 
 	mu      sync.Mutex // guards what follows
 	lastID  int64
-	kept    map[offload.Tag]bool // the results that the worker had when the call began
+	kept    map[intake.Tag]bool // the results that the worker had when the call began
 	waiting map[int64]chan []byte
 	silence *time.Timer // runs while tasks wait, and restarts with each result
 }
@@ -70,7 +69,7 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.Id == 0 {
-		c.kept = offload.ParseTags(r.Output)
+		c.kept = intake.ParseTags(r.Output)
 	}
 	result := c.waiting[r.Id]
 	if result == nil {
@@ -84,7 +83,7 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 }
 
 // keeps reports whether the worker has the result of a task from an earlier call. c may be nil.
-func (c *encodeCall) keeps(tag offload.Tag) bool {
+func (c *encodeCall) keeps(tag intake.Tag) bool {
 	if c == nil {
 		return false
 	}
