@@ -35,5 +35,5 @@ JOBS = {
     # These had no part in choosing the rules.
     "clinc": Job("*text classifier: CLINC150*", f"splits/clinc --target intent {BERT}", "accuracy"),
     "tweets": Job("*tagger: Broad Twitter Corpus*", f"splits/tweets.conll --test btc/a.conll {BERT}", "entity_f1"),
-    "clothes": Job("*images from scratch: clothes, 16 pixels*", "clothing-96px --set data.size=16", "accuracy"),
+    "clothes": Job("*images from scratch: clothes, 16 pixels*", "clothing-96px --set data.size=16", "accuracy", tuple(CLUSTERS)),
 }
