@@ -32,7 +32,7 @@ func TestWindowsOfALongText(t *testing.T) {
 				want = append(want, int32(max(slices.Index(m.Fit.Vocabulary, word), 1)))
 			}
 		}
-		if got := all(t, open(t, spec, root, m, "")).Tokens; !slices.Equal(got, want) {
+		if got := all(t, open(t, spec, root, m, "")).Inputs[0].I32; !slices.Equal(got, want) {
 			t.Errorf("%d threads: the %d tokens differ from the %d of the text", threads, len(got), len(want))
 		}
 	}
