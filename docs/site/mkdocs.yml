@@ -45,7 +45,7 @@ nav:
       - CHANGELOG.md
   - Guides:
       - Tables: [docs/guides/tables.md, docs/guides/forecasting.md, docs/guides/recommendations.md, docs/guides/anomalies.md]
-      - Images: [docs/guides/images.md, docs/guides/forecasting.md, docs/guides/recommendations.md, docs/guides/anomalies.md]
+      - Images: docs/guides/images.md
       - Fine-tuning: [docs/guides/pretrained.md, docs/guides/language-models.md, docs/guides/embeddings.md, docs/guides/token-classification.md, docs/guides/precision.md]
       - Your own networks: [docs/guides/tasks.md]
       - Improving a model: [docs/guides/runs.md, docs/guides/tune.md, docs/guides/continuing.md]
