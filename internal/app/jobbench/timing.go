@@ -10,7 +10,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Limit is what keeps a step from being faster.
+// Limit names the bottleneck of a step.
 type Limit string
 
 // The limits. Unknown means that a worker had no timeline of a whole step.
