@@ -40,7 +40,7 @@ func TestBenchJobLeavesNothing(t *testing.T) {
 		t.Fatalf("%+v, %d jobs remain: %v", r, trials(), err)
 	}
 
-	other := c.submit(jobFile, "epochs=100000", "workers.min=2", "priority=1")
+	other := c.submit(jobFile, "steps=1000000", "workers.min=2", "priority=1")
 	c.until("the other job runs", func() bool {
 		j, _ := c.client.Job(c.context(), other)
 		return len(j.GetMembers()) == 2
