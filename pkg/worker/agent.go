@@ -86,6 +86,7 @@ type assigned struct {
 	mismatch   error        // once set, no state with this key can be trusted
 	delivered  bool         // this worker has stored the model, and has nothing to hand over
 	saveFailed bool         // the last checkpoint did; only the saver uses it
+	leaving    bool         // no step follows the next checkpoint
 	task       *task
 	replica    *replica
 	saver      *saver
@@ -149,7 +150,7 @@ func (a *agent) leave() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout+blobstore.ReadTime(j.replica.bytes))
 	defer cancel()
-	if err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.Wait(ctx), a.handOver(j)); err != nil {
+	if err := errors.Join(j.saveLast(ctx), a.handOver(j)); err != nil {
 		a.log.Warn("could not save the state before stopping", zap.String("job", j.id), zap.Error(err))
 	}
 }

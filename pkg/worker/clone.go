@@ -22,24 +22,34 @@ const (
 // keepQuickly is keep from a copy of the state, if that shortens the pause of training and memory is ample.
 func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	bytes := disk.BytesOf(s.Tensors)
-	pays := a.threads >= minCloneThreads && bytes >= minCloneBytes && !j.saveFailed && !t.span.over(position{Epoch: s.Cursor.Epoch})
-	cores := float64(runtime.NumCPU()) * machine.QuotaFraction(runtime.NumCPU())
-	own := min(float64(a.threads)/cores, 0.5) // other workers on these cores have the same limit
-	if !pays || !a.memory.reserveCopy(bytes, own) {
+	trainsOn := !j.leaving && !t.span.over(position{Epoch: s.Cursor.Epoch})
+	pays := trainsOn && a.threads >= minCloneThreads && bytes >= minCloneBytes && !j.saveFailed
+	if !pays || !a.memory.reserveCopy(bytes, a.ownFraction()) {
 		return a.keep(j, t, s, written)
 	}
 	defer a.memory.releaseCopy()
 
 	c := clone(s, a.threads)
-	c.Sealed = s.Sealed
 	written()
-	return a.keep(j, t, c, func() {})
+
+	watched := *c
+	watched.Progress, watched.Sealed = s.Progress, s.Sealed // the next checkpoint may wait for this write
+	entry, err := a.save(j.id, t.checkpointKeep, &watched, func() {})
+	j.saveFailed = err != nil
+	a.replicate(j, t, s.Cursor, entry, func() *checkpoint.State { return c })
+	return entry, err
+}
+
+// ownFraction returns the fraction of the memory that a job and its copy may take. Other workers on these cores have the same limit.
+func (a *agent) ownFraction() float64 {
+	cores := float64(runtime.NumCPU()) * machine.QuotaFraction(runtime.NumCPU())
+	return min(float64(a.threads)/cores, 0.5)
 }
 
 // clone returns a state with memory of its own. Some threads allocate it by tensor, and fill it by chunk.
 func clone(s *checkpoint.State, threads int) *checkpoint.State {
 	c := *s
-	c.Progress, c.Sealed = nil, nil // it is written in the background
+	c.Progress, c.Sealed = nil, nil // it may outlast the job
 	c.Tensors = slices.Clone(s.Tensors)
 
 	var group errgroup.Group

@@ -1,16 +1,20 @@
 package worker
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
 // stateOfTensors cuts weights into tensors of a length.
@@ -26,6 +30,8 @@ func TestTrainingGoesOnWhileACopyIsSaved(t *testing.T) {
 	_, weights := rampReplica(minCloneBytes / 4)
 	state := stateOfTensors(weights, 2*cloneChunk+7)
 	state.Tensors = append(state.Tensors, checkpoint.Tensor{Name: "counts", Shape: []int{2}, I32: []int32{1, 2}})
+	var work activity
+	state.Progress = work.advance
 	hash := func(s *checkpoint.State) string {
 		digest, _, err := checkpoint.Encode(io.Discard, s)
 		if err != nil {
@@ -35,10 +41,10 @@ func TestTrainingGoesOnWhileACopyIsSaved(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		threads int
-		limit   int64
-		copies  bool
-	}{{4, 1 << 50, true}, {2, 1 << 50, false}, {4, 3 * minCloneBytes, false}, {4, 0, false}} {
+		threads         int
+		limit           int64
+		leaving, copies bool
+	}{{4, 1 << 50, false, true}, {4, 1 << 50, true, false}, {2, 1 << 50, false, false}, {4, 3 * minCloneBytes, false, false}, {4, 0, false, false}} {
 		a := &agent{threads: c.threads, memory: &budget{limit: c.limit, training: minCloneBytes}}
 		var want string
 		if c.copies {
@@ -46,13 +52,17 @@ func TestTrainingGoesOnWhileACopyIsSaved(t *testing.T) {
 		}
 		resumed := 0
 		a.save = func(_ string, _ int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+			before := work.count()
 			if (resumed > 0) != c.copies || c.copies && hash(s) != want {
 				t.Errorf("%+v: training resumed %d times before the write, or has changed the file", c, resumed)
+			}
+			if c.copies && work.count() == before {
+				t.Error("the watchdog does not see the write advance")
 			}
 			written()
 			return checkpoint.Entry{}, nil
 		}
-		_, err := a.keepQuickly(&assigned{}, &task{span: span{Epochs: 1}}, state, func() {
+		_, err := a.keepQuickly(&assigned{leaving: c.leaving}, &task{span: span{Epochs: 1}}, state, func() {
 			resumed++
 			weights[len(weights)-1] *= -1
 			state.Tensors[len(state.Tensors)-1].I32[0]++
@@ -60,6 +70,34 @@ func TestTrainingGoesOnWhileACopyIsSaved(t *testing.T) {
 		if err != nil || resumed != 1 || a.memory.copying != 0 {
 			t.Errorf("%+v: resumed %d times, %v bytes stay reserved: %v", c, resumed, a.memory.copying, err)
 		}
+	}
+}
+
+func TestCopyIsUploadedIfTheDiskFails(t *testing.T) {
+	d := newWorker(t).disk
+	var saved, sent *checkpoint.State
+	d.Stores.Send = func(_ context.Context, _ string, u disk.Upload) error {
+		sent = u.State
+		return nil
+	}
+	a := &agent{threads: minCloneThreads, memory: &budget{limit: 1 << 50}, stores: d.Stores}
+	a.save = func(_ string, _ int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+		saved = s
+		written() // some file systems fail only when they sync
+		return checkpoint.Entry{}, syscall.ENOSPC
+	}
+	j := &assigned{id: "j"}
+	j.first.Store(true)
+
+	err := d.Replicate(func() error {
+		_, err := a.keepQuickly(j, &task{span: span{Epochs: 1}}, stateOfTensors(make([]float32, minCloneBytes/4), cloneChunk), func() {})
+		return err
+	})
+	if !errors.Is(err, syscall.ENOSPC) || !j.saveFailed || sent == nil {
+		t.Fatalf("error %v, uploaded %t", err, sent != nil)
+	}
+	if &sent.Tensors[0].F32[0] != &saved.Tensors[0].F32[0] {
+		t.Error("the state was copied twice")
 	}
 }
 

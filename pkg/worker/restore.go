@@ -98,22 +98,34 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 		}
 	})
 	j.saveFailed = err != nil
+	a.replicate(j, t, s.Cursor, entry, func() *checkpoint.State {
+		if released || !a.memory.spare(disk.BytesOf(s.Tensors)) {
+			return nil
+		}
+		return clone(s, 1)
+	})
+	return entry, err
+}
+
+// replicate has rank 0 upload the last checkpoint. If the disk has failed, it uploads the result of inMemory, unless that is nil.
+func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry checkpoint.Entry, inMemory func() *checkpoint.State) {
 	if !j.first.Load() {
-		return entry, err
+		return
 	}
 	u := disk.Upload{Entry: entry, Keep: max(t.checkpointKeep, 1)}
-	if err == nil {
+	if !j.saveFailed {
 		a.copies.Add(j.id, u)
 	}
+
 	switch {
-	case t.span.over(position{Epoch: s.Cursor.Epoch}): // the model follows at once
-	case err == nil:
+	case t.span.over(position{Epoch: at.Epoch}): // the model follows at once
+	case !j.saveFailed:
 		a.stores.Add(j.id, u)
-	case !released && a.stores.Idle() && a.memory.spare(disk.BytesOf(s.Tensors)):
-		u.State = clone(s, 1)
-		a.stores.Add(j.id, u)
+	case a.stores.Idle():
+		if u.State = inMemory(); u.State != nil {
+			a.stores.Add(j.id, u)
+		}
 	}
-	return entry, err
 }
 
 // handOver queues the state of a worker that stops. The replica must not change any more.

@@ -26,7 +26,7 @@ func (a *agent) suspend(ctx context.Context, j *assigned) {
 	ctx = a.reporter.work.watching(ctx)
 	defer a.reporter.work.allow(2 * blobstore.ReadTime(j.replica.bytes))() // the last checkpoint may still be syncing
 	first := j.first.Swap(false)                                           // nothing is uploaded unasked
-	err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.Wait(ctx))
+	err := j.saveLast(ctx)
 	if err == nil && j.saveFailed && first && a.stores != nil {
 		var state *checkpoint.State
 		if state, err = viewOf(j.task, j.replica); err == nil {
@@ -37,6 +37,12 @@ func (a *agent) suspend(ctx context.Context, j *assigned) {
 		a.log.Warn("could not save the state of a suspended job", zap.String("job", j.id), zap.Error(err))
 		a.outbox.Note(session.Note(j.id, "could not save the state, so the steps since the last checkpoint will be repeated: "+err.Error()))
 	}
+}
+
+// saveLast saves the state of a job that this worker leaves, and waits until it is on the disk.
+func (j *assigned) saveLast(ctx context.Context) error {
+	j.leaving = true
+	return errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.Wait(ctx))
 }
 
 // unsaved reports whether this worker has a state of j that would be lost with it.
