@@ -25,7 +25,7 @@ func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 	}
 
 	all, _ := j.Length()
-	spec, err := resolve.Benchmark(j.Spec, j.Plan.LocalSteps(), all, int(b.Steps), int(b.Workers))
+	spec, err := resolve.Benchmark(j.Spec, j.Plan, all, int(b.Steps), int(b.Workers))
 	if err != nil {
 		return nil, err
 	}

@@ -11,10 +11,10 @@ import (
 func TestBenchmarkWarmsUpAsTheWholeJob(t *testing.T) {
 	t.Parallel()
 	root := scaleRoot(t)
-	for _, schedule := range []string{"null", "{plateau: {warmup: 100}}", "{cosine: {warmup: 100, max_warmup: 0.2}}"} {
+	for _, schedule := range []string{"null", "{plateau: {warmup: 100}}", "{cosine: {warmup: 100, max_warmup: 0.2}}", "one_cycle", "{table: [0.01, 1]}"} {
 		whole := resolved(t, root, tunedLayers, "data.validation={fraction: 0.1}", "schedule="+schedule)
 		length, _ := whole.Length()
-		spec, err := resolve.Benchmark(whole.Spec, 0, length, 20, 0)
+		spec, err := resolve.Benchmark(whole.Spec, whole.Plan, length, 20, 0)
 		noError(t, err)
 
 		short, err := prepare.FitOutline(spec, root, dataset.Manifests{Train: whole.Train.Manifest})

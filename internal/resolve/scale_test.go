@@ -94,6 +94,27 @@ func TestOlderPlansWarnOfFewSteps(t *testing.T) {
 	}
 }
 
+func TestOlderPlansWarnOfFineTuningWithALargerBatch(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	const lora = "version=0.8 model.mode=lora scale.adjust=[global_batch,epochs] "
+	for set, want := range map[string]string{
+		"version=0.8":                 "may lose quality",
+		"version=0.8 global_batch=32": "at a risk to the quality", // of the advice to adjust the batch
+		lora + "global_batch=32":      "may lose quality",
+		lora + "global_batch=256":     "", // the data allow only twice that
+		"version=0.9":                 "",
+	} {
+		sets := append(strings.Fields(set), "scale.machines=8", "scale.cores=1", "scale.network=10Gbit", "scale.latency=0s")
+		notes := strings.Join(resolved(t, root, sizedJobs()["texts"]+"epochs: 2000\n", sets...).Notes(), "\n")
+		for _, risk := range []string{"may lose quality", "at a risk to the quality"} {
+			if strings.Contains(notes, risk) != (risk == want) {
+				t.Errorf("%s: want %q in: %s", set, want, notes)
+			}
+		}
+	}
+}
+
 func TestSuggestedScaleNamesItsRisk(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := scaleRoot(t)
