@@ -55,7 +55,7 @@ func TestThreadsKeepTheOrderOfDocuments(t *testing.T) {
 
 	lines[699], lines[900], lines[901] = "{", "[]", "\xff"
 	d := data()
-	if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "700") {
+	if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "a.jsonl: line 700: ") {
 		t.Errorf("got %v, want the error of the first bad line", err)
 	}
 }

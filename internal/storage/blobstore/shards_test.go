@@ -71,9 +71,7 @@ func TestShardsMayFillTheStore(t *testing.T) {
 
 func TestAStoreOfTheWholeDiskTrimsOnlyOldUnneededFiles(t *testing.T) {
 	s := newStore(t, 1000)
-	if _, total := s.Faults.DiskSpace(s.dir); total == 0 {
-		t.Skip("needs the size of the disk")
-	}
+	s.Faults.Space = func() (free, total int64) { return 1 << 20, 1 << 20 }
 	s.UseWholeDisk()
 	id, release, err := putShard(t, s, 9000)
 	if err != nil {

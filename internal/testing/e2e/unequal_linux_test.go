@@ -90,6 +90,9 @@ func startUnequalMachines(t *testing.T, machines []unequalMachine) func(args ...
 	}
 	c.start("c", "nsenter", nil, daemon(network.Switch, "coordinator", "c")...)
 
+	command := func(args ...string) *exec.Cmd {
+		return network.Switch.Command(t.Context(), program("lockstep"), append(args, "-c", leader)...)
+	}
 	for i, m := range machines {
 		h := network.Hosts[i]
 		check(h.Command(t.Context(), "tc", "qdisc", "add", "dev", netns.Interface, "root", "tbf", "rate", m.rate, "burst", "64k", "limit", "2m").Run())
@@ -102,12 +105,8 @@ func startUnequalMachines(t *testing.T, machines []unequalMachine) func(args ...
 		enter := []string{"-c", `echo $$ >"$0" && exec nsenter "$@"`, group.Procs()}
 		worker := daemon(h, "worker", m.id, "--coordinators", leader, "--threads", "1", "--label", m.labels)
 		c.start(m.id, "sh", nil, append(enter, worker...)...)
-	}
 
-	command := func(args ...string) *exec.Cmd {
-		return network.Switch.Command(t.Context(), program("lockstep"), append(args, "-c", leader)...)
-	}
-	for _, m := range machines {
+		// Workers that measure their speed at once may share a core, and one would seem slow.
 		c.until(m.id+" joins", func() bool {
 			time.Sleep(500 * time.Millisecond)    // each look starts a process
 			out, _ := command("workers").Output() // there may be no leader yet

@@ -174,8 +174,7 @@ func (c slowCluster) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.Submi
 
 func TestBrowserAsksForAllMachines(t *testing.T) {
 	c := slowCluster{jobs: make(chan *pb.SubmitRequest, 1), answers: make(chan error, 1)}
-	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c,
-		Progress: func(context.Context, string) (*pb.SubmissionProgressResponse, error) { return nil, nil }})
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: c})
 	b.run(`location.hash = '#/submit'`)
 	b.wait(`!!document.querySelector('#all-machines')`)
 

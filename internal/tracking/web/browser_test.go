@@ -38,6 +38,9 @@ type tab struct {
 func open(t *testing.T, conf Config) *tab {
 	t.Helper()
 	program := tier.Browser(t)
+	if conf.Progress == nil { // the form asks once a submission has taken a second, and the console would show the 404
+		conf.Progress = func(context.Context, string) (*pb.SubmissionProgressResponse, error) { return nil, nil }
+	}
 	server := httptest.NewServer(Handler(conf))
 	t.Cleanup(server.Close)
 	// The deadline only ends a test that fails. t.Context would end before the browser is closed.

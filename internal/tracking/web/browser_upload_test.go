@@ -171,8 +171,7 @@ func TestBrowserSaysHowToContinueAFailedUpload(t *testing.T) {
 }
 
 func TestBrowserStopsASubmission(t *testing.T) {
-	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: slowCluster{jobs: make(chan *pb.SubmitRequest, 1)},
-		Progress: func(context.Context, string) (*pb.SubmissionProgressResponse, error) { return nil, nil }})
+	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: slowCluster{jobs: make(chan *pb.SubmitRequest, 1)}})
 	b.run(`location.hash = '#/submit'`)
 	b.wait(`document.querySelector('textarea')`)
 	b.submit("Submitting")
