@@ -85,7 +85,7 @@ func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResp
 	}
 	answer := &pb.TraceResponse{ClockStart: timestamppb.New(p.times.Start())}
 	for _, s := range spans {
-		answer.Spans = append(answer.Spans, &pb.Span{Phase: s.Phase.String(), Step: s.Step, BeginNanos: int64(s.Begin), Nanos: int64(s.Took)})
+		answer.Spans = append(answer.Spans, &pb.Span{Phase: s.Phase.String(), Step: s.Step, BeginNanos: int64(s.Begin), Nanos: int64(s.Took), Work: s.Work})
 	}
 	return answer, nil
 }

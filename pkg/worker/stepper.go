@@ -205,7 +205,9 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	s.times.Enter(timeline.Forward)
 	s.records += batch.Len()
 	if !s.loop.Probing() { // most ranks compute nothing in a probe, and would seem very fast
-		s.worked += s.task.work(batch)
+		work := s.task.work(batch)
+		s.worked += work
+		s.times.Work(work)
 	}
 	return batch, nil
 }

@@ -44,7 +44,8 @@ type Trial struct {
 	Workers   int      `json:"workers"`
 	WorkerIDs []string `json:"worker_ids"`
 	Timing
-	Speedup              float64 `json:"speedup"`
+	// Speedup is 0 if the limit of either trial is Unknown: its time then includes the slow first steps.
+	Speedup              float64 `json:"speedup,omitempty"`
 	EstimatedStepSeconds float64 `json:"estimated_step_seconds"`
 	EstimatedSpeedup     float64 `json:"estimated_speedup"`
 	WeightsSHA256        string  `json:"weights_sha256"`
@@ -55,7 +56,11 @@ func (r *Report) add(t Trial) {
 	if len(r.Trials) > 0 {
 		first = r.Trials[0]
 	}
-	t.Speedup, t.EstimatedSpeedup = first.StepSeconds/t.StepSeconds, first.EstimatedStepSeconds/t.EstimatedStepSeconds
+	t.EstimatedSpeedup = first.EstimatedStepSeconds / t.EstimatedStepSeconds
+	if first.Limit != Unknown && t.Limit != Unknown {
+		t.Speedup = first.StepSeconds / t.StepSeconds
+	}
+
 	r.Trials = append(r.Trials, t)
 	r.HashesAgree = !slices.ContainsFunc(r.Trials, func(t Trial) bool { return t.WeightsSHA256 != first.WeightsSHA256 })
 }

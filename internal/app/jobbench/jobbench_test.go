@@ -1,6 +1,7 @@
 package jobbench
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -25,6 +26,26 @@ func worker(id string, lanes int, data, passes, waiting int64) workerTimeline {
 	return w
 }
 
+// computing gives every step of a timeline some work.
+func (w workerTimeline) computing(work float64) workerTimeline {
+	for _, s := range w.spans {
+		if s.Phase == "forward" {
+			s.Work = work
+		}
+	}
+	return w
+}
+
+// alternating takes the odd steps from another timeline.
+func (w workerTimeline) alternating(odd workerTimeline) workerTimeline {
+	for i, s := range odd.spans {
+		if s.Step%2 == 1 {
+			w.spans[i] = s
+		}
+	}
+	return w
+}
+
 func TestLimits(t *testing.T) {
 	j := &pb.Job{StepsPerEpoch: 100, History: []*pb.EpochResult{{GlobalStep: 8, Seconds: 800}}}
 	cut := func(spans int) workerTimeline {
@@ -46,6 +67,10 @@ func TestLimits(t *testing.T) {
 		"lanes moved":    {worker("a", 7, 0, 8, 1), worker("b", 1, 0, 8, 1), 10, Straggler, "b"},
 		"link and slow":  {worker("a", 4, 0, 1, 8), worker("b", 4, 0, 3, 6), 10, Link, "b"},
 		"link and noise": {worker("a", 4, 0, 1, 98), worker("b", 4, 0, 3, 96), 100, Link, ""},
+		"balanced texts": {worker("a", 4, 0, 8, 1).computing(70), worker("b", 4, 0, 8, 1).computing(10), 10, Straggler, "b"},
+		"longer texts":   {worker("a", 4, 0, 2, 7).computing(10), worker("b", 4, 0, 8, 1).computing(40), 10, Computing, ""},
+		"last in turns":  {worker("a", 4, 0, 2, 7).alternating(worker("a", 4, 0, 8, 1)), worker("b", 4, 0, 8, 1).alternating(worker("b", 4, 0, 2, 7)), 10, Computing, ""},
+		"release 0.8":    {worker("a", 4, 0, 8, 1).computing(40), worker("b", 4, 0, 8, 1), 10, Computing, ""},
 		"short timeline": {worker("a", 4, 0, 8, 1), cut(18), 10, Computing, ""},
 		"no timeline":    {worker("a", 4, 0, 8, 1), cut(36), 100, Unknown, ""},
 	} {
@@ -54,6 +79,28 @@ func TestLimits(t *testing.T) {
 			if err != nil || math.Abs(got.StepSeconds-c.seconds) > 1e-6 || got.Limit != c.limit || got.Straggler != c.straggler {
 				t.Errorf("%s, rounds of %d: got %+v, %v", name, round, got, err)
 			}
+		}
+	}
+}
+
+func TestSlowWorkerIsNamedIfOthersTakeItsWork(t *testing.T) {
+	workers := []workerTimeline{worker("slow", 4, 0, 8, 1).computing(10)}
+	for i := range 15 {
+		workers = append(workers, worker(fmt.Sprint(i), 4, 0, 8, 1).computing(42))
+	}
+	got, err := timingOf(&pb.Job{StepsPerEpoch: 100, History: []*pb.EpochResult{{GlobalStep: 8}}}, 1, workers)
+	if err != nil || got.Limit != Computing || got.Straggler != "slow" {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestSpeedupNeedsBothTimelines(t *testing.T) {
+	for limits, want := range map[[2]Limit]float64{{Computing, Link}: 2, {Computing, Unknown}: 0, {Unknown, Link}: 0} {
+		var r Report
+		r.add(Trial{Timing: Timing{StepSeconds: 2, Limit: limits[0]}})
+		r.add(Trial{Timing: Timing{StepSeconds: 1, Limit: limits[1]}})
+		if got := r.Trials[1].Speedup; got != want {
+			t.Errorf("%v: got %v, want %v", limits, got, want)
 		}
 	}
 }

@@ -25,16 +25,16 @@ const (
 // minLimitFraction of a step must be lost to the link, the data or a straggler for that to be the limit.
 const minLimitFraction = 0.25
 
-// minStragglerFraction of a step must be lost to a slow worker for it to be named. Short computations are noisy.
+// minStragglerFraction of a step is what a slow worker must take longer than the median one would, to be named. Short computations are noisy.
 const minStragglerFraction = 0.1
 
 // Timing describes the mean step of a trial.
 type Timing struct {
 	StepSeconds float64 `json:"step_seconds"`
 	Limit       Limit   `json:"limit"`
-	// Straggler is the worker that computes a lane slowest, if it is far below the median. It need not be the limit.
+	// Straggler is the worker that computes slowest, if it is far below the median. It need not be the limit.
 	Straggler string `json:"straggler,omitempty"`
-	// LinkSeconds is the shortest wait of any worker for the all-reduce: the others also wait for that worker.
+	// LinkSeconds is the shortest wait of any worker for the all-reduce of a step: the others also wait for that worker.
 	LinkSeconds float64 `json:"link_seconds"`
 	// DataSeconds is the longest wait of any worker for its records.
 	DataSeconds float64 `json:"data_seconds"`
@@ -48,7 +48,12 @@ type workerTimeline struct {
 }
 
 // phases holds the seconds of a worker's mean step.
-type phases struct{ data, passes, waiting, update float64 }
+type phases struct {
+	data, passes, waiting, update float64
+
+	work  float64   // in records of mean length; 0 for a worker of release 0.8
+	waits []float64 // what each step adds to waiting
+}
 
 // timingOf times the later half of a job that has succeeded. It had an all-reduce every round steps.
 func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) {
@@ -88,6 +93,9 @@ func meanStep(spans []*pb.Span, first, last int64) (p phases) {
 		timeline.Data.String(): &p.data, timeline.Forward.String(): &p.passes, timeline.Backward.String(): &p.passes,
 		timeline.Waiting.String(): &p.waiting, timeline.Update.String(): &p.update,
 	}
+	p.waits = make([]float64, last-first+1)
+	steps := float64(len(p.waits))
+
 	begun, counts := false, false
 	for _, s := range spans {
 		sum := sums[s.Phase]
@@ -95,10 +103,17 @@ func meanStep(spans []*pb.Span, first, last int64) (p phases) {
 
 		// An update counts if the span before it does. Its own step may be the next, and after a checkpoint it is the end of the job.
 		if sum != &p.update {
-			counts = begun && sum != nil && s.Step >= first
+			counts = begun && sum != nil && s.Step >= first && s.Step <= last
 		}
-		if counts {
-			*sum += float64(s.Nanos) / 1e9 / float64(last-first+1)
+		if !counts {
+			continue
+		}
+
+		seconds := float64(s.Nanos) / 1e9 / steps
+		*sum += seconds
+		p.work += s.Work / steps
+		if sum == &p.waiting {
+			p.waits[s.Step-first] += seconds
 		}
 	}
 	return p
@@ -106,25 +121,19 @@ func meanStep(spans []*pb.Span, first, last int64) (p phases) {
 
 // diagnose finds the limit from the mean step of each worker.
 func diagnose(workers []workerTimeline, means []phases) Timing {
-	t := Timing{Limit: Computing, LinkSeconds: math.Inf(1)}
-	speeds, lanes, longest := map[string]float64{}, 0, 0.0
-	var perLane, updates []float64
-	for i, p := range means {
+	t := Timing{Limit: Computing}
+	for _, p := range means {
 		t.StepSeconds = max(t.StepSeconds, p.data+p.passes+p.waiting+p.update, 1e-9) // a coarse clock may see nothing
-		t.LinkSeconds, t.DataSeconds = min(t.LinkSeconds, p.waiting), max(t.DataSeconds, p.data)
-
-		perLane, updates = append(perLane, p.passes/float64(len(workers[i].Lanes))), append(updates, p.update)
-		speeds[workers[i].WorkerId] = 1 / perLane[i]
-		lanes += len(workers[i].Lanes)
-		longest = max(longest, p.passes+p.update)
+		t.DataSeconds = max(t.DataSeconds, p.data)
 	}
-
-	if slow := survey.FindSlow(speeds); slow != nil {
-		even := (lanes + len(workers) - 1) / len(workers)
-		if lost := longest - float64(float64(even)*median(perLane)) - median(updates); lost >= minStragglerFraction*t.StepSeconds {
-			t.Straggler, t.StragglerSeconds = slow[len(slow)-1].ID, lost
+	for step := range means[0].waits { // with texts of unequal length, another worker is last in each
+		shortest := math.Inf(1)
+		for _, p := range means {
+			shortest = min(shortest, p.waits[step])
 		}
+		t.LinkSeconds += shortest
 	}
+	t.Straggler, t.StragglerSeconds = findStraggler(workers, means, t.StepSeconds)
 
 	switch lost := max(t.LinkSeconds, t.DataSeconds, t.StragglerSeconds); {
 	case lost < minLimitFraction*t.StepSeconds:
@@ -136,6 +145,49 @@ func diagnose(workers []workerTimeline, means []phases) Timing {
 		t.Limit = Link
 	}
 	return t
+}
+
+// findStraggler returns Timing.Straggler and Timing.StragglerSeconds for a step of some seconds.
+func findStraggler(workers []workerTimeline, means []phases, step float64) (id string, lost float64) {
+	lanes, all := computedLanes(workers, means)
+	speeds, passes := map[string]float64{}, map[string]float64{}
+	var perLane, updates []float64
+	var longest float64
+	for i, p := range means {
+		perLane, updates = append(perLane, p.passes/lanes[i]), append(updates, p.update)
+		speeds[workers[i].WorkerId], passes[workers[i].WorkerId] = 1/perLane[i], p.passes
+		longest = max(longest, p.passes+p.update)
+	}
+
+	slow := survey.FindSlow(speeds)
+	if slow == nil {
+		return "", 0
+	}
+	slowest := slow[len(slow)-1]
+	if passes[slowest.ID]*(1-slowest.Speed) < minStragglerFraction*step {
+		return "", 0
+	}
+
+	even := math.Ceil(all / float64(len(workers)))
+	return slowest.ID, max(longest-float64(even*median(perLane))-median(updates), 0)
+}
+
+// computedLanes returns the work of each worker, and of all, in lanes of mean size. Texts of unequal length are
+// divided anew in every step, so the assigned lanes count only if a worker does not report its work.
+func computedLanes(workers []workerTimeline, means []phases) (lanes []float64, all float64) {
+	var work float64
+	for i, w := range workers {
+		lanes = append(lanes, float64(len(w.Lanes)))
+		all += lanes[i]
+		work += means[i].work
+	}
+
+	if !slices.ContainsFunc(means, func(p phases) bool { return p.work == 0 }) {
+		for i, p := range means {
+			lanes[i] = all * p.work / work
+		}
+	}
+	return lanes, all
 }
 
 // median returns the lower median. It sorts v.

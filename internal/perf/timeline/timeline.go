@@ -48,6 +48,7 @@ type Span struct {
 	Step  int64         // the step of the job that it belongs to
 	Begin time.Duration // on the recorder's clock
 	Took  time.Duration
+	Work  float64 // see Recorder.Work
 }
 
 // Totals counts what a worker has done since its recorder was made.
@@ -59,7 +60,7 @@ type Totals struct {
 	At      time.Duration // when this was counted, on the recorder's clock
 }
 
-// Recorder records the time of one worker. One goroutine calls Enter, Step and Stepped;
+// Recorder records the time of one worker. One goroutine calls Enter, Step, Work and Stepped;
 // everything else may be called from any goroutine.
 type Recorder struct {
 	start time.Time
@@ -70,6 +71,7 @@ type Recorder struct {
 	phase      Phase         // the present one of the loop
 	since      time.Duration // when it began
 	step       int64
+	work       float64 // for the next span of the loop
 	totals     Totals
 	lastStep   Totals // as they were when the last step ended
 }
@@ -122,6 +124,13 @@ func (r *Recorder) Step(step int64) {
 	r.step = step
 }
 
+// Work records that the present span begins to compute a batch of this size, in records of mean length.
+func (r *Recorder) Work(records float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.work = records
+}
+
 // Stepped records that steps have ended, with this number of records on this worker.
 func (r *Recorder) Stepped(steps, records int) {
 	now := r.Now()
@@ -150,6 +159,9 @@ func (r *Recorder) addLocked(t *track, p Phase, began, ended time.Duration) {
 		return
 	}
 	s := Span{Phase: p, Step: r.step, Begin: began, Took: ended - began}
+	if p != Ring {
+		s.Work, r.work = r.work, 0
+	}
 	if len(t.spans) < cap(t.spans) {
 		t.spans = append(t.spans, s)
 		return

@@ -15,6 +15,7 @@ func TestRecorder(t *testing.T) {
 		time.Sleep(time.Second)
 		r.Step(7)
 		r.Enter(Forward)
+		r.Work(1.5)
 		time.Sleep(2 * time.Second)
 		if was := r.Enter(Waiting); was != Forward {
 			t.Errorf("left %s", was)
@@ -34,7 +35,7 @@ func TestRecorder(t *testing.T) {
 		if diff := cmp.Diff(want, r.LastStep()); diff != "" {
 			t.Errorf("totals at the last step (-want +got):\n%s", diff)
 		}
-		spans := []Span{{Forward, 7, time.Second, 2 * time.Second}, {Waiting, 7, 3 * time.Second, 3 * time.Second}, {Ring, 7, 3 * time.Second, 3 * time.Second}}
+		spans := []Span{{Forward, 7, time.Second, 2 * time.Second, 1.5}, {Waiting, 7, 3 * time.Second, 3 * time.Second, 0}, {Ring, 7, 3 * time.Second, 3 * time.Second, 0}}
 		if diff := cmp.Diff(spans, r.Spans("a")); diff != "" {
 			t.Errorf("spans (-want +got):\n%s", diff)
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestBenchJobLeavesNothing(t *testing.T) {
@@ -40,11 +42,16 @@ func TestBenchJobLeavesNothing(t *testing.T) {
 		t.Fatalf("%+v, %d jobs remain: %v", r, trials(), err)
 	}
 
-	other := c.submit(jobFile, "steps=1000000", "workers.min=2", "priority=1")
+	other := c.submit(jobFile, "steps=1000000000", "workers.min=2", "priority=1")
 	c.until("the other job runs", func() bool {
 		j, _ := c.client.Job(c.context(), other)
 		return len(j.GetMembers()) == 2
 	})
+	c.until("its timeline has the work by which a straggler is found", func() bool {
+		trace, _ := c.client.Trace(c.context(), other, "w1") // there may be none yet
+		return slices.ContainsFunc(trace.GetSpans(), func(s *pb.Span) bool { return s.Work > 0 })
+	})
+
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	ended := make(chan error, 1)

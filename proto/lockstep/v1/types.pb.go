@@ -915,9 +915,11 @@ type Span struct {
 	// A key of Load.step_seconds.
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
 	// The global step that it belongs to.
-	Step          int64 `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
-	BeginNanos    int64 `protobuf:"varint,3,opt,name=begin_nanos,json=beginNanos,proto3" json:"begin_nanos,omitempty"`
-	Nanos         int64 `protobuf:"varint,4,opt,name=nanos,proto3" json:"nanos,omitempty"`
+	Step       int64 `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
+	BeginNanos int64 `protobuf:"varint,3,opt,name=begin_nanos,json=beginNanos,proto3" json:"begin_nanos,omitempty"`
+	Nanos      int64 `protobuf:"varint,4,opt,name=nanos,proto3" json:"nanos,omitempty"`
+	// The size of the batch whose forward pass begins with this span, in records of mean length. Always 0 before release 0.9.
+	Work          float64 `protobuf:"fixed64,5,opt,name=work,proto3" json:"work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -976,6 +978,13 @@ func (x *Span) GetBeginNanos() int64 {
 func (x *Span) GetNanos() int64 {
 	if x != nil {
 		return x.Nanos
+	}
+	return 0
+}
+
+func (x *Span) GetWork() float64 {
+	if x != nil {
+		return x.Work
 	}
 	return 0
 }
@@ -1134,13 +1143,14 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\rTraceResponse\x12;\n" +
 	"\vclock_start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"clockStart\x12'\n" +
-	"\x05spans\x18\x02 \x03(\v2\x11.lockstep.v1.SpanR\x05spans\"g\n" +
+	"\x05spans\x18\x02 \x03(\v2\x11.lockstep.v1.SpanR\x05spans\"{\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12\x1f\n" +
 	"\vbegin_nanos\x18\x03 \x01(\x03R\n" +
 	"beginNanos\x12\x14\n" +
-	"\x05nanos\x18\x04 \x01(\x03R\x05nanos\"a\n" +
+	"\x05nanos\x18\x04 \x01(\x03R\x05nanos\x12\x12\n" +
+	"\x04work\x18\x05 \x01(\x01R\x04work\"a\n" +
 	"\x05Event\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +

@@ -70,13 +70,21 @@ func printTrials(out io.Writer, r jobbench.Report, asJSON bool) error {
 	rows := [][]string{{"WORKERS", "STEP", "ESTIMATE", "SPEEDUP", "ESTIMATE", "HASH", "LIMITED BY"}}
 	for _, t := range r.Trials {
 		limit := string(t.Limit)
-		if t.Limit == jobbench.Straggler {
+		switch {
+		case t.Limit == jobbench.Unknown:
+			limit += " (no timeline; the time includes the slow first steps)"
+		case t.Limit == jobbench.Straggler:
 			limit += " " + t.Straggler
-		} else if t.Straggler != "" {
+		case t.Straggler != "":
 			limit += " (" + t.Straggler + " is slow)"
 		}
+
+		speedup := "-"
+		if t.Speedup > 0 {
+			speedup = fmt.Sprintf("%.2f", t.Speedup)
+		}
 		rows = append(rows, []string{fmt.Sprint(t.Workers), stepTime(t.StepSeconds), stepTime(t.EstimatedStepSeconds),
-			fmt.Sprintf("%.2f", t.Speedup), fmt.Sprintf("%.2f", t.EstimatedSpeedup), fmt.Sprintf("%.8s", t.WeightsSHA256), limit})
+			speedup, fmt.Sprintf("%.2f", t.EstimatedSpeedup), fmt.Sprintf("%.8s", t.WeightsSHA256), limit})
 	}
 	if err := display.Table(out, rows); err != nil {
 		return err

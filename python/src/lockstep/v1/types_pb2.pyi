@@ -159,16 +159,18 @@ class Member(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., lanes: _Optional[_Iterable[int]] = ..., origin: _Optional[str] = ...) -> None: ...
 
 class Span(_message.Message):
-    __slots__ = ["begin_nanos", "nanos", "phase", "step"]
+    __slots__ = ["begin_nanos", "nanos", "phase", "step", "work"]
     BEGIN_NANOS_FIELD_NUMBER: _ClassVar[int]
     NANOS_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
     STEP_FIELD_NUMBER: _ClassVar[int]
+    WORK_FIELD_NUMBER: _ClassVar[int]
     begin_nanos: int
     nanos: int
     phase: str
     step: int
-    def __init__(self, phase: _Optional[str] = ..., step: _Optional[int] = ..., begin_nanos: _Optional[int] = ..., nanos: _Optional[int] = ...) -> None: ...
+    work: float
+    def __init__(self, phase: _Optional[str] = ..., step: _Optional[int] = ..., begin_nanos: _Optional[int] = ..., nanos: _Optional[int] = ..., work: _Optional[float] = ...) -> None: ...
 
 class StepPoint(_message.Message):
     __slots__ = ["cursor", "global_step", "gradient_norm", "learning_rate", "loss", "metrics", "records_per_second"]
