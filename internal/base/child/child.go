@@ -20,12 +20,14 @@
 package child
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -168,7 +170,9 @@ type message struct {
 	Kind kind
 	// Text is the name of the task, the activity of a report, the error of an answer or a result, or the value of a panic.
 	Text string
-	Body []byte
+	// Body follows the gob encoding of the other fields, because gob would copy it three times.
+	Body      []byte
+	BodyBytes int
 	// ID connects an answer with its question.
 	ID          int64
 	Done, Total int64
@@ -191,14 +195,39 @@ const (
 // sender writes messages from several goroutines. It drops errors, because both ends notice a broken
 // pipe when they read.
 type sender struct {
-	mu sync.Mutex
-	to *gob.Encoder
+	mu    sync.Mutex
+	to    io.Writer
+	heads *gob.Encoder
 }
 
+func newSender(to io.Writer) *sender { return &sender{to: to, heads: gob.NewEncoder(to)} }
+
 func (s *sender) send(m message) {
+	body := m.Body
+	m.Body, m.BodyBytes = nil, len(body)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.to.Encode(m)
+	if s.heads.Encode(m) == nil && len(body) > 0 {
+		_, _ = s.to.Write(body)
+	}
+}
+
+// receiver reads the messages of a sender.
+type receiver struct {
+	from  *bufio.Reader // gob would read ahead in another kind of reader
+	heads *gob.Decoder
+}
+
+func newReceiver(from *bufio.Reader) receiver { return receiver{from, gob.NewDecoder(from)} }
+
+func (r receiver) receive() (m message, err error) {
+	if err := r.heads.Decode(&m); err != nil || m.BodyBytes <= 0 {
+		return m, err
+	}
+	m.Body = make([]byte, m.BodyBytes)
+	_, err = io.ReadFull(r.from, m.Body)
+	return m, err
 }
 
 // withError returns m with the text of err, if there is one.

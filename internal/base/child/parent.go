@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -125,7 +124,7 @@ func (r *Runner) acquire(ctx context.Context) error {
 // process is a running child.
 type process struct {
 	cmd    *exec.Cmd
-	in     sender
+	in     *sender
 	out    io.Reader
 	output tailWriter // of its standard error
 	temp   string     // the directory of its temporary files; "" if none could be made
@@ -143,7 +142,7 @@ func (r *Runner) start(ctx context.Context) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.in.to = gob.NewEncoder(in)
+	p.in = newSender(in)
 	if p.temp, err = os.MkdirTemp("", "lockstep-child-"); err == nil { // a killed child cannot delete its files
 		p.cmd.Env = append(p.cmd.Env, "TMPDIR="+p.temp, "TMP="+p.temp)
 		p.cmd.Args = append(p.cmd.Args, p.temp)
@@ -160,9 +159,9 @@ func (p *process) follow(ctx context.Context, background *sync.WaitGroup, uses f
 	if err := awaitGreeting(out); err != nil {
 		return message{}, err
 	}
-	for from := gob.NewDecoder(out); ; {
-		var m message
-		if err := from.Decode(&m); err != nil {
+	for from := newReceiver(out); ; {
+		m, err := from.receive()
+		if err != nil {
 			return m, err
 		}
 		switch m.Kind {

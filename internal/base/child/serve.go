@@ -1,9 +1,9 @@
 package child
 
 import (
+	"bufio"
 	"cmp"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"os"
@@ -66,11 +66,11 @@ func Serve(tasks ...Handler) int {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)       // the parent decides when a child ends
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0o600) // only Linux has it
 	fmt.Print(greeting())
-	s := &server{out: sender{to: gob.NewEncoder(os.Stdout)}}
+	s := &server{out: newSender(os.Stdout)}
 	os.Stdout = os.Stderr // a task may print
-	in := gob.NewDecoder(os.Stdin)
-	var request message
-	if err := in.Decode(&request); err != nil {
+	in := newReceiver(bufio.NewReader(os.Stdin))
+	request, err := in.receive()
+	if err != nil {
 		exit()
 	}
 	go s.listen(in)
@@ -78,7 +78,7 @@ func Serve(tasks ...Handler) int {
 	ctx := WithAnswerer(progress.With(context.Background(), s.report), s.ask)
 	go machine.LimitHeap(ctx, 100)
 	var body []byte
-	err := fmt.Errorf("this program does not serve the task %q", request.Text)
+	err = fmt.Errorf("this program does not serve the task %q", request.Text)
 	for _, t := range tasks {
 		if t.name() == request.Text {
 			body, err = t.handle(ctx, request.Body)
@@ -102,7 +102,7 @@ func exit() {
 
 // server is the child's end of the pipes.
 type server struct {
-	out       sender
+	out       *sender
 	lastID    atomic.Int64
 	questions sync.Map // ID -> chan message, for the answer
 
@@ -113,10 +113,10 @@ type server struct {
 }
 
 // listen delivers answers until the parent is gone.
-func (s *server) listen(in *gob.Decoder) {
+func (s *server) listen(in receiver) {
 	for {
-		var m message
-		if err := in.Decode(&m); err != nil {
+		m, err := in.receive()
+		if err != nil {
 			exit()
 		}
 		if asker, ok := s.questions.Load(m.ID); ok {
