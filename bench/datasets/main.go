@@ -6,6 +6,7 @@
 // It works with every release from 0.8 on, which needs --layout one for JPEGs.
 //
 //	go run ./bench/datasets --lockstep dist/lockstep --gigabytes 1
+//	go run ./bench/datasets --lockstep dist/lockstep --tiny-images 1000000 --layout loose
 //	go run ./bench/datasets --lockstep dist/lockstep --million-tokens 30 --coordinators 3 --kill 2s
 package main
 
@@ -28,6 +29,7 @@ type settings struct {
 	program, layout     string
 	gigabytes, millions float64
 	size, coordinators  int
+	tiny                int
 	kill                time.Duration
 	deleteSent, header  bool
 	only                string
@@ -52,6 +54,7 @@ func main() {
 	flag.StringVar(&s.program, "lockstep", "dist/lockstep", "the program to measure")
 	flag.Float64Var(&s.gigabytes, "gigabytes", 0, "generate this many GB of JPEGs")
 	flag.Float64Var(&s.millions, "million-tokens", 0, "generate a text of this many million tokens; downloads the tokenizer of GPT-2")
+	flag.IntVar(&s.tiny, "tiny-images", 0, "generate this many JPEGs of 8 x 8 pixels, which are not resized")
 	flag.StringVar(&s.layout, "layout", "parts", "parts: tar or JSON Lines files of 100 MB; one: one tar or plain text file; loose: a file for each JPEG")
 	flag.IntVar(&s.size, "size", 224, "the side to which images are resized")
 	flag.IntVar(&s.coordinators, "coordinators", 1, "the number of coordinators")
@@ -71,8 +74,8 @@ func main() {
 
 func (s settings) run(ctx context.Context) error {
 	switch {
-	case (s.gigabytes > 0) == (s.millions > 0):
-		return errors.New("give either --gigabytes or --million-tokens")
+	case (s.gigabytes > 0 || s.tiny > 0) == (s.millions > 0), s.gigabytes > 0 && s.tiny > 0:
+		return errors.New("give one of --gigabytes, --tiny-images and --million-tokens")
 	case !slices.Contains([]string{"parts", "one", "loose"}, s.layout), s.layout == "loose" && s.millions > 0:
 		return errors.New("--layout must be parts or one, or loose for JPEGs")
 	case s.deleteSent && s.kill > 0:
@@ -93,7 +96,11 @@ func (s settings) run(ctx context.Context) error {
 	}
 	c := &cluster{settings: s, dir: dir}
 	defer c.stop()
-	if err := c.start(ctx, min(d.bytes/2, 1<<30)); err != nil { // a worker of 0.8 needs room for all images of its lane
+	cache := min(d.bytes/2, 1<<30) // a worker of 0.8 needs room for all images of its lane
+	if s.gigabytes > 0 {
+		cache = max(cache, 160<<20) // a step may read two shuffle windows
+	}
+	if err := c.start(ctx, cache); err != nil {
 		return err
 	}
 	r, err := c.measure(ctx)
@@ -109,7 +116,7 @@ func (s settings) generate(ctx context.Context, dir string) (d dataset, err erro
 		return d, err
 	}
 	write := s.writeText
-	if s.gigabytes > 0 {
+	if s.millions <= 0 {
 		write = s.writePhotos
 	}
 	if d, err = write(ctx, dir); err != nil {

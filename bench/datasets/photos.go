@@ -15,12 +15,14 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 const (
 	classes       = 100
 	photoBytes    = 100_000 // about
 	photosPerPart = 1000
+	tinySide      = 8
 )
 
 const photoJob = `data: {format: images, train: %q, size: %d}
@@ -29,9 +31,10 @@ loss: cross_entropy
 global_batch: 64
 `
 
-// photos makes JPEGs of 500 x 375 pixels, sorted by class. It encodes one image for each class.
+// photos makes JPEGs, sorted by class. It encodes one image for each class.
 type photos struct {
 	count   int
+	bounds  image.Rectangle
 	encoded [classes][]byte
 	bytes   int64 // made so far
 }
@@ -41,7 +44,7 @@ type photos struct {
 func (p *photos) get(n int) (name string, file []byte) {
 	class := n * classes / p.count
 	if p.encoded[class] == nil {
-		p.encoded[class] = encode(class)
+		p.encoded[class] = encode(class, p.bounds)
 	}
 	file = bytes.Clone(p.encoded[class])
 	table := file[bytes.Index(file, []byte{0xff, 0xdb})+5:] // after the marker, its length and the table's number
@@ -53,11 +56,11 @@ func (p *photos) get(n int) (name string, file []byte) {
 }
 
 // encode returns stripes with noise. The class sets the color.
-func encode(class int) []byte {
-	img := image.NewYCbCr(image.Rect(0, 0, 500, 375), image.YCbCrSubsampleRatio420)
+func encode(class int, bounds image.Rectangle) []byte {
+	img := image.NewYCbCr(bounds, image.YCbCrSubsampleRatio420)
 	noise := rand.New(rand.NewPCG(uint64(class), 0))
 	for i := range img.Y {
-		img.Y[i] = byte(32 + i%500%(28+class) + noise.IntN(72))
+		img.Y[i] = byte(32 + i%bounds.Dx()%(28+class) + noise.IntN(72))
 	}
 	sin, cos := math.Sincos(2 * math.Pi * float64(class) / classes)
 	for i := range img.Cb {
@@ -69,13 +72,19 @@ func encode(class int) []byte {
 }
 
 func (s settings) writePhotos(ctx context.Context, dir string) (_ dataset, err error) {
-	p := &photos{count: max(int(s.gigabytes*1e9/photoBytes), classes)}
+	p := &photos{count: max(int(s.gigabytes*1e9/photoBytes), classes), bounds: image.Rect(0, 0, 500, 375)}
+	if s.tiny > 0 {
+		p = &photos{count: max(s.tiny, classes), bounds: image.Rect(0, 0, tinySide, tinySide)}
+		s.size = tinySide
+	}
+
 	train, perFile := "data/train-*.tar", photosPerPart
 	switch s.layout {
 	case "one":
 		train, perFile = "data/train-00000.tar", p.count
 	case "loose":
 		train, perFile = "data", 1
+		err = checkInodes(dir, p.count*(1+s.coordinators))
 	}
 
 	for n := 0; n < p.count && err == nil; n += perFile {
@@ -89,6 +98,15 @@ func (s settings) writePhotos(ctx context.Context, dir string) (_ dataset, err e
 		err = writeFile(ctx, path, func(w *bufio.Writer) error { return p.writeTar(w, n, min(n+perFile, p.count)) })
 	}
 	return dataset{fmt.Sprintf("%d JPEGs, %.2f GB", p.count, float64(p.bytes)/1e9), fmt.Sprintf(photoJob, train, s.size), p.bytes}, err
+}
+
+// checkInodes returns an error unless a file system can take a number of further files.
+func checkInodes(dir string, files int) error {
+	var fs syscall.Statfs_t
+	if err := syscall.Statfs(dir, &fs); err != nil || fs.Files == 0 || fs.Ffree > uint64(files) {
+		return err
+	}
+	return fmt.Errorf("the images and their copies need %d inodes, and %s has %d; set TMPDIR to another disk", files, dir, fs.Ffree)
 }
 
 func (p *photos) writeTar(w *bufio.Writer, from, to int) error {

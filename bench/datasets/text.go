@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/bench/tokenizers"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -103,19 +103,7 @@ func (s settings) writeText(ctx context.Context, dir string) (dataset, error) {
 
 // writeModel writes a tiny Llama with the tokenizer of GPT-2.
 func writeModel(ctx context.Context, dir string) (*tokenizer.Tokenizer, error) {
-	ref, err := hub.ParseRef("hf://distilbert/distilgpt2")
-	if err != nil {
-		return nil, err
-	}
-	client, err := hub.New(hub.ConfigFromEnv(os.Getenv))
-	if err != nil {
-		return nil, err
-	}
-	snapshot, err := client.Resolve(ctx, ref)
-	if err != nil {
-		return nil, err
-	}
-	t, err := tokenizer.Load(snapshot.FS(ctx))
+	t, err := tokenizers.Load(ctx, "distilbert/distilgpt2")
 	if err != nil {
 		return nil, err
 	}

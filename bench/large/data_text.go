@@ -17,7 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/bench/tokenizers"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -42,7 +42,7 @@ func tokenSource(model string) source {
 		if err != nil {
 			return err
 		}
-		t, err := loadTokenizer(ctx, model)
+		t, err := tokenizers.Load(ctx, model)
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func tokenSource(model string) source {
 // in an example. A text joins questions of one class.
 func intentSource(model string, length int) source {
 	return source{fmt.Sprint("intents", length, "-", path.Base(model)), "intents.csv", func(ctx context.Context, trainPath, testPath string, train, test int) error {
-		t, err := loadTokenizer(ctx, model)
+		t, err := tokenizers.Load(ctx, model)
 		if err != nil {
 			return err
 		}
@@ -110,22 +110,6 @@ func textOfLength(t *tokenizer.Tokenizer, ids []int32, length int) string {
 		}
 		ids = ids[:len(ids)-excess]
 	}
-}
-
-func loadTokenizer(ctx context.Context, model string) (*tokenizer.Tokenizer, error) {
-	ref, err := hub.ParseRef(hub.Scheme + model)
-	if err != nil {
-		return nil, err
-	}
-	client, err := hub.New(hub.ConfigFromEnv(os.Getenv))
-	if err != nil {
-		return nil, err
-	}
-	snapshot, err := client.Resolve(ctx, ref)
-	if err != nil {
-		return nil, err
-	}
-	return tokenizer.Load(snapshot.FS(ctx))
 }
 
 func readManual() (string, error) {
