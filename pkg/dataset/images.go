@@ -8,12 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 )
 
-// ImagesInParts counts the images in the training files of format images, without decoding them. It returns 0 for a
-// folder of loose images, and for a single archive.
-func ImagesInParts(ctx context.Context, spec Spec, root string) (int, error) {
+// HasImageParts reports whether the training files of format images are parts, unlike a folder of loose images or a single archive.
+func HasImageParts(ctx context.Context, spec Spec, root string) (bool, error) {
 	train, _, _ := spec.splits()
-	n, err := images.CountInParts(ctx, spec.env(root), train)
-	return n, core.Public(err)
+	has, err := images.HasParts(ctx, spec.env(root), train)
+	return has, core.Public(err)
 }
 
 // CountImages counts the images in the training files of format images, with those that a fraction would hold out. It decodes none.

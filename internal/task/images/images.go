@@ -66,8 +66,14 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 
 // countImages estimates the number of images in the training files.
 func countImages(ctx context.Context, a *draft.AutoJob) (int, error) {
-	if n, err := dataset.ImagesInParts(ctx, a.Data, a.Root); n > 0 || err != nil {
-		return n, err
+	inParts, err := dataset.HasImageParts(ctx, a.Data, a.Root)
+	if err != nil {
+		return 0, err
+	}
+	if inParts {
+		if n, err := dataset.CountImages(ctx, a.Data, a.Root); n > 0 || err != nil {
+			return int(n), err
+		}
 	}
 
 	files, err := a.Data.FilesOf(ctx, a.Root, "data.train", a.Data.Train.Path)

@@ -132,12 +132,10 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 	})
 }
 
-// CountInParts implements dataset.ImagesInParts.
-func CountInParts(ctx context.Context, e *core.Env, s core.Split) (n int, err error) {
-	if set, err := findParts(ctx, e, s); len(set.names) == 0 && !parquetName.MatchString(s.Files.Path) {
-		return 0, err
-	}
-	return Count(ctx, e, s)
+// HasParts implements dataset.HasImageParts.
+func HasParts(ctx context.Context, e *core.Env, s core.Split) (bool, error) {
+	set, err := findParts(ctx, e, s)
+	return len(set.names) > 0 || parquetName.MatchString(s.Files.Path), err
 }
 
 // Count implements dataset.CountImages.
