@@ -2,17 +2,25 @@ package cli
 
 import (
 	"bytes"
+	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"image"
 	"image/png"
+	"io"
+	"log"
+	"net/http/httptest"
 	"os"
 	"path"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/serve"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
 // The packages webdataset and datasets wrote these files.
@@ -65,6 +73,9 @@ func TestDim16BitImagesKeepTheirContrast(t *testing.T) {
 			if got := typedJSON[evalJSON](t, "eval", "m.safetensors", "--records", records); got.Metrics["accuracy"] != accuracy {
 				t.Errorf("%s, %s: %+v", records, version, got)
 			}
+			if accuracy == 1 {
+				checkDimAnswers(t, records)
+			}
 			if out, err := typed(t, "data", "job.yaml"); err != nil || strings.Contains(out, "16-bit") == (accuracy == 1) {
 				t.Errorf("%s, %s: %s, error %v", records, version, out, err)
 			}
@@ -84,6 +95,40 @@ func TestDim16BitImagesKeepTheirContrast(t *testing.T) {
 			}
 			if !bytes.Equal(resolved[1], resolved[2]) {
 				t.Errorf("resolving again changes\n%s\nto\n%s", resolved[1], resolved[2])
+			}
+		}
+	}
+}
+
+// checkDimAnswers asks predict and the server for the classes of two images that 16 bits would make equally black.
+func checkDimAnswers(t *testing.T, records string) {
+	server, err := serve.New(t.Context(), serve.Config{Name: "m", Threads: 1, Limits: serve.Limits{Body: 1 << 20, Records: 1, Queue: 1}, Log: log.New(io.Discard, "", 0),
+		Open: func(context.Context) (*model.Model, error) {
+			return model.Open("m.safetensors", model.Options{Threads: 1})
+		}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+
+	for i, class := range []string{"dim", "bright"} {
+		file, err := os.ReadFile(fmt.Sprintf("cells/%s/%d.png", class, i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		input, body := "new.png", string(file)
+		write(t, input, body)
+		if records == "cells.csv" {
+			input, body = "new.csv", `[{"file": "data:image/png;base64,`+base64.StdEncoding.EncodeToString(file)+`"}]`
+			write(t, input, "file\nnew.png\n")
+		}
+
+		predicted, err := typed(t, "predict", "m.safetensors", "--records", input, "--top", "1")
+		served := httptest.NewRecorder()
+		server.ServeHTTP(served, httptest.NewRequest("POST", "http://localhost/predict?top=1", strings.NewReader(body)))
+		for _, answer := range []string{predicted, served.Body.String()} {
+			if err != nil || regexp.MustCompile(`\b(dim|bright)\b`).FindString(answer) != class {
+				t.Errorf("%s: want %s, got %s, error %v", records, class, answer, err)
 			}
 		}
 	}

@@ -199,3 +199,6 @@ freeze oldest-version 'version: 0.6' 'data: {train: tickets.csv, target: queue}'
 # Edition 11.
 short preshuffled-table 'data: {train: tickets.csv, target: queue, refit: true}' 'preshuffle: true'
 short preshuffled-texts "data: {$words, $held}" 'model: {pretrained: bert}' 'preshuffle: true'
+short bit-depth-measured 'version: 0.9' 'data: {format: images, train: cells, size: 4}' 'model: [flatten, dense]' 'loss: cross_entropy' 'optimizer: adam'
+short bit-depth-clipped 'model: [{flatten: {from: x}}, dense]' 'loss: cross_entropy' 'optimizer: adam' \
+	'data: {format: table, train: cells.csv, target: kind, columns: {file: image, kind: category}, inputs: {x: [file]}, image: {size: 4, bit_depth: 11}}'
