@@ -21,7 +21,10 @@ import (
 type changingPool struct {
 	runner offload.Runner
 	change func(*offload.Result)
+	forgot bool
 }
+
+func (p *changingPool) Forget() { p.forgot = true }
 
 func (*changingPool) Size() int { return 64 }
 
@@ -55,7 +58,8 @@ func TestFaultyWorkerChangesNoRecordAndNoCache(t *testing.T) {
 	} {
 		var reader job.Reader
 		reader.Decoding.Cache, reader.Decoding.Threads = t.TempDir(), 1
-		got, err := pooledSubmission(t.Context(), &changingPool{change: change}, reader, Request{Job: r})
+		pool := &changingPool{change: change}
+		got, err := pooledSubmission(t.Context(), pool, reader, Request{Job: r})
 		cached, failed := submission(t.Context(), reader, r, nil)
 		if err = errors.Join(err, failed); err != nil {
 			t.Fatalf("%s: %v", name, err)
@@ -63,8 +67,8 @@ func TestFaultyWorkerChangesNoRecordAndNoCache(t *testing.T) {
 		if !bytes.Equal(got.TrainManifest, want.TrainManifest) || !bytes.Equal(cached.TrainManifest, want.TrainManifest) {
 			t.Errorf("%s: the records differ", name)
 		}
-		if warned := strings.Contains(fmt.Sprint(got.Notes), "wrongly"); warned != (name != "sound") {
-			t.Errorf("%s: the notes are %q", name, got.Notes)
+		if warned := strings.Contains(fmt.Sprint(got.Notes), "wrongly"); warned != (name != "sound") || pool.forgot != warned {
+			t.Errorf("%s: the notes are %q, and the pool forgot its results: %v", name, got.Notes, pool.forgot)
 		}
 	}
 }

@@ -44,6 +44,7 @@ type encoders struct {
 	looked   time.Time
 	workers  map[string]*encoder // by id
 	done     map[string]int      // worker -> the tasks that it has finished
+	asked    map[string]string   // worker -> its address, if it has got a task
 	repeated int
 	reused   int
 }
@@ -58,7 +59,7 @@ type encoder struct {
 
 // newEncoders returns a pool of the workers that have some labels. It must be closed.
 func (c *Coordinator) newEncoders(ctx context.Context, required string) *encoders {
-	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}}
+	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
 	p.free = func() []*pb.Hello {
 		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
 			return slices.DeleteFunc(l.freeWorkers(required), ofAnotherRelease)
@@ -173,9 +174,31 @@ func (p *encoders) acquire(setupNumber int, setup []byte, tag intake.Tag) (best 
 			call.cancel(err)
 		})
 		best.call = call
+		p.asked[hello.WorkerId] = hello.Address
 	}
 	best.running++
 	return best, best.call
+}
+
+// Forget makes all workers that have got a task drop their results, even those that are no longer free.
+func (p *encoders) Forget() {
+	p.mu.Lock()
+	asked := maps.Clone(p.asked)
+	p.mu.Unlock()
+
+	var calls sync.WaitGroup
+	for id, address := range asked {
+		calls.Go(func() {
+			conn, err := p.c.connTo(id, address)
+			if err == nil {
+				err = forgetResults(p.ctx, conn)
+			}
+			if err != nil {
+				p.c.log.Warn("a worker may keep wrongly encoded data; restart it", zap.String("worker", id), zap.Error(err))
+			}
+		})
+	}
+	calls.Wait()
 }
 
 // close ends all calls, and returns a note for the job's log if workers were asked.

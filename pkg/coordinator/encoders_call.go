@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -117,4 +118,20 @@ func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// forgetResults sends the empty request, at which a worker drops its results.
+func forgetResults(ctx context.Context, conn grpc.ClientConnInterface) error {
+	ctx, cancel := context.WithTimeout(ctx, encodeTimeout)
+	defer cancel()
+	stream, err := pb.NewEncodingClient(conn).Encode(ctx)
+	if err != nil {
+		return err
+	}
+
+	_ = stream.Send(&pb.EncodeRequest{}) // Recv returns the reason
+	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
 }

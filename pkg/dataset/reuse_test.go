@@ -212,6 +212,8 @@ type fakePool struct {
 
 func (*fakePool) Size() int { return 3 }
 
+func (*fakePool) Forget() {}
+
 func (p *fakePool) Run(ctx context.Context, task offload.Task) ([]byte, error) {
 	switch p.tasks.Add(1) % 6 {
 	case 2:

@@ -34,7 +34,7 @@ func (w *worker) newEncodingServer() *encodingServer {
 	return &encodingServer{host: offload.NewHost(children, w.dataThreads, w.disk.Journal), log: w.config.Log, selfTest: sync.OnceValue(selftest.Run)}
 }
 
-// Encode runs tasks of the leader until that hangs up.
+// Encode runs tasks of the leader until that hangs up. A call that begins with an empty request only drops the kept results.
 func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	if err := s.selfTest(); err != nil {
 		s.log.Warn("refused to encode data for the leader", zap.Error(err))
@@ -45,6 +45,12 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	if err != nil {
 		return err
 	}
+	if first.Id == 0 {
+		s.log.Warn("dropped the encoded data, because the leader got a wrong result from some worker")
+		s.host.Forget()
+		return nil
+	}
+
 	s.log.Info("encoding data for the leader")
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)

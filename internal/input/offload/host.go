@@ -79,6 +79,9 @@ func (h *Host) Serve(ctx context.Context, setup []byte, inputs <-chan Numbered, 
 	return err
 }
 
+// Forget drops the kept results, and those of the tasks that still run.
+func (h *Host) Forget() { h.journal.forget() }
+
 // Handler returns what a program with a Host must pass to child.Serve.
 func Handler() child.Handler { return hostTask() }
 

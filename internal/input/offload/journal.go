@@ -148,6 +148,14 @@ func (j *Journal) Cached() []cachebudget.File {
 	}}}
 }
 
+// forget drops all results, and takes no more until begin.
+func (j *Journal) forget() {
+	j.mu.Lock()
+	j.limit = 0
+	j.mu.Unlock()
+	j.Clear()
+}
+
 // Clear drops all results.
 func (j *Journal) Clear() {
 	j.mu.Lock()

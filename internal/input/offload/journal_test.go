@@ -71,4 +71,10 @@ func TestNextLeaderGetsKeptResults(t *testing.T) {
 	if _, got := call([]byte("another setup")); got != nil {
 		t.Error("the result of another setup was returned")
 	}
+
+	host.Forget()
+	host.journal.put(taskKey{}, want) // a task that was still running
+	if tags, _ := call(setup); len(tags) > 0 {
+		t.Errorf("%d results were kept after one was wrong", len(tags))
+	}
 }

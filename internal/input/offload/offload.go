@@ -18,8 +18,9 @@
 //
 // # Faulty machines
 //
-// A queue repeats the first and every 16th task that ran elsewhere. If a result differs, the earlier ones
-// are suspect too, so the queue fails. That finds a machine that often computes wrongly, not a single error.
+// A queue repeats the first task that ran elsewhere, and a sample that thins out. If a result differs, the earlier ones
+// are suspect too, so the queue fails and the workers empty their journals.
+// That finds a machine that often computes wrongly, not a single error.
 package offload
 
 import (
@@ -48,6 +49,8 @@ type Pool interface {
 	Size() int
 	// Run returns what Runner.Run does. After any error, the caller runs the task itself.
 	Run(ctx context.Context, t Task) ([]byte, error)
+	// Forget makes the machines drop the results that they have kept.
+	Forget()
 }
 
 type poolKey struct{}
@@ -55,8 +58,8 @@ type poolKey struct{}
 // checkedPool is a pool with what its queues have found.
 type checkedPool struct {
 	Pool
-	results atomic.Int64
-	wrong   atomic.Bool
+	sample sample
+	wrong  atomic.Bool
 }
 
 // With returns a context in which queues use a pool besides the cores of this machine.

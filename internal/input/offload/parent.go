@@ -20,12 +20,14 @@ type Workers interface {
 	Size() int
 	// Run runs a task. Equal setups have equal numbers.
 	Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error)
+	Forget()
 }
 
 // A question of a ParentPool is an input followed by the number of its setup, or it ends in one of these.
 const (
 	askSize        = -1 - iota
 	askSetupNumber // follows a new setup
+	askForget
 )
 
 // WithWorkers returns a context whose child processes reach w through ParentPool.
@@ -48,6 +50,9 @@ func WithWorkers(ctx context.Context, w Workers) context.Context {
 			return withNumber(nil, int64(len(known)-1)), nil
 		case number == askSize:
 			return withNumber(nil, int64(w.Size())), nil
+		case number == askForget:
+			w.Forget()
+			return nil, nil
 		case number < 0 || number >= int64(len(known)):
 			return nil, errors.New("unknown setup")
 		}
@@ -78,6 +83,10 @@ func (p *parentPool) askNumber(question []byte) (int, error) {
 func (p *parentPool) Size() int {
 	size, _ := p.askNumber(withNumber(nil, askSize)) // 0 without a parent
 	return size
+}
+
+func (p *parentPool) Forget() {
+	_, _ = child.Ask(p.ctx, withNumber(nil, askForget)) // without a parent, nobody has results
 }
 
 func (p *parentPool) Run(ctx context.Context, t Task) ([]byte, error) {

@@ -33,9 +33,6 @@ const largePool = 4
 // sizeEvery is the number of batches after which the size of the pool is asked again.
 const sizeEvery = 8
 
-// checkEvery is the number of a pool's results of which one is computed again.
-const checkEvery = 16
-
 var errWrong = errors.New("another machine has encoded a batch wrongly")
 
 // maxMemory bounds the bytes of the images that are decoded at once. Queued batches take half as much again.
@@ -160,6 +157,7 @@ func (q *Queue) placesFor(items []Item) (local, remote chan struct{}) {
 
 	if q.offered%sizeEvery == 0 {
 		q.poolSize = min(q.pool.Size(), maxRemote)
+		q.pool.sample.grow(q.poolSize)
 	}
 	q.offered++
 	q.resize(max(q.poolSize, 1)) // earlier batches may wait for nothing but a remote token
@@ -207,7 +205,7 @@ func (q *Queue) run(items []Item, local, remote chan struct{}) ([]Result, error)
 // check compares some of the pool's results with those of this machine: a sample of the batches, and
 // every broken image, since that is left out of the dataset.
 func (q *Queue) check(items []Item, results []Result) error {
-	sampled := q.pool.results.Add(1)%checkEvery == 1
+	sampled := q.pool.sample.next()
 	var again []Item
 	var got []Result
 	for i, r := range results {
@@ -222,7 +220,9 @@ func (q *Queue) check(items []Item, results []Result) error {
 	if err != nil || slices.EqualFunc(got, want, Result.equal) {
 		return err
 	}
-	q.pool.wrong.Store(true)
+	if !q.pool.wrong.Swap(true) {
+		q.pool.Forget()
+	}
 	return errWrong
 }
 

@@ -64,6 +64,8 @@ type dyingPool struct {
 
 func (p *dyingPool) Size() int { return largePool * int(min(max(p.left.Load(), 0), 1)) }
 
+func (*dyingPool) Forget() {}
+
 func (p *dyingPool) Run(ctx context.Context, t Task) ([]byte, error) {
 	if p.left.Add(-1) < 0 {
 		return nil, errors.New("no worker")
@@ -90,5 +92,25 @@ func TestLargePoolGetsAllTasksWhileItLives(t *testing.T) {
 			t.Errorf("a pool for %d tasks has %d left; %d images are right, error %v", life, pool.left.Load(), right, err)
 		}
 		q.Close()
+	}
+}
+
+func TestSampleThinsOutAndReachesEveryWorker(t *testing.T) {
+	for _, workers := range []int{1, 4, 16, 100} {
+		var s sample
+		s.grow(2 * workers)
+		results, checks, checked := 2000*workers, 0, map[int]bool{}
+		for i := range results {
+			if !s.next() {
+				continue
+			}
+			checks++
+			if i < minCheckGap*workers {
+				checked[i%workers] = true
+			}
+		}
+		if len(checked) != workers || checks < results/maxCheckGap || checks > results/80 {
+			t.Errorf("%d of %d workers were checked early, and %d of %d results", len(checked), workers, checks, results)
+		}
 	}
 }
