@@ -78,4 +78,12 @@ func TestShardBytesCountOnlyTheData(t *testing.T) {
 	if packed := in.ShardBytes(t.Context(), r, list, 100e6); packed != 10*got {
 		t.Errorf("got %d bytes for files of ten images each, and %d for files of one", packed, got)
 	}
+
+	r.Upload = &pb.Upload{}
+	for train, want := range map[string]int64{"photos": 10 * got, "{path: photos, under: a}": got} {
+		r.Overrides = []string{"data.train=" + train}
+		if packed := in.ShardBytes(t.Context(), r, list, 100e6); packed != want {
+			t.Errorf("%s: got %d bytes from a count of whole archives, want %d", train, packed, want)
+		}
+	}
 }

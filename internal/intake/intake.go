@@ -37,6 +37,9 @@ type Request struct {
 
 	// DataFiles and DataBytes count the files of the splits, for ShardBytes.
 	DataFiles, DataBytes int64
+	// PackedImages counts the images in their archives. With WholeArchives, it includes folders that the job may not read.
+	PackedImages  int64
+	WholeArchives bool
 	// Target is the column to predict, for Describe.
 	Target string
 

@@ -32,7 +32,8 @@ func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, list *blo
 		}
 	}
 	if whole > 0 { // the list may have only some of the archives
-		r.DataFiles = max(r.DataFiles, int64(float64(j.PackedImages)*float64(r.DataBytes)/float64(whole)))
+		r.PackedImages = int64(float64(j.PackedImages) * float64(r.DataBytes) / float64(whole))
+		r.WholeArchives = j.Upload != nil // such a client does not read the job
 	}
 	bytes, _ := shardBytesStep().call(ctx, in, in.quick, r)
 	return bytes
@@ -43,6 +44,9 @@ func shardBytesStep() step[int64] {
 		spec, err := decode(reader, r.Job)
 		if err != nil {
 			return 0, err
+		}
+		if spec.Data.Format == "images" && (!r.WholeArchives || spec.Data.Train.Under == "") {
+			r.DataFiles = max(r.DataFiles, r.PackedImages)
 		}
 		return spec.Data.ShardBytes(r.DataFiles, r.DataBytes), nil
 	}}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -133,7 +134,7 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 		return "", usererr.Usage(err)
 	}
 	ctx = blobstore.WithJob(ctx, &pb.SubmitRequest{JobYaml: request.JobYaml, FileName: request.FileName, Overrides: request.Overrides,
-		PackedImages: packedImages(ctx, spec, root, paths)})
+		PackedImages: packedImages(ctx, spec, root, paths, warn)})
 	stated := statedHashes(spec, root)
 	maps.Copy(stated, pathscope.StatedHashes(ctx))
 	t := display.NewTransfer(warn, "")
@@ -145,13 +146,15 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 	return id, nil
 }
 
-// packedImages counts the training images in files whose index can be read without their content, or returns 0.
-func packedImages(ctx context.Context, spec *job.Spec, root string, paths []string) int64 {
-	indexed := func(path string) bool { return filepath.Ext(path) == ".tar" || filepath.Ext(path) == ".parquet" }
-	if spec.Data.Format != "images" || !slices.ContainsFunc(paths, indexed) {
+// packedImages counts the training images in archives and Parquet files, or returns 0.
+func packedImages(ctx context.Context, spec *job.Spec, root string, paths []string, warn io.Writer) (n int64) {
+	packed := func(path string) bool { return layout.IsArchive(path) || filepath.Ext(path) == ".parquet" }
+	if spec.Data.Format != "images" || !slices.ContainsFunc(paths, packed) {
 		return 0
 	}
-	n, _ := dataset.CountImages(ctx, spec.Data, root) // the leader reports what is wrong
+	display.During(warn, "counting the images", func() {
+		n, _ = dataset.CountImages(ctx, spec.Data, root) // the leader reports what is wrong
+	})
 	return n
 }
 

@@ -18,12 +18,15 @@ type Uploads interface {
 
 // checkRoom refuses files that would not fit, before they are sent. The job file may be empty.
 func (s *server) checkRoom(w http.ResponseWriter, r *http.Request) {
-	var job submission
+	var job struct {
+		submission
+		PackedImages int64 `json:"packed_images"`
+	}
 	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&job); err != nil {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("read the list of files: %w", err))
 		return
 	}
-	if err := s.conf.Uploads.CheckRoom(r.Context(), &pb.SubmitRequest{JobYaml: []byte(job.File), Upload: job.message()}); err != nil {
+	if err := s.conf.Uploads.CheckRoom(r.Context(), &pb.SubmitRequest{JobYaml: []byte(job.File), Upload: job.message(), PackedImages: job.PackedImages}); err != nil {
 		refuse(w, http.StatusUnprocessableEntity, err)
 		return
 	}

@@ -5,6 +5,7 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
+from lockstep._archives import count_images
 from lockstep._connection import Connection, Deadline, Endpoint
 from lockstep._errors import Error, ResourceExhausted, Unreachable
 from lockstep._progress import bytes_bar
@@ -56,6 +57,7 @@ class Upload:
             self._send(connection, {request.upload.list.sha256: request.upload.list.size}, False)
         sizes = {entry.sha256: entry.size for entry in self.entries}
         if sum(sizes.values()) >= _MIN_CHECKED_BYTES:
+            request.packed_images = sum(count_images(path, self._deadline) for path in self._by_hash.values())
             try:
                 connection.call("Uploads/CheckRoom", request, files_pb2.CheckRoomResponse, self._deadline)
             except (ResourceExhausted, Unreachable):

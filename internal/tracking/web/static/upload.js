@@ -1,8 +1,10 @@
 // Uploads files of this machine, as far as the cluster lacks them. upload.go is the other side.
+import { countImages, isArchive } from './archives.js';
 import { askPatiently, noAnswer, valueOf } from './data.js';
 import { sha256 } from './sha256.js';
 
 const minRequest = 16 << 10; // bytes
+const growAfter = 8; // requests that succeed in a row
 const entryBytes = 400; // more than a request spends on naming a file
 const batchFiles = 500;
 const readers = 4; // files that are hashed at a time
@@ -12,7 +14,10 @@ const idle = 120_000; // milliseconds that a request may stand still
 const minDiskSpeed = 20_000; // bytes per millisecond at which a coordinator verifies files
 
 const digests = new WeakMap(); // File -> its hash
-let maxRequest = 32 << 20; // bytes; it shrinks behind a proxy that refuses so many
+const imageCounts = new WeakMap(); // File of an archive -> its images
+let ceiling = 32 << 20; // bytes of a request; it shrinks behind a proxy that refuses so many
+let maxRequest = ceiling; // it also shrinks after a lost connection, and then grows again
+let successes = 0; // since it shrank
 
 // tooLarge reports whether a proxy may have refused a request for its size. Some close the connection instead of answering.
 const tooLarge = (error) => error.status === 413 || error.message === noAnswer;
@@ -30,8 +35,9 @@ export async function upload(files, job, show, signal) {
 
 // announce asks for room. A list that is too long for a request is sent as a file.
 async function announce(files, job, show, signal) {
+  const images = job ? await packedImages(files, show, signal) : 0;
   const checked = async (listing) => {
-    await askPatiently('api/files/room', { file: job, ...listing }, signal);
+    await askPatiently('api/files/room', { file: job, packed_images: images, ...listing }, signal);
     return listing;
   };
   const entries = [...files].map(([path, f]) => ({ path, sha256: digests.get(f), size: f.size }));
@@ -45,6 +51,19 @@ async function announce(files, job, show, signal) {
   const digest = await sha256(list, () => signal.throwIfAborted());
   await sendAll(new Map([[digest, list]]), (done, total) => show('Listing', done, total), signal);
   return checked({ upload_list: { sha256: digest, size: list.size } });
+}
+
+async function packedImages(files, show, signal) {
+  const archives = [...files.values()].filter(isArchive);
+  const total = sizeOf(archives);
+  let [images, done] = [0, 0];
+  for (const file of archives) {
+    show('Counting images', done, total);
+    if (!imageCounts.has(file)) imageCounts.set(file, await countImages(file, signal));
+    images += imageCounts.get(file);
+    done += file.size;
+  }
+  return images;
 }
 
 async function hashAll(files, show, signal) {
@@ -99,12 +118,15 @@ async function sendAll(files, show, signal) {
         show(done, total);
         await post(form, (fraction) => show(done + fraction * size, total), patience, signal);
         done += size;
+        if (++successes % growAfter === 0) maxRequest = Math.min(2 * maxRequest, ceiling);
       }
       [first, before] = [first + some.length, done];
     } catch (error) {
       if (signal.aborted) throw error;
       if (tooLarge(error) && (missing || error.status) && requestBytes > minRequest) {
         maxRequest = Math.max(Math.floor(requestBytes / 4), minRequest);
+        successes = 0;
+        if (error.status === 413) ceiling = maxRequest;
         continue;
       }
       if (error.status === 413) throw new Error('A proxy refuses even small requests. Raise its limit; in nginx that is client_max_body_size.', { cause: error });
