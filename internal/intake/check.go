@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -53,6 +54,8 @@ func (f Files) scope() (*pathscope.Scope, error) {
 type Checked struct {
 	// Submit is the command that queues the job.
 	Submit *cluster.Submit
+	// Shards has the checksums of the shards that were written.
+	Shards []pathscope.Checksum
 }
 
 // Check reads the data of a job, and fits its network to them.
@@ -84,9 +87,12 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 	if reader.Scope, err = r.Files.scope(); err != nil {
 		return c, err
 	}
+
+	ctx, written := datacache.WithChecksums(ctx)
 	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
 		err = Missing(err)
 	}
+	c.Shards = written()
 	return c, err
 }
 

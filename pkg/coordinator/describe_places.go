@@ -78,7 +78,7 @@ func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []
 		if err := c.files.Fetch(ctx, j.DataRoot, 0); err != nil { // evicted files do not turn up
 			return nil, err
 		}
-		tree, err := c.files.Blobs.Open(j.DataRoot)
+		tree, err := c.files.Blobs.Open(ctx, j.DataRoot)
 		if err != nil {
 			return nil, err
 		}

@@ -119,6 +119,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err != nil {
 		return nil, err
 	}
+	defer s.c.files.Preparing()() // only that cache has the shards so far
 	op.Notes = append(planned, op.Notes...)
 	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
 	if l := s.c.leading.Load(); l != nil {

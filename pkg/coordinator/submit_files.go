@@ -71,6 +71,7 @@ func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files inta
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
 		Cluster: c.available(ctx, r, required)})
 	if notes := workers.close(); err == nil {
+		c.files.Blobs.NoteChecksums(checked.Shards)
 		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
 		checked.Submit.Base.InPlace = c.conf.BaseInPlace && files.Local
 	}
@@ -103,7 +104,8 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 
 	release := c.files.MakeRoomForShards(ctx, r.DataRoot, func(l *blobstore.List, whole int64) int64 { return c.intake.ShardBytes(ctx, r, l, whole) })
 	defer release()
-	tree, err := c.files.Blobs.Open(r.DataRoot)
+	defer c.files.Preparing()() // closing a large tree takes long
+	tree, err := c.files.Blobs.Open(ctx, r.DataRoot)
 	if err != nil {
 		return nil, filestore.Evicted(err)
 	}

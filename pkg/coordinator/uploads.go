@@ -21,10 +21,14 @@ type uploads struct {
 func (s *uploads) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.CheckRoomResponse, err error) {
 	id := r.DataRoot
 	if r.Upload != nil {
-		if id, err = s.c.files.PutList(ctx, cmp.Or(r.Upload.Root, "/"), r.Upload); err != nil {
-			return nil, refusal(err)
-		}
+		id, err = s.c.files.PutList(ctx, cmp.Or(r.Upload.Root, "/"), r.Upload)
+	} else {
+		err = s.c.files.CheckOwnList(ctx, id)
 	}
+	if err != nil {
+		return nil, refusal(err)
+	}
+
 	if err := s.c.files.CheckUploadRoom(ctx, id, func(l *blobstore.List, whole int64) int64 { return s.c.intake.ShardBytes(ctx, r, l, whole) }); err != nil {
 		return nil, refusal(err)
 	}
@@ -43,12 +47,13 @@ func (s *uploads) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*p
 	if err != nil {
 		return nil, refusal(err)
 	}
-	tree, err := s.c.files.Blobs.Open(id)
+	tree, err := s.c.files.Blobs.Open(ctx, id)
 	if err != nil {
 		return nil, refusal(filestore.Evicted(err))
 	}
 	defer tree.Close() // the next start removes what is left
 
+	defer s.c.files.Preparing()()
 	found, err := s.c.intake.Describe(ctx, intake.Request{Target: r.Target, Files: intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums},
 		Cache: s.c.conf.preparedDir(), Threads: s.c.conf.Threads})
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"hash/crc32"
 	"sync"
 	"sync/atomic"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 // A store computes the SHA-256 of a large file once: while it arrives, or when this process first reads it. It
@@ -63,15 +65,30 @@ func (c *checker) matches() bool {
 	if hex.EncodeToString(c.sha.Sum(nil)) != c.file.SHA256 {
 		return false
 	}
-	if k := c.known; k != nil && c.file.Size >= minChecksummed {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.crcs == nil || len(k.crcs) == maxChecksums {
-			k.crcs = map[File]uint32{}
-		}
-		k.crcs[c.file] = c.crc
+	if c.known != nil {
+		c.known.put(c.file, c.crc)
 	}
 	return true
+}
+
+// NoteChecksums spares hashing files that another process of this machine has just hashed. They need not be here.
+func (s *Store) NoteChecksums(sums []pathscope.Checksum) {
+	for _, c := range sums {
+		s.sums.put(File{c.SHA256, c.Size}, c.CRC)
+	}
+}
+
+func (k *checksums) put(f File, crc uint32) {
+	if f.Size < minChecksummed {
+		return
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.crcs == nil || len(k.crcs) == maxChecksums {
+		k.crcs = map[File]uint32{}
+	}
+	k.crcs[f] = crc
 }
 
 // reading returns the cheapest checker for a file of the store.

@@ -120,7 +120,7 @@ func TestTreeKnowsTheHashesOfLargeFiles(t *testing.T) {
 	if _, err := send(t, p, serve(t, s, true)); err != nil {
 		t.Fatal(err)
 	}
-	tree, err := s.Open(p.ID)
+	tree, err := s.Open(t.Context(), p.ID)
 	if err != nil {
 		t.Fatal(err)
 	}

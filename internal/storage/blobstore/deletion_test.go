@@ -23,7 +23,7 @@ func TestDisposableStoreSurvivesDeletion(t *testing.T) {
 			check(t, s, p.ID, files)
 		}
 		fetch()
-		inUse, err := s.Open(p.ID)
+		inUse, err := s.Open(t.Context(), p.ID)
 		if err != nil || s.Deletions() != 0 {
 			t.Fatalf("%d deletions before the first: %v", s.Deletions(), err)
 		}

@@ -132,24 +132,6 @@ func (s *Store) FreeDisk(need int64) error {
 	return s.evictOldestLocked(need+pending+min(total/20, maxReserve)-free, parts, s.keep())
 }
 
-// evictOldestLocked removes the least recently used files until it has freed short bytes.
-func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[string]bool) error {
-	if short <= 0 {
-		return nil
-	}
-	all := append(s.unpinnedLocked(), parts...)
-	slices.SortFunc(all, func(a, b storedFile) int { return a.used.Compare(b.used) })
-	for _, k := range all {
-		if short > 0 && !keep[k.name] && !s.pins[k.name] {
-			if err := s.deleteLocked(k.sub, k.name); err != nil {
-				return err
-			}
-			short -= k.size + k.pending
-		}
-	}
-	return nil
-}
-
 // partsLocked lists the parts with their reservations. It forgets those of parts that are gone.
 func (s *Store) partsLocked() ([]storedFile, error) {
 	parts, err := s.stored("parts")
@@ -266,8 +248,8 @@ func (s *Store) keep() map[string]bool {
 	for hash := range s.held {
 		keep[hash] = true
 	}
-	for _, id := range ids {
-		if f, err := listOf(id); err == nil {
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) { // jobs share lists
+		if f, err := ListFile(id); err == nil {
 			keep[f.SHA256] = true
 		}
 		if l, err := s.list(id); err == nil { // otherwise its files are not here yet

@@ -48,7 +48,7 @@ func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout
 	if s.noUploads && !strings.HasPrefix(id, shardScheme) {
 		return nil, errNoUploads
 	}
-	list, err := listOf(id)
+	list, err := ListFile(id)
 	if err == nil {
 		err = s.fetchOf(ctx, id, []File{list}, from, timeout)
 	}

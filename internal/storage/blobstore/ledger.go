@@ -40,19 +40,49 @@ func (l *ledger) unpin(hash string) {
 	}
 }
 
-// recount lists the whole files, and corrects the ledger.
+// recount lists the whole files, and corrects the ledger. The store stays usable while they are listed.
 func (s *Store) recount() ([]storedFile, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	files, err := s.stored("files")
 	if err != nil {
 		return nil, err
 	}
-	s.ledger = ledger{sizes: make(map[string]int64, len(files)), pins: s.pins}
+	listed := make(map[string]int64, len(files))
 	for _, k := range files {
-		s.set(k.name, k.size)
+		listed[k.name] = k.size
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sizes == nil { // the store is being opened
+		s.sizes = make(map[string]int64, len(files))
+		for hash, size := range listed {
+			s.set(hash, size)
+		}
+	}
+	for _, sizes := range []map[string]int64{listed, s.sizes} {
+		for hash := range sizes {
+			if listed[hash] != s.sizes[hash] {
+				s.measureLocked(hash)
+			}
+		}
 	}
 	return files, nil
+}
+
+// measureLocked records the size that a file has now.
+func (s *Store) measureLocked(hash string) {
+	if info, err := os.Stat(s.path("files", hash)); err == nil {
+		s.set(hash, info.Size())
+	} else if errors.Is(err, fs.ErrNotExist) {
+		s.set(hash, 0)
+	}
+}
+
+// Count returns the number of whole files that are not empty.
+func (s *Store) Count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.sizes)
 }
 
 // deleteLocked deletes a file, which may be gone already.

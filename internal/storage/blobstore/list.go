@@ -54,8 +54,8 @@ const Unsent = scheme
 // IsID reports whether the data root of a job is the id of a list.
 func IsID(root string) bool { return strings.HasPrefix(root, scheme) }
 
-// listOf returns the file that an id names.
-func listOf(id string) (f File, err error) {
+// ListFile returns the file that an id names.
+func ListFile(id string) (f File, err error) {
 	rest, known := strings.CutPrefix(id, scheme)
 	if !known {
 		rest, known = strings.CutPrefix(id, shardScheme)
@@ -123,7 +123,7 @@ func (s *Store) putList(ctx context.Context, l *List) (id string, err error) {
 	if err != nil {
 		return "", err
 	}
-	f, err := listOf(id)
+	f, err := ListFile(id)
 	if err != nil {
 		return "", err
 	}

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -136,4 +140,59 @@ func FuzzListing(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestFilesThatArriveDuringASyncShareTheNext(t *testing.T) {
+	const files = 100
+	var s groupSync
+	var groups []int
+	var writers sync.WaitGroup
+	s.syncing.Lock()
+	for range files {
+		writers.Go(func() {
+			err := s.wait(nil, func(group []*os.File) error {
+				groups = append(groups, len(group))
+				return ErrFull
+			})
+			if !errors.Is(err, ErrFull) {
+				t.Errorf("a failed sync gives %v", err)
+			}
+		})
+	}
+	for all := false; !all; runtime.Gosched() {
+		s.mu.Lock()
+		all = s.next != nil && len(s.next.files) == files
+		s.mu.Unlock()
+	}
+
+	s.syncing.Unlock()
+	writers.Wait()
+	if len(groups) != 1 || groups[0] != files {
+		t.Errorf("synced groups of %v files", groups)
+	}
+}
+
+func TestRememberedOrderOfEvictionSparesFilesUsedSince(t *testing.T) {
+	s := newStore(t, 4)
+	put := func(content string) File {
+		f := pack(t, map[string]string{"a": content}).files[0]
+		if err := s.Put(t.Context(), f, strings.NewReader(content)); err != nil {
+			t.Fatal(err)
+		}
+		return f
+	}
+	used, held, unused := put("a"), put("b"), put("c")
+	s.oldest = s.unpinnedLocked()
+	newer := put("d")
+	defer s.Hold(held)()
+	if err := os.Chtimes(s.path("files", used.SHA256), time.Time{}, time.Now().Add(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+
+	put("ef")
+	for f, want := range map[File]bool{used: true, held: true, unused: false, newer: false} {
+		if s.HasFile(f) != want {
+			t.Errorf("%v: want kept to be %v", f, want)
+		}
+	}
 }

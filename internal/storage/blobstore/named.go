@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -98,12 +99,21 @@ func (s *Store) Drop(id string) error {
 	if err != nil {
 		return err
 	}
-	list, err := listOf(id)
+	list, err := ListFile(id)
 	return errors.Join(err, s.remove(append(l.files(), list)))
 }
 
 // remove deletes whole files, except those that are in use.
 func (s *Store) remove(files []File) (err error) {
+	const maxLocked = 1 << 15 // about a second, for which all transfers wait
+
+	for some := range slices.Chunk(files, maxLocked) {
+		err = errors.Join(err, s.removeAtOnce(some))
+	}
+	return err
+}
+
+func (s *Store) removeAtOnce(files []File) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keep := s.keep()

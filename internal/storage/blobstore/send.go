@@ -91,7 +91,7 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 		return nil, err
 	}
 	p.content = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
-	list, err := listOf(p.ID)
+	list, err := ListFile(p.ID)
 	p.files = append(l.files(), list)
 	return p, err
 }

@@ -121,17 +121,23 @@ func (s *Store) sentBy(user string, f File) bool {
 // NotSentBy returns those of some files that a user has not sent to this store, and that are not in
 // the lists with the given ids.
 func (s *Store) NotSentBy(user string, files []File, lists []string) (others []File) {
-	others = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return s.sentBy(user, f) })
-	for i := 0; i < len(lists) && len(others) > 0; i++ {
-		listed, _ := s.Files(lists[i]) // a list that is gone gives no right
-		itself, _ := listOf(lists[i])
-		known := map[File]bool{itself: true}
-		for _, f := range listed {
-			known[f] = true
+	foreign := map[File]bool{}
+	for _, f := range files {
+		if !s.sentBy(user, f) {
+			foreign[f] = true
 		}
-		others = slices.DeleteFunc(others, func(f File) bool { return known[f] })
 	}
-	return others
+
+	for i := 0; i < len(lists) && len(foreign) > 0; i++ {
+		itself, _ := ListFile(lists[i])
+		delete(foreign, itself)
+		if l, err := s.list(lists[i]); err == nil { // a list that is gone gives no right
+			for _, e := range l.Files {
+				delete(foreign, e.File)
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !foreign[f] })
 }
 
 // Files returns every content of a list that is here, once.

@@ -7,9 +7,12 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -24,9 +27,11 @@ const (
 	idleTimeout = time.Minute
 	// minDiskSpeed is the least speed, in bytes per second, at which receivers check files.
 	minDiskSpeed = 20 << 20
-	// maxSyncs is the number of small files that are written at once, so that they share the
-	// disk's waits.
+	// maxSyncs is the number of files that are synced at once, so that they share the disk's waits.
 	maxSyncs = 32
+	// maxPending and maxPendingBytes bound the small files of a transfer that wait for a sync.
+	maxPending      = 512
+	maxPendingBytes = 32 * chunkBytes
 )
 
 // ReadTime returns how long a slow machine may take to verify a number of bytes.
@@ -79,9 +84,14 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 
 // partsFor returns the files that a user must send, with how much of each has come from them.
 func (s *Store) partsFor(who Sender, files []File) (parts []*pb.FilePart) {
-	foreign := map[File]bool{}
-	for _, f := range s.NotSentBy(who.Name, files, who.Lists) {
-		foreign[f] = true
+	usable := map[File]bool{}
+	for _, f := range files {
+		if s.HasFile(f) {
+			usable[f] = true
+		}
+	}
+	for _, f := range s.NotSentBy(who.Name, slices.Collect(maps.Keys(usable)), who.Lists) {
+		delete(usable, f)
 	}
 	for _, f := range files {
 		part := f.Part()
@@ -90,7 +100,7 @@ func (s *Store) partsFor(who Sender, files []File) (parts []*pb.FilePart) {
 		}
 		if !s.HasFile(f) {
 			part.Have = min(part.Have, s.arrived(f))
-		} else if !foreign[f] {
+		} else if usable[f] {
 			continue
 		}
 		parts = append(parts, part)
@@ -152,7 +162,8 @@ func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileC
 	var whole []File
 	var large File // the last one
 	small, healthy := errgroup.WithContext(ctx)
-	small.SetLimit(maxSyncs)
+	small.SetLimit(maxPending)
+	memory := semaphore.NewWeighted(maxPendingBytes)
 	for err == nil && healthy.Err() == nil {
 		var c *pb.FileChunk
 		if c, err = next(); err != nil {
@@ -171,7 +182,12 @@ func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileC
 			return err
 		}
 		if isLast(c) && f.Size <= chunkBytes {
-			small.Go(write)
+			size := min(int64(len(c.GetData())), chunkBytes)
+			_ = memory.Acquire(context.WithoutCancel(ctx), size) // it fails only with its context
+			small.Go(func() error {
+				defer memory.Release(size)
+				return write()
+			})
 		} else {
 			err = write()
 		}

@@ -38,7 +38,7 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	if err != nil {
 		return "", nil, err
 	}
-	list, _ := listOf(id)                    // encode has made it
+	list, _ := ListFile(id)                  // encode has made it
 	release = s.Hold(append(files, list)...) // a deleted job may have had the same list
 	if err = s.adoptAll(ctx, files, path); err == nil {
 		err = s.Put(ctx, list, bytes.NewReader(text))
@@ -159,7 +159,7 @@ func (s *Store) HoldList(id string) (release func()) {
 	if err != nil {
 		return func() {}
 	}
-	list, _ := listOf(id) // Files has parsed it
+	list, _ := ListFile(id) // Files has parsed it
 	return s.Hold(append(files, list)...)
 }
 
@@ -181,7 +181,7 @@ func (s *Store) OpenFile(ctx context.Context, f File) (*os.File, error) {
 // FetchShardList returns the file of a list of shards, and the shards. It asks each machine once, and
 // needs no room on the disk.
 func (s *Store) FetchShardList(ctx context.Context, id string, from []Source) (list File, shards []File, err error) {
-	if list, err = listOf(id); err != nil {
+	if list, err = ListFile(id); err != nil {
 		return list, nil, err
 	}
 	if shards, err = s.Files(id); err == nil {

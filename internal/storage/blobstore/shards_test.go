@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 )
 
 // A deleted job's shards are dropped while a job with the same data stores them.
@@ -86,5 +88,32 @@ func TestAStoreOfTheWholeDiskTrimsOnlyOldUnneededFiles(t *testing.T) {
 	}
 	if err := s.Trim(1000, later); err != nil || s.Used() > 1000 {
 		t.Errorf("%d bytes are left; error %v", s.Used(), err)
+	}
+}
+
+func TestNewShardsAreVerifiedWithoutHashing(t *testing.T) {
+	cache, content := datacache.Dir(t.TempDir()), make([]byte, 100_000)
+	ctx, written := datacache.WithChecksums(t.Context())
+	w := cache.NewShard()
+	_, err := w.Write(content)
+	if err = errors.Join(err, w.Commit(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	put := func() (hashed int64, err error) {
+		s := newStore(t, 0)
+		s.NoteChecksums(written())
+		_, _, err = s.PutShards(ctx, []string{w.Name()}, cache.ShardPath)
+		return s.sums.hashed.Load(), err
+	}
+	if hashed, err := put(); err != nil || hashed > 1000 {
+		t.Errorf("hashed %d bytes; error %v", hashed, err)
+	}
+
+	content[7]++
+	if err := os.WriteFile(cache.ShardPath(w.Name()), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := put(); !errors.Is(err, ErrDiffers) {
+		t.Errorf("a damaged shard gives %v", err)
 	}
 }

@@ -71,7 +71,8 @@ type Store struct {
 	proofs    proofs
 	lists     listCache
 	sums      checksums
-	written   signal // a part has changed
+	syncs     groupSync // of small files
+	written   signal    // a part has changed
 
 	mu sync.Mutex // guards what follows, and which files are whole
 	ledger
@@ -79,6 +80,7 @@ type Store struct {
 	held      map[string]int   // hash -> the number of calls of Hold
 	open      map[*Tree]bool
 	deletions int
+	oldest    []storedFile       // the next files to evict, as a large store last listed them
 	writers   map[string]*writer // hash -> those who write this file now
 }
 
@@ -226,9 +228,13 @@ func (s *Store) add(f File, have int64, data []byte) error {
 		return errors.Join(errGap, part.Close())
 	}
 	_, err = part.WriteAt(data, have)
-	if end := have + int64(len(data)); err == nil && (end >= f.Size || end/syncBytes > have/syncBytes) {
+	switch end := have + int64(len(data)); {
+	case err != nil:
+	case end >= f.Size && f.Size <= chunkBytes:
+		err = s.syncs.wait(part, syncAll)
+	case end >= f.Size || end/syncBytes > have/syncBytes:
 		err = part.Sync()
-	} else if err == nil {
+	default:
 		startWriteback(part, have, int64(len(data)))
 	}
 	if err = errors.Join(err, part.Close()); err != nil {
@@ -270,7 +276,7 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 
 // list reads a list that is here. The caller may change it.
 func (s *Store) list(id string) (*List, error) {
-	f, err := listOf(id)
+	f, err := ListFile(id)
 	if err != nil {
 		return nil, err
 	}

@@ -96,7 +96,7 @@ func send(t *testing.T, p *Upload, to *grpc.ClientConn) (sent int64, err error) 
 // check compares the files of a job, under the names that the job gives them.
 func check(t *testing.T, s *Store, id string, want map[string]string) {
 	t.Helper()
-	tree, err := s.Open(id)
+	tree, err := s.Open(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,7 +303,7 @@ func TestRoom(t *testing.T) {
 			t.Errorf("upload %d: kept is %v", i, !want)
 		}
 	}
-	open, err := s.Open(parcels[2].ID)
+	open, err := s.Open(t.Context(), parcels[2].ID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -356,7 +356,7 @@ func TestAbsent(t *testing.T) {
 	if err := s.Fetch(t.Context(), p.ID, []Source{{"w1", serve(t, newStore(t, 0), false)}}, 0); !errors.Is(err, ErrAbsent) {
 		t.Error(err)
 	}
-	if _, err := s.Open(p.ID); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := s.Open(t.Context(), p.ID); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 	for _, id := range []string{"", "sha256:", "sha256:12:3", p.ID + "0000000000", strings.Replace(p.ID, "sha256:", "sha256:../", 1)} {

@@ -2,6 +2,7 @@ package blobstore
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
@@ -30,20 +32,20 @@ type Tree struct {
 
 // Open makes the files of a list readable. All must be here. The caller must close the tree;
 // until then the store keeps them.
-func (s *Store) Open(id string) (*Tree, error) {
+func (s *Store) Open(ctx context.Context, id string) (*Tree, error) {
 	s.repair(nil)
 	t := &Tree{store: s, id: id}
 	s.mu.Lock()
 	s.open[t] = true
 	s.mu.Unlock()
-	if err := t.link(); err != nil {
+	if err := t.link(ctx); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("upload %s: %w", id, err)
 	}
 	return t, nil
 }
 
-func (t *Tree) link() (err error) {
+func (t *Tree) link(ctx context.Context) (err error) {
 	l, err := t.store.list(t.id)
 	if err != nil {
 		return err
@@ -55,6 +57,11 @@ func (t *Tree) link() (err error) {
 	t.Scope = pathscope.Below(t.dir).WithChecksums(t.Checksums)
 	last, copies := "", map[File]string{}
 	for _, e := range l.Files {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		progress.Advance(ctx)
+
 		path := filepath.Join(t.dir, filepath.FromSlash(e.Path))
 		if dir := filepath.Dir(path); dir != last {
 			if err := os.MkdirAll(dir, 0o700); err != nil {

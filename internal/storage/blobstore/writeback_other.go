@@ -2,6 +2,13 @@
 
 package blobstore
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 func startWriteback(*os.File, int64, int64) {}
+
+func maySyncTogether(*os.File) bool { return false }
+
+func syncTogether([]*os.File) error { return errors.ErrUnsupported }

@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"hash/crc32"
 	"io"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 // Source gets shards by name. It is safe for concurrent use.
@@ -88,6 +91,8 @@ func (d Dir) Verify(ctx context.Context, names []string) error {
 // ShardWriter hashes a shard while it adds it to a cache. Discard it in the end.
 type ShardWriter struct {
 	hash hash.Hash
+	crc  uint32
+	size int64
 	file *Temp // nil if it could not be created
 	err  error // why the cache will not get the shard
 }
@@ -103,6 +108,8 @@ func (w *ShardWriter) Write(p []byte) (int, error) {
 	if w.err == nil {
 		_, w.err = w.file.Write(p)
 	}
+	w.crc = crc32.Update(w.crc, crc32.MakeTable(crc32.Castagnoli), p)
+	w.size += int64(len(p))
 	return w.hash.Write(p)
 }
 
@@ -114,6 +121,10 @@ func (w *ShardWriter) Commit(ctx context.Context) error {
 	if w.file == nil {
 		return w.err
 	}
+	if note, ok := ctx.Value(checksumsKey{}).(func(pathscope.Checksum)); ok {
+		note(pathscope.Checksum{SHA256: w.Name(), Size: w.size, CRC: w.crc})
+	}
+
 	if f, err := w.file.dir.Open(ctx, w.Name()); err == nil {
 		return f.Close()
 	}
@@ -121,6 +132,25 @@ func (w *ShardWriter) Commit(ctx context.Context) error {
 		return w.err
 	}
 	return w.file.rename(w.Name() + shardSuffix)
+}
+
+type checksumsKey struct{}
+
+// WithChecksums returns a context that collects the checksums of the shards that are committed in it, so that
+// a blob store need not hash them again.
+func WithChecksums(ctx context.Context) (_ context.Context, collected func() []pathscope.Checksum) {
+	var mu sync.Mutex // guards all
+	var all []pathscope.Checksum
+	ctx = context.WithValue(ctx, checksumsKey{}, func(c pathscope.Checksum) {
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, c)
+	})
+	return ctx, func() []pathscope.Checksum {
+		mu.Lock()
+		defer mu.Unlock()
+		return all
+	}
 }
 
 // Discard removes the file, unless it was committed.
@@ -132,7 +162,12 @@ func (w *ShardWriter) Discard() {
 
 // Hash returns the hex SHA-256 of all that r gives. It reports progress, and stops when ctx ends.
 func Hash(ctx context.Context, r io.Reader) (string, error) {
-	h, buffer := sha256.New(), make([]byte, 32<<10)
+	size := int64(32 << 10)
+	if limited, ok := r.(*io.LimitedReader); ok {
+		size = min(size, max(limited.N, 1))
+	}
+
+	h, buffer := sha256.New(), make([]byte, size)
 	for {
 		if err := ctx.Err(); err != nil {
 			return "", err

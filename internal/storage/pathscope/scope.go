@@ -94,6 +94,11 @@ func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) 
 	if err != nil {
 		return nil, nil, err
 	}
+	if s.Sent() { // an upload has no links, so its files need not be opened through all folders above
+		if inner, err := root.OpenRoot(name); err == nil {
+			return inner.FS(), inner.Close, root.Close()
+		}
+	}
 	if files, err = fs.Sub(root.FS(), filepath.ToSlash(name)); err != nil {
 		return nil, nil, errors.Join(err, root.Close())
 	}

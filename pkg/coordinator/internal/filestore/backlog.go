@@ -94,10 +94,15 @@ func (s *Store) wanted() (all []wanted) {
 	return all
 }
 
-// Backlog returns what this node has yet to copy from the other coordinators, or nil. It lists the files on the disk, but
-// does not read them.
+// Backlog returns what this node has yet to copy from the other coordinators, or nil. It lists the files on the disk, unless
+// they are too many, but does not read them.
 func (s *Store) Backlog() *pb.Backlog {
-	if s.data.inspect(); len(s.conf.Group.Members()) < 2 {
+	const maxInspected = 100_000 // more would delay the answer; Run inspects them
+
+	if s.Blobs.Count() <= maxInspected {
+		s.data.inspect()
+	}
+	if len(s.conf.Group.Members()) < 2 {
 		return nil
 	}
 	b, counted := &pb.Backlog{Progress: s.copies.advances.Load()}, map[string]bool{}

@@ -16,6 +16,8 @@ const minEstimated = 1 << 20
 
 // Preparing notes that the cache of prepared datasets is in use until done is called.
 func (s *Store) Preparing() (done func()) {
+	s.clearing.Lock()
+	defer s.clearing.Unlock()
 	s.preparing.Add(1)
 	return func() { s.preparing.Add(-1) }
 }

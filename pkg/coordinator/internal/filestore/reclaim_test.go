@@ -81,3 +81,23 @@ func TestShardsLeaveRoomForTwoCheckpoints(t *testing.T) {
 		})
 	}
 }
+
+func TestFullDiskSparesARunningPreparation(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1, content := g.add("c1", 0, true), strings.Repeat("a", 20_000)
+		c1.setDisk(15_000, 100_000)
+		_, shard := c1.prepareShard(20_000)
+		survives := func() bool {
+			_ = c1.Blobs.Put(t.Context(), g.describe(content), strings.NewReader(content)) // this disk stays full
+			_, err := os.Stat(shard)
+			return err == nil
+		}
+
+		done := c1.Preparing()
+		during := survives()
+		done()
+		if after := survives(); !during || after {
+			t.Errorf("the shard is kept during the preparation: %v, and after it: %v", during, after)
+		}
+	})
+}

@@ -70,6 +70,23 @@ func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	if err != nil {
 		return Evicted(err)
 	}
+	return s.checkSent(ctx, who, files...)
+}
+
+// CheckOwnList returns an error unless the caller has sent the list with this id, or may use it anyway.
+func (s *Store) CheckOwnList(ctx context.Context, id string) error {
+	list, err := blobstore.ListFile(id)
+	if err != nil {
+		return err
+	}
+	return s.checkSent(ctx, s.sender(ctx), list)
+}
+
+// checkSent returns errNotSent unless a user may use some files.
+func (s *Store) checkSent(ctx context.Context, who blobstore.Sender, files ...blobstore.File) error {
+	if who.Name == "" {
+		return nil
+	}
 	for some := range slices.Chunk(s.Blobs.NotSentBy(who.Name, files, who.Lists), blobstore.MaxAnnounced) {
 		if !s.sentElsewhere(ctx, who.Name, some) {
 			return errNotSent
@@ -96,6 +113,10 @@ func (s *Store) Expand(ctx context.Context, u *pb.Upload) (*pb.Upload, error) {
 	if u.GetList() == nil {
 		return u, nil
 	}
+	if err := s.checkSent(ctx, s.sender(ctx), blobstore.FileOf(u.List)); err != nil {
+		return nil, err
+	}
+
 	u, err := s.Blobs.Expand(ctx, u, s.sources(nil))
 	if errors.Is(err, blobstore.ErrAbsent) {
 		return nil, intake.Missing(err)

@@ -21,9 +21,11 @@ import (
 // blob stores of a quorum, and then Raft names their list. They stay until no job names them, or until no
 // unfinished job does and the space is needed. Shards can be made again from the data files, so a job runs without them too.
 
-// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs.
+// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs, unless it is in use.
 func (s *Store) clearPrepared() {
-	if s.conf.KeepPrepared {
+	s.clearing.Lock()
+	defer s.clearing.Unlock()
+	if s.conf.KeepPrepared || s.preparing.Load() > 0 {
 		return
 	}
 	if err := datacache.Dir(s.conf.Prepared).Clear(); err != nil {
@@ -39,6 +41,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	if s.conf.SharedCache || len(names) == 0 {
 		return s.reserve(ctx, op, "")
 	}
+	defer s.Preparing()()
 	progress.Report(ctx, "storing shards", 0, 0)
 	defer s.Blobs.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
 	id, releaseShards, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)

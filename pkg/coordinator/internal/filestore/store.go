@@ -95,7 +95,8 @@ type Store struct {
 	mirror  *mirror
 
 	reserving chan struct{} // holds a token from reserve until its release
-	preparing atomic.Int64  // the number of jobs that are being checked
+	preparing atomic.Int64  // the users of the cache of prepared datasets
+	clearing  sync.Mutex    // no preparation begins while the cache of prepared datasets is emptied
 	estimates estimates
 }
 

@@ -26,7 +26,7 @@ func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string)
 	if err != nil {
 		return nil, err
 	}
-	return d.sent.Open(id)
+	return d.sent.Open(ctx, id)
 }
 
 // DataCache returns the folder for datasets that the worker prepares itself, after making room for some bytes.
