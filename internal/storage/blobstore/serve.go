@@ -123,9 +123,8 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 			stuck.Stop()
 			quiet.Reset(timeout)
 			c, err := stream.Recv()
-			if quiet.Stop(); err == nil {
-				stuck.Reset(storeTime(c))
-			}
+			quiet.Stop()
+			stuck.Reset(storeTime(c)) // also at the end, when small files still wait for the disk
 			return c, err
 		}, s.Received)
 	}()
