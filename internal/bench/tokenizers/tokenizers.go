@@ -1,4 +1,6 @@
 // Package tokenizers downloads the tokenizers with which benchmarks generate texts.
+// Only the files of the tokenizer are fetched, a few megabytes, and never the weights of its model.
+// They stay in the cache of the Hub, which the usual environment variables select.
 package tokenizers
 
 import (
