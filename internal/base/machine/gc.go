@@ -33,25 +33,26 @@ func LimitHeap(ctx context.Context, maxPercent int) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	percent := gcPercent(0, 0, maxPercent)
+	percent := gcPercent(0, 0, 0, maxPercent)
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 	for tick := time.Tick(heapInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		}
-		metrics.Read(live)
-		if want := gcPercent(live[0].Value.Uint64(), runtime.NumGoroutine(), maxPercent); want != percent {
+		metrics.Read(heap)
+		if want := gcPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64(), runtime.NumGoroutine(), maxPercent); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
 	}
 }
 
-// gcPercent returns the value of GOGC for a live heap of the given number of bytes.
-func gcPercent(live uint64, goroutines, maxPercent int) int {
-	garbage := garbageBytes + uint64(goroutines)*garbagePerGoroutine
+// gcPercent returns the value of GOGC for a live heap of the given number of bytes. The garbage grows with the
+// bytes that a collection scans, or else work on a list of a million files would take quadratic time.
+func gcPercent(live, scanned uint64, goroutines, maxPercent int) int {
+	garbage := max(garbageBytes, scanned/2) + uint64(goroutines)*garbagePerGoroutine
 	return max(int(min(100*garbage/max(live, 1), uint64(maxPercent))), minGCPercent)
 }
