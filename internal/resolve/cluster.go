@@ -133,8 +133,8 @@ func (j *Fitted) differenceNotes(c survey.Cluster, actual job.Scale) []string {
 	if len(differences) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("cluster: scale has {%s}, but the job may use %s; %s takes from them what scale does not name",
-		strings.Join(differences, ", "), c, remedy.Set("scale.machines", "all"))}
+	return []string{fmt.Sprintf("cluster: scale has {%s}, but the job may use %s; to plan for them, use %s instead of these values",
+		strings.Join(differences, ", "), c, remedy.Set("scale", remedy.Verbatim("{machines: all}")))}
 }
 
 // memoryWarnings says that a plan counts on workers that cannot hold their lanes.
@@ -165,7 +165,7 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string
 	switch {
 	case plan.choice != nil:
 		base = plan.choice.base
-		note += "; without scale, " + base.asItIs(s).duration()
+		note += "; without scale, " + base.asItIs(s).duration() + j.earlyStopNote()
 	case j.Spec.Scale != nil || j.Spec.FeedSteps > 0 || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
 		return []string{note}
 	default:
@@ -175,7 +175,7 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string
 			with += " and " + remedy.Set("scale.adjust", all.named)
 			all = *all.adjusted
 		}
-		note += "; with " + with + ", " + all.duration()
+		note += "; with " + with + ", " + all.duration() + j.earlyStopNote()
 		if now.seconds >= muchSooner*all.seconds {
 			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", now.seconds/all.seconds)
 			if all.qualityRisk() != "" {

@@ -59,7 +59,15 @@ func (p Scaling) Note() string {
 		chosen = append(chosen, "batch_norm over each lane")
 	}
 	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
-		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.muonNote(), strings.Join(chosen, ", "))
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
+}
+
+// earlyStopNote qualifies the estimated times of a job and its plans, which count all steps.
+func (j *Fitted) earlyStopNote() string {
+	if j.Spec.Net.EarlyStop == nil {
+		return ""
+	}
+	return " if neither stops early"
 }
 
 // muonNote names the part of the speed-up that needs no cluster, if there is one.
@@ -101,13 +109,26 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 			"repeat the command with `--machines %d --adjust`",
 			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
 	case c.machines < s.Machines:
-		steps, _ := c.base.Length()
-		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow or the data are too few: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time",
-			bitrate.Rate(s.BitsPerSecond), s.Latency, steps, c.base.Spec.GlobalBatch)
+		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow %s", bitrate.Rate(s.BitsPerSecond), s.Latency, c.batchLimit())
 	default:
 		return nil
 	}
 	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
+}
+
+// batchLimit says why no larger batch makes up for slow links.
+func (c *choice) batchLimit() string {
+	base, batch := c.base.Spec, c.job.Spec.GlobalBatch
+	steps, _ := c.job.Length()
+	if fewest := fewestSteps(base, 2*batch); markOf(base).Version.Table().PlansCounters && steps < 2*fewest {
+		return fmt.Sprintf("at a batch of %d, and a larger one would leave fewer than the %d steps that keep the quality of such a model", batch, fewest)
+	}
+	if slices.Contains(c.named, "global_batch") {
+		return fmt.Sprintf("at the batch of %d that the job names, and adjusting that would gain little", batch)
+	}
+
+	steps, _ = c.base.Length()
+	return fmt.Sprintf("or the data are too few: the one-machine job has %d steps with a batch of %d, and a larger batch would need more epochs than it saves time", steps, base.GlobalBatch)
 }
 
 func machines(n int) string {
@@ -120,7 +141,7 @@ func machines(n int) string {
 // SuggestScale returns a note with the value of scale that would finish the job much sooner on a cluster, or
 // nil. given is the job as the user wrote it; cluster may be nil.
 func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
-	if cluster == nil {
+	if cluster == nil || j.Spec.Scale != nil {
 		return nil
 	}
 	s := *cluster
@@ -128,14 +149,7 @@ func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if given.Has("workers.max") {
 		s.Machines = min(s.Machines, given.Workers.Max)
 	}
-	return j.suggestScale(s, newPlanner(j, s).search)
-}
 
-// suggestScale implements SuggestScale for the machines s. search returns the best plan for them.
-func (j *Fitted) suggestScale(s job.Scale, search func() choice) []string {
-	if j.Spec.Scale != nil {
-		return nil
-	}
 	p, now := newPlanner(j, s), math.Inf(1)
 	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
 		now = min(now, p.seconds(c, n))
@@ -143,7 +157,7 @@ func (j *Fitted) suggestScale(s job.Scale, search func() choice) []string {
 	if now < minSuggestedSeconds {
 		return nil
 	}
-	c, adjust := search(), []string(nil)
+	c, adjust := p.search(), []string(nil)
 	if c.adjusted != nil {
 		c, adjust = *c.adjusted, c.named
 	}

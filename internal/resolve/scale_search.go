@@ -95,10 +95,13 @@ func (p *planner) best() choice {
 	return best
 }
 
-// bestMachines tries all machines, then half of them and so on, as long as so few could be better than the choice for one.
+// bestMachines tries ever fewer machines, as long as so few could be better than the choice for one.
 func (p *planner) bestMachines(one choice) choice {
 	best := one
-	for n := p.scale.Machines; n > 1 && (one.job == nil || float64(n)*best.seconds > one.seconds); n /= 2 {
+	for _, n := range slices.Backward(p.machineCounts()) {
+		if one.job != nil && float64(n)*best.seconds <= one.seconds {
+			break
+		}
 		for _, lanes := range p.lanes(n) {
 			if c := p.bestTraffic(variant{machines: min(n, lanes), lanes: lanes}); c.job != nil && c.beats(best) {
 				best = c
@@ -106,6 +109,22 @@ func (p *planner) bestMachines(one choice) choice {
 		}
 	}
 	return best
+}
+
+// machineCounts returns the numbers of machines to try, in rising order: all, half of them and so on, and the powers
+// of two, which divide the usual batches and lanes evenly.
+func (p *planner) machineCounts() (counts []int) {
+	for n := p.scale.Machines; n > 1; n /= 2 {
+		counts = append(counts, n)
+	}
+	if (&draft.Draft{Spec: p.base.Spec}).Defaults().PlansPowersOfTwo {
+		for n := 2; n < p.scale.Machines; n *= 2 {
+			counts = append(counts, n)
+		}
+	}
+
+	slices.Sort(counts)
+	return slices.Compact(counts)
 }
 
 // lanes returns the numbers of lanes to try on some machines: one each, four each to balance records of unequal

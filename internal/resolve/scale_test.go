@@ -191,7 +191,9 @@ func TestScaleKeepsWhatTheJobNames(t *testing.T) {
 func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 	root := scaleRoot(t)
 	for want, set := range map[string][]string{
-		"the data are too few": {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2"},
+		"the data are too few":              {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2", "version=0.8"},
+		"fewer than the 4000 steps":         {eight, adjustAll, "epochs=2", "version=0.9"},
+		"that the job names, and adjusting": {eight, "scale.network=1Mbit", "scale.latency=1s"},
 		"with `--set 'scale.adjust=[global_batch, lanes, lr, warmup, epochs, optimizer]'`, 8 machines": {eight},
 	} {
 		j := resolveScaled(t, root, decode(t, tunedLayers, set...))
@@ -329,5 +331,18 @@ func TestScaleKeepsTheRecipeOfAScript(t *testing.T) {
 	}
 	if net := planned.Spec.Net; resolve.LearningRate(net.Optimizer) != 1 || net.Schedule.Fields["warmup"] != nil || p.StepsPerEpoch(1024) != planned.StepsPerEpoch() {
 		t.Errorf("%d steps per epoch, planned as %d:\n%s", planned.StepsPerEpoch(), p.StepsPerEpoch(1024), planned.Spec.Canonical())
+	}
+}
+
+func TestAnotherMachineDoesNotWorsenAPlan(t *testing.T) {
+	root := scaleRoot(t)
+	plan := func(machines int) *prepare.Job {
+		return resolved(t, root, tunedLayers, "version=0.9", "lanes=8", "global_batch=1024", "early_stop={patience: 2}", "data.validation={fraction: 0.1}",
+			fmt.Sprintf("scale={machines: %d, cores: 1, network: 100Gbit}", machines))
+	}
+
+	four, seven := plan(4), plan(7)
+	if speedup(t, seven) < speedup(t, four) || !strings.Contains(seven.ScaleNote(), "if neither stops early") {
+		t.Errorf("%s\n%s", four.ScaleNote(), seven.ScaleNote())
 	}
 }

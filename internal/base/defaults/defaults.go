@@ -73,6 +73,9 @@ type Table struct {
 	// PlansStripes lets a plan count the cores that sum quantized gradients on links above 1 Gbit/s.
 	PlansStripes bool
 
+	// PlansPowersOfTwo lets a plan for any number of machines try the powers of two below it.
+	PlansPowersOfTwo bool
+
 	// PlansCounters lets a plan with a larger batch also adjust patience and lr_decay, and keep enough steps.
 	PlansCounters bool
 
@@ -113,6 +116,7 @@ func (v Version) Table() Table {
 
 	if v.since(Release09) {
 		t.PlansStripes = true
+		t.PlansPowersOfTwo = true
 		t.NormalForm = true
 		t.Preshuffles = true
 		t.MeasuresBitDepth = true

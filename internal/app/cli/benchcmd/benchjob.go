@@ -67,7 +67,7 @@ func printTrials(out io.Writer, r jobbench.Report, asJSON bool) error {
 		return display.JSONLine(out, r)
 	}
 
-	rows := [][]string{{"WORKERS", "STEP", "ESTIMATE", "SPEEDUP", "ESTIMATE", "HASH", "LIMITED BY"}}
+	rows := [][]string{{"WORKERS", "STEP", "EST. STEP", "SPEEDUP", "EST. SPEEDUP", "HASH", "LIMITED BY"}}
 	for _, t := range r.Trials {
 		limit := string(t.Limit)
 		switch {

@@ -60,7 +60,7 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 func plannedTimesNote(scale *job.Scale, cores int) string {
 	note := "all rows are for the planned job, even on one machine; the speedup above is over the job without a plan"
 	if scale.Cores != cores {
-		note += fmt.Sprintf("\nthat speedup is for machines with %s, but those of the table have %d; %s plans for them",
+		note += fmt.Sprintf("\nthat speedup is for machines with %s, but those of the table have %d; if yours are like this one, use %s",
 			display.Plural(scale.Cores, "core"), cores, remedy.Set("scale.cores", cores))
 	}
 	return note
