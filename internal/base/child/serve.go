@@ -25,6 +25,8 @@ const (
 	argument = "--lockstep-child"
 	// memoryInterval is the time between two measurements of the child's memory.
 	memoryInterval = 5 * time.Millisecond
+	// residentInterval is the same for its resident size, which takes far longer to read.
+	residentInterval = 50 * time.Millisecond
 	// reportInterval is the minimum time between two reports of the same activity.
 	reportInterval = 50 * time.Millisecond
 	// maxResult bounds the bytes of a result, which the parent must hold.
@@ -163,10 +165,14 @@ func (s *server) watchMemory(limit int64) {
 			s.out.send(message{Kind: kindMemory, Memory: bytes})
 		}
 	}()
-	var told int64
-	for range time.Tick(memoryInterval) {
+	var told, resident int64
+	var read time.Time
+	for now := range time.Tick(memoryInterval) {
+		if now.Sub(read) >= residentInterval {
+			resident, read = machine.Used(), now
+		}
 		metrics.Read(samples)
-		used := max(int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), machine.Used())
+		used := max(int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), resident)
 		if used > limit {
 			fmt.Fprintln(os.Stderr, "\nfatal error: out of memory") // the pipe of the messages may be busy
 			os.Exit(2)

@@ -229,7 +229,7 @@ func (q *Queue) check(items []Item, results []Result) error {
 // send returns the results that the pool makes of items, or nil if that fails.
 func (q *Queue) send(items []Item) (results []Result) {
 	setup, err := q.setup()
-	if err != nil {
+	if err != nil || q.pool.wrong.Load() {
 		return nil
 	}
 	input, err := pack(items, filesOf(items)...)

@@ -18,16 +18,16 @@ type groupSync struct {
 type syncGroup struct {
 	files []*os.File
 	once  sync.Once
-	err   error
+	errs  []error // by file
 }
 
 // wait returns once a call of flush that had the file has ended.
-func (s *groupSync) wait(f *os.File, flush func([]*os.File) error) error {
+func (s *groupSync) wait(f *os.File, flush func([]*os.File) []error) error {
 	s.mu.Lock()
 	if s.next == nil {
 		s.next = &syncGroup{}
 	}
-	g := s.next
+	g, index := s.next, len(s.next.files)
 	g.files = append(g.files, f)
 	s.mu.Unlock()
 
@@ -38,24 +38,31 @@ func (s *groupSync) wait(f *os.File, flush func([]*os.File) error) error {
 		s.mu.Lock()
 		s.next = nil
 		s.mu.Unlock()
-		g.err = flush(g.files)
+		g.errs = flush(g.files)
 	})
-	return g.err
+	return g.errs[index]
 }
 
-// syncAll makes some files of one directory durable.
-func syncAll(files []*os.File) error {
+// syncAll makes some files of one directory durable, and returns the error of each. They may belong to several transfers.
+func syncAll(files []*os.File) []error {
 	if len(files) > maxSyncs && maySyncTogether(files[0]) {
-		return syncTogether(files)
+		if errs, ok := syncTogether(files); ok {
+			return errs
+		}
 	}
 
 	for _, f := range files { // so that one commit of the file system's journal covers all
 		startWriteback(f, 0, chunkBytes)
 	}
+	errs := make([]error, len(files))
 	var g errgroup.Group
 	g.SetLimit(maxSyncs)
-	for _, f := range files {
-		g.Go(f.Sync)
+	for i, f := range files {
+		g.Go(func() error {
+			errs[i] = f.Sync()
+			return nil
+		})
 	}
-	return g.Wait()
+	_ = g.Wait() // the errors are in errs
+	return errs
 }

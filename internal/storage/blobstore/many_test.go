@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -150,9 +152,9 @@ func TestFilesThatArriveDuringASyncShareTheNext(t *testing.T) {
 	s.syncing.Lock()
 	for range files {
 		writers.Go(func() {
-			err := s.wait(nil, func(group []*os.File) error {
+			err := s.wait(nil, func(group []*os.File) []error {
 				groups = append(groups, len(group))
-				return ErrFull
+				return slices.Repeat([]error{ErrFull}, len(group))
 			})
 			if !errors.Is(err, ErrFull) {
 				t.Errorf("a failed sync gives %v", err)
@@ -193,6 +195,21 @@ func TestRememberedOrderOfEvictionSparesFilesUsedSince(t *testing.T) {
 	for f, want := range map[File]bool{used: true, held: true, unused: false, newer: false} {
 		if s.HasFile(f) != want {
 			t.Errorf("%v: want kept to be %v", f, want)
+		}
+	}
+}
+
+func TestAFailedSyncSparesTheOtherFiles(t *testing.T) {
+	sound, err := os.Create(filepath.Join(t.TempDir(), "sound"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sound.Close()
+
+	for _, count := range []int{1, 2 * maxSyncs} {
+		errs := syncAll(append(slices.Repeat([]*os.File{sound}, count), nil))
+		if errors.Join(errs[:count]...) != nil || errs[count] == nil {
+			t.Errorf("%d sound files and an invalid one: %v", count, errs)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package blobstore
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -15,7 +14,7 @@ func startWriteback(f *os.File, offset, size int64) {
 }
 
 // maxDirty bounds the unwritten bytes of the machine for syncTogether, which waits for those of other programs too.
-const maxDirty = 1 << 30
+const maxDirty = 128 << 20
 
 // maySyncTogether reports whether syncTogether is quick now, and durable on the file system of f. With FUSE it is not.
 func maySyncTogether(f *os.File) bool {
@@ -25,17 +24,26 @@ func maySyncTogether(f *os.File) bool {
 	}
 
 	memory, _ := os.ReadFile("/proc/meminfo") // otherwise Sscan fails
-	_, dirty, _ := strings.Cut(string(memory), "\nDirty:")
-	var kib int64
-	_, err := fmt.Sscan(dirty, &kib)
-	return err == nil && kib<<10 <= maxDirty
+	var unwritten int64
+	for _, name := range []string{"\nDirty:", "\nWriteback:"} {
+		_, value, _ := strings.Cut(string(memory), name)
+		var kib int64
+		if _, err := fmt.Sscan(value, &kib); err != nil {
+			return false
+		}
+		unwritten += kib << 10
+	}
+	return unwritten <= maxDirty
 }
 
-// syncTogether syncs the whole file system of some files.
-func syncTogether(files []*os.File) error {
-	err := unix.Syncfs(int(files[0].Fd()))
-	for _, f := range files { // before Linux 5.8, syncfs does not report failed writes
-		err = cmp.Or(err, unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE))
+// syncTogether syncs the whole file system of some files, and returns the error of each. It reports false
+// if that fails, which any file of any program can cause.
+func syncTogether(files []*os.File) (errs []error, ok bool) {
+	if unix.Syncfs(int(files[0].Fd())) != nil {
+		return nil, false
 	}
-	return os.NewSyscallError("syncfs", err)
+	for _, f := range files { // before Linux 5.8, syncfs does not report failed writes
+		errs = append(errs, os.NewSyscallError("syncfs", unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE)))
+	}
+	return errs, true
 }

@@ -2,13 +2,10 @@
 
 package blobstore
 
-import (
-	"errors"
-	"os"
-)
+import "os"
 
 func startWriteback(*os.File, int64, int64) {}
 
 func maySyncTogether(*os.File) bool { return false }
 
-func syncTogether([]*os.File) error { return errors.ErrUnsupported }
+func syncTogether([]*os.File) ([]error, bool) { return nil, false }

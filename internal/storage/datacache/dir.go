@@ -101,6 +101,15 @@ func (d Dir) makeRoom(size int64, keep []string, limit, free int64) error {
 // Clear removes all files of the cache, including unfinished ones.
 func (d Dir) Clear() error { return d.Trim(-1, time.Now().Add(2*useTime), nil) }
 
+// UnusedSince returns the files that were last used well before a time.
+func (d Dir) UnusedSince(t time.Time) []os.FileInfo {
+	_, files := d.list(nil, t)
+	return slices.DeleteFunc(files, func(f os.FileInfo) bool { return t.Sub(f.ModTime()) <= useTime })
+}
+
+// ClearUnusedSince removes the files of UnusedSince.
+func (d Dir) ClearUnusedSince(t time.Time) error { return d.evict(d.UnusedSince(t), -1) }
+
 // Trim marks the shards in keep as used now, and removes the least recently used of the other files
 // until they take at most limit bytes.
 func (d Dir) Trim(limit int64, now time.Time, keep []string) error {

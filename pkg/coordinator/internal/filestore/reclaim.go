@@ -2,13 +2,16 @@ package filestore
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"strings"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 )
 
 // minEstimated is the size in bytes below which the shards of an upload are not worth an estimate.
@@ -18,7 +21,9 @@ const minEstimated = 1 << 20
 func (s *Store) Preparing() (done func()) {
 	s.clearing.Lock()
 	defer s.clearing.Unlock()
-	s.preparing.Add(1)
+	if s.preparing.Add(1) == 1 {
+		s.busySince.Store(time.Now().Unix())
+	}
 	return func() { s.preparing.Add(-1) }
 }
 
@@ -84,15 +89,14 @@ func (s *Store) losingBytes() (bytes int64) {
 	return bytes
 }
 
-// preparedRoom returns the room that clearPrepared would add to the blob store, or 0 while that cache is in use.
+// preparedRoom returns the room that clearPrepared would add to the blob store.
 func (s *Store) preparedRoom() int64 {
-	if s.conf.KeepPrepared || s.preparing.Load() > 0 {
+	if s.conf.KeepPrepared {
 		return 0
 	}
 
 	var bytes int64
-	entries, _ := os.ReadDir(s.conf.Prepared) // it may not exist yet
-	for _, e := range entries {
+	for _, e := range s.clearablePrepared() {
 		hash, _, _ := strings.Cut(e.Name(), ".")
 		info, err := e.Info()
 		if err == nil && !s.Blobs.HasFile(blobstore.File{SHA256: hash, Size: info.Size()}) { // a stored shard is a hard link
@@ -100,6 +104,19 @@ func (s *Store) preparedRoom() int64 {
 		}
 	}
 	return s.Blobs.Usable(bytes)
+}
+
+// clearablePrepared returns the files that clearPrepared would remove.
+func (s *Store) clearablePrepared() (entries []fs.DirEntry) {
+	if s.preparing.Load() == 0 {
+		entries, _ = os.ReadDir(s.conf.Prepared) // it may not exist yet
+		return entries
+	}
+
+	for _, f := range datacache.Dir(s.conf.Prepared).UnusedSince(time.Unix(s.busySince.Load(), 0)) {
+		entries = append(entries, fs.FileInfoToDirEntry(f))
+	}
+	return entries
 }
 
 // estimates has the bytes of shards that CheckUploadRoom has counted for recent uploads. Only its

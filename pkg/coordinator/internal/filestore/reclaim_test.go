@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
@@ -98,6 +99,14 @@ func TestFullDiskSparesARunningPreparation(t *testing.T) {
 		done()
 		if after := survives(); !during || after {
 			t.Errorf("the shard is kept during the preparation: %v, and after it: %v", during, after)
+		}
+
+		_, shard = c1.prepareShard(20_000)
+		yesterday := time.Now().Add(-24 * time.Hour)
+		g.must(os.Chtimes(shard, yesterday, yesterday))
+		defer c1.Preparing()()
+		if survives() {
+			t.Error("a preparation keeps a shard that it does not use")
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
@@ -21,14 +22,21 @@ import (
 // blob stores of a quorum, and then Raft names their list. They stay until no job names them, or until no
 // unfinished job does and the space is needed. Shards can be made again from the data files, so a job runs without them too.
 
-// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs, unless it is in use.
+// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs. It spares what a running preparation may use.
 func (s *Store) clearPrepared() {
 	s.clearing.Lock()
 	defer s.clearing.Unlock()
-	if s.conf.KeepPrepared || s.preparing.Load() > 0 {
+	if s.conf.KeepPrepared {
 		return
 	}
-	if err := datacache.Dir(s.conf.Prepared).Clear(); err != nil {
+
+	var err error
+	if cache := datacache.Dir(s.conf.Prepared); s.preparing.Load() == 0 {
+		err = cache.Clear()
+	} else {
+		err = cache.ClearUnusedSince(time.Unix(s.busySince.Load(), 0))
+	}
+	if err != nil {
 		s.log.Warn("cannot empty the cache of prepared datasets", zap.Error(err))
 	}
 }

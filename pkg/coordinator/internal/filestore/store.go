@@ -96,6 +96,7 @@ type Store struct {
 
 	reserving chan struct{} // holds a token from reserve until its release
 	preparing atomic.Int64  // the users of the cache of prepared datasets
+	busySince atomic.Int64  // since when it has had users, in Unix seconds
 	clearing  sync.Mutex    // no preparation begins while the cache of prepared datasets is emptied
 	estimates estimates
 }
