@@ -2,6 +2,7 @@ package imagefile
 
 import (
 	"bytes"
+	"errors"
 	"image"
 	"io"
 
@@ -14,11 +15,17 @@ func decodeTIFF(r io.Reader) (image.Image, error) {
 	const (
 		compression, group3, group4 = 0x103, 3, 4
 		meaning, blackIsZero        = 0x106, 1
+		samplesPerPixel             = 0x115
+		configuration, planar       = 0x11c, 2
 	)
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
+	if ifdShort(data, configuration) == planar && ifdShort(data, samplesPerPixel) > 1 { // the library would read them as interleaved
+		return nil, errors.New("planar channels (PlanarConfiguration 2) are not supported")
+	}
+
 	img, err := tiff.Decode(bytes.NewReader(data))
 	if grey, ok := img.(*image.Gray); ok && ifdShort(data, meaning) == blackIsZero {
 		if c := ifdShort(data, compression); c == group3 || c == group4 {
