@@ -74,7 +74,12 @@ func (s *Source) startBatch() *flight {
 	room := s.conf.Store.Limit() - s.openBytes
 	for _, name := range s.queue {
 		size, listed := s.sizes[name]
-		if room -= size; room < 0 || !listed {
+		room -= size
+		if room < 0 && !s.warned && s.conf.Warn != nil {
+			s.warned = true
+			s.conf.Warn(s.adviceLocked(name))
+		}
+		if room < 0 || !listed {
 			break
 		}
 		fitting = append(fitting, blobstore.File{SHA256: name, Size: size})

@@ -24,6 +24,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 	"time"
 
@@ -59,6 +60,8 @@ type Config struct {
 	Online func() bool
 	// Rebuild prepares the dataset from its files, into one of Local.
 	Rebuild func(context.Context) error
+	// Warn, if set, is called once if the shards in use and the next ones do not fit the cache. It must not use the Source.
+	Warn func(advice string)
 }
 
 // Source is the datacache.Source of one job.
@@ -71,12 +74,14 @@ type Source struct {
 
 	mu        sync.Mutex       // guards what follows
 	sizes     map[string]int64 // by shard; nil until the list is here, and unchanged afterwards
-	dropList  func()           // ends the hold on the list
-	open      map[string]int   // shard -> the number of its open files
-	openBytes int64            // of those shards and the list
+	listBytes int64
+	dropList  func()         // ends the hold on the list
+	open      map[string]int // shard -> the number of its open files
+	openBytes int64          // of those shards and the list
 	flights   map[string]*flight
 	queue     []string        // shards that will be opened, in order
 	tried     map[string]bool // those of them that the prefetcher has asked for
+	warned    bool
 }
 
 // flight is work that several callers wait for. Its key is a shard, or one of the constants below.
@@ -175,6 +180,7 @@ func (s *Source) loadList(ctx context.Context) error {
 			return err
 		}
 		s.sizes, s.dropList, s.openBytes = map[string]int64{}, s.conf.Store.Hold(list), list.Size
+		s.listBytes = list.Size
 		for _, f := range shards {
 			s.sizes[f.SHA256] = f.Size
 		}
@@ -192,8 +198,8 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 	}
 	if s.open[name] == 0 {
 		if limit := s.conf.Store.Limit(); s.openBytes+size > limit {
-			return shard, 0, nil, fmt.Errorf("%w: this worker's lanes read more than its %s at once, of the job's %s; raise --shard-cache, or give the job more workers",
-				ErrTooSmall, blobstore.Bytes(limit), blobstore.Bytes(s.totalLocked()))
+			return shard, 0, nil, fmt.Errorf("%w: this worker's lanes read more than its %s at once, of the job's %s; %s",
+				ErrTooSmall, blobstore.Bytes(limit), blobstore.Bytes(s.totalLocked()), s.adviceLocked(name))
 		}
 		s.openBytes += size
 	}
@@ -210,6 +216,22 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 			s.openBytes -= size
 		}
 	}), nil
+}
+
+// adviceLocked names the cache size for the open shards, the queued ones and one that does not fit. That is an
+// estimate, because lanes move between workers, so it also names the size that always suffices.
+func (s *Source) adviceLocked(refused string) string {
+	need := s.openBytes + s.sizes[refused]
+	for _, name := range s.queue {
+		if name != refused {
+			need += s.sizes[name]
+		}
+	}
+
+	all := s.listBytes + s.totalLocked()
+	need = min(need+need/4, all) // other windows may overlap more shards
+	gib := func(n int64) float64 { return math.Ceil(float64(n)/(1<<30)*100) / 100 }
+	return fmt.Sprintf("raise --shard-cache to about %g (%g holds all shards), or give the job more workers", gib(need), gib(all))
 }
 
 // totalLocked returns the size of all shards of the job.

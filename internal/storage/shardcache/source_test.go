@@ -154,7 +154,7 @@ func TestCacheTooSmallForAWindow(t *testing.T) {
 		for i := range 4 {
 			defer s.read(i).Close()
 		}
-		want := "of the job's " + blobstore.Bytes(20*shardBytes) + "; raise --shard-cache"
+		want := "of the job's " + blobstore.Bytes(20*shardBytes) + "; raise --shard-cache to about 0.01"
 		if _, err := s.Open(s.t.Context(), s.names[4]); !errors.Is(err, ErrTooSmall) || !strings.Contains(err.Error(), want) {
 			s.t.Error(err)
 		}
@@ -203,4 +203,26 @@ func TestOpenOutlastsAnOutageOfTheCoordinators(t *testing.T) {
 		time.AfterFunc(10*time.Minute+5*time.Second, func() { s.down.Store(false) })
 		s.read(0).Close()
 	})
+}
+
+func TestSmallCacheWarnsBeforeAnyShardIsOpened(t *testing.T) {
+	onSite(t, func(s *site) {
+		warnings := 0
+		s.conf.Warn = func(string) { warnings++ }
+		for _, c := range [][2]int{{4, 0}, {5, 1}, {6, 1}} {
+			s.Prefetch(s.names[:c[0]])
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if warnings != c[1] {
+				s.t.Errorf("%d warnings after a prefetch of %d shards", warnings, c[0])
+			}
+		}
+	})
+}
+
+func TestAdviceCoversOpenAndQueuedShards(t *testing.T) {
+	s := &Source{sizes: map[string]int64{"a": 1 << 30, "b": 1 << 30, "c": 2 << 30, "d": 6 << 30}, listBytes: 1, openBytes: 1 << 30, queue: []string{"b", "c"}}
+	if got := s.adviceLocked("b"); !strings.Contains(got, "about 5 (10.01 holds all") {
+		t.Error(got)
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
@@ -80,6 +82,9 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, rebuild func(co
 	return &Shards{shardcache.New(ctx, shardcache.Config{
 		List: a.Shards, Store: d.shards, From: func() []blobstore.Source { return m.sources(firstPeers) }, Online: d.conf.Cluster.Online, Rebuild: rebuild,
 		Local: []datacache.Dir{datacache.Dir(d.conf.ImageCache), datacache.Dir(d.path("cache"))},
+		Warn: func(advice string) {
+			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))
+		},
 	}), m, d.shards.Limit()}
 }
 
