@@ -72,6 +72,9 @@ func (u *uploaded) findSplits(ctx context.Context, tree, target string) error {
 	if folder, err := layout.Read(ctx, filepath.Join(tree, u.path)); err == nil { // otherwise the reader of the data reports it
 		u.Contents = folder.Contents(ctx, layout.Hints{Column: target != ""})
 	}
+	if u.Err != nil {
+		return fmt.Errorf("%s: %w", u.path, u.Err)
+	}
 	return nil
 }
 

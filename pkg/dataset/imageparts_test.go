@@ -61,6 +61,8 @@ func TestImagesInParts(t *testing.T) {
 	type files = map[string][]byte
 	one := func(entries string) files { return files{"p/1.tar": tarOf(t, entries)} }
 	ab, web := tarOf(t, "a/1.png b/1.png"), tarOf(t, "1.png 1.cls=0 2.cls=1 2.png")
+	two := func(a, b string) files { return files{"p/1.tar": tarOf(t, a), "p/2.tar": tarOf(t, b)} }
+	padded := func(size int) []byte { return slices.Concat(ab, make([]byte, size-len(ab))) }
 	rows := goldenPart(t, "hub/data/train-00000-of-00003.parquet")
 	for name, c := range map[string]struct {
 		train any
@@ -93,7 +95,23 @@ func TestImagesInParts(t *testing.T) {
 		"broken image":       {"p", files{"p/0.tar": web, "p/1.tar": tarOf(t, "1.png 1.cls=0 2.png=x 2.cls=1")}, "p/1.tar: record 1: 2.png: is not an image"},
 		"cut in a file":      {"p", files{"p/0.tar": ab, "p/1.tar": ab[:1550]}, "p/1.tar: record 1: is cut off at b/1.png"},
 		"cut between files":  {"p", files{"p/0.tar": ab, "p/1.tar": ab[:1024]}, "p/1.tar: record 0: is cut off"},
-		"Git LFS":            {"p", files{"p/1.tar": []byte("version https://git-lfs")}, "p/1.tar: is not a tar archive…git-lfs"},
+		"Git LFS":            {"p", files{"p/1.tar": []byte("version https://git-lfs")}, "p/1.tar: is a Git LFS pointer…git lfs pull"},
+		"LFS for Parquet":    {"p", files{"p/1.parquet": []byte("version https://git-lfs")}, "git lfs pull"},
+		"web page":           {"p", files{"p/1.tar": []byte("<html>")}, "p/1.tar: is not a tar archive…<html>"},
+		"zeroed header":      {"p", files{"p/1.tar": slices.Concat(ab[:1024], make([]byte, 1024), ab)}, "p/1.tar: record 0: has unread data"},
+		"zero tail":          {"p", files{"p/1.tar": padded(50 << 10)}, "p/1.tar: record 1: ends in 48128 zero bytes"},
+		"padding":            {"p", files{"p/1.tar": padded(10 << 10), "p/2.tar": padded(64 << 10), "p/3.tgz": packed(padded(64 << 10))}, "[a b a b a b]"},
+		"concatenated":       {"p", files{"p/1.tgz": slices.Concat(packed(ab), packed(ab))}, "p/1.tgz: record 1: has unread data"},
+		"concatenated, 0.8":  {"1.tar", files{"1.tar": slices.Concat(ab, ab)}, "[a b]…record 1: has unread data"},
+		"concatenated .cls":  {"1.tar", files{"1.tar": slices.Concat(web, web)}, "1.tar: record 1: has unread data"},
+		"same top folder":    {"p/*", two("d/e/a/1.png", "d/e/b/1.png"), "[a b]"},
+		"own top folders":    {"p", two("x/a/1.png x/b/1.png", "y/a/1.png"), "[a b a]…such as x/a"},
+		"top folders stated": {map[string]any{"path": "p", "under": "."}, two("x/a/1.png x/b/1.png", "y/a/1.png"), "[x x y]"},
+		"archive per class":  {"p", two("a/images/1.png", "b/images/1.png"), "[a b]"},
+		"subclasses":         {"p", two("a/x/1.png a/y/1.png", "b/z/1.png"), "[a a b]…a/x are not read as classes"},
+		"flat, per class":    {"p", two("1.png", "2.png"), "if each archive is a class"},
+		"splits within":      {"p", two("d/train/a/1.png", "d/test/a/1.png"), "the splits d/train and d/test"},
+		"other JSON key":     {"p", two(`x/1.png x/1.json={"id":1}`, "y/1.png"), `[x y]…keys ["id"]…rename`},
 		"cut Parquet":        {"p", files{"p/0.parquet": rows, "p/1.parquet": rows[:900]}, "p/1.parquet: is an incomplete"},
 		"unlabeled Parquet":  {"p", files{"p/0.parquet": goldenPart(t, "hub/data/test-00000-of-00001.parquet")}, "p/0.parquet: record 0: has no class"},
 	} {

@@ -27,6 +27,9 @@ func concludeBitDepth(s *Summary, spec Spec) {
 	const maxDim, outliers = 14, 100 // one image in a hundred may be overexposed
 	h := spec.hooks()
 	for name, p := range s.Parts() {
+		if p == s.Train {
+			name = "train" // as the job names it
+		}
 		counts := &core.NotesOf(p).Bits
 		all := counts.Above(0)
 		if depth := counts.Depth(all / outliers); all > 0 && depth <= maxDim {

@@ -40,7 +40,8 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 		return nil, err
 	}
 	if stream := spec.hooks().Stream; stream != nil {
-		return newStream(m, func(ctx context.Context, _ []string, f func(*Record) error) error {
+		return newStream(m, func(ctx context.Context, keep []string, f func(*Record) error) error {
+			from.Keep = keep
 			return stream(ctx, spec.env(root), from, m, f)
 		}), nil
 	}

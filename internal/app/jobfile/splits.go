@@ -105,6 +105,9 @@ func (f *File) findSplits(ctx context.Context) error {
 	if f.folder.known || !f.IsData() || !f.isFolder() || f.sets("data", "data.name", "data.format", "data.train", "data.train.path", "data.train.under") {
 		return nil
 	}
+	if f.Auto.Target != "" && f.namesArchives() {
+		return fmt.Errorf("%s: %w", f.Path, layout.ErrNoColumns)
+	}
 	f.folder.known = true
 	top, err := layout.Read(ctx, f.localPath())
 	if err != nil { // the reader of the data reports it
@@ -113,6 +116,10 @@ func (f *File) findSplits(ctx context.Context) error {
 	a := f.Auto
 	f.folder.Contents = top.Contents(ctx, layout.Hints{Column: a.Target+a.User != "", SetsTarget: f.sets("data.target"), NoImages: a.Prompt+a.Answer != "" || a.Anomalies,
 		Ordered: a.Time+a.User != "" || a.Horizon != 0 || f.sets("data.time", "data.horizon")})
+	if f.folder.Err != nil {
+		f.folder.known = false // so that every call fails
+		return fmt.Errorf("%s: %w", f.Path, f.folder.Err)
+	}
 	if warning := f.folder.Ambiguity(f.Path); warning != "" { // before the data are read, because it may explain their error
 		fmt.Fprintln(f.Warnings(), "lockstep:", display.OneLine(warning))
 	}

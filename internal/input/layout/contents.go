@@ -2,6 +2,7 @@ package layout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -29,8 +30,13 @@ type Contents struct {
 	Layout
 	Images     bool // it has images in several subfolders, or in parts
 	ImageParts bool
-	Tables     bool // it is read as tables
+	Tables     bool  // it is read as tables
+	Err        error // why it cannot be read, to follow its path; or nil
 }
+
+// ErrNoColumns means that a column was named for images in archives: leave it out.
+var ErrNoColumns = errors.New(`archives are read as images, which have no columns; leave out the target. ` +
+	`The class of an image is its folder, its .cls file, or "label", "cls", "class" or "category" in its .json file; rename any other key`)
 
 // Contents decides whether the folder is read as images or as tables, and finds its splits.
 func (f *Folder) Contents(ctx context.Context, h Hints) (c Contents) {
@@ -39,7 +45,12 @@ func (f *Folder) Contents(ctx context.Context, h Hints) (c Contents) {
 	c.Tables = f.HasTables() && (h.Column || h.SetsTarget || !c.Images)
 	switch {
 	case c.ImageParts:
-		c.Layout = f.Parts()
+		c.Layout = f.Parts(ctx)
+		if c.Ambiguous != "" {
+			c.Err = errors.New(c.Ambiguous)
+		}
+	case h.Column && !c.Tables && !c.Images && len(f.archives) > 0 && f.firstArchiveHasImages(ctx):
+		c.Err = ErrNoColumns
 	case !c.Tables && !h.Column:
 		c.Layout = f.Images()
 	case !h.Ordered:
@@ -58,7 +69,7 @@ func (c *Contents) Field(folder, split string) any {
 		return folder
 	case name == "":
 		return nil
-	case IsArchive(folder):
+	case IsArchive(folder), c.InArchives:
 		return map[string]string{"path": folder, "under": name}
 	default:
 		return Within(folder, name)

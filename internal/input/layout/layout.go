@@ -9,6 +9,8 @@ type Layout struct {
 	// Splits maps the names of package splitname to a file, a pattern or a folder. It is empty if the folder is
 	// read as a whole, and otherwise has the training split.
 	Splits map[string]string
+	// InArchives says that the paths are those within each archive of the folder.
+	InArchives bool
 	// Unlabeled are splits without labels, and Unused are data that belong to no split.
 	Unlabeled, Unused []string
 	// Doubtful is a folder that counts as a class but may be the training split, or "".

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
@@ -46,7 +47,7 @@ func (f *Folder) firstArchiveHasImages(ctx context.Context) bool {
 }
 
 // Parts returns the splits of such a folder. Parts are named as tables are.
-func (f *Folder) Parts() Layout {
+func (f *Folder) Parts(ctx context.Context) Layout {
 	parts := f.archives
 	if len(parts) == 0 {
 		parts = f.parquet
@@ -57,6 +58,9 @@ func (f *Folder) Parts() Layout {
 	}
 
 	l := outline.Tables()
+	if len(l.Splits) == 0 && l.Ambiguous == "" {
+		l = f.splitsInArchives(ctx)
+	}
 	for _, split := range []string{splitname.Validation, splitname.Test} {
 		if name := l.Splits[split]; name != "" && len(f.archives) == 0 && f.lacksLabels(name) {
 			l.Unlabeled = append(l.Unlabeled, name)
@@ -66,6 +70,25 @@ func (f *Folder) Parts() Layout {
 	if names := outline.tableNames(); len(l.Splits) == 0 && len(names) == 1 && f.hasImages { // such as those of a README
 		l.Splits = map[string]string{splitname.Train: names[0]}
 	}
+	return l
+}
+
+// splitsInArchives returns the splits that are folders within the archives. It reads only the first archive if that shows none.
+func (f *Folder) splitsInArchives(ctx context.Context) Layout {
+	var inner Folder
+	isSplit := func(name string) bool { return splitname.Of(name) != "" }
+	for _, name := range f.archives {
+		_ = inner.addArchive(ctx, filepath.Join(f.root, name)) // the reader of the data reports damage
+		if top := inner.unwrapped(nil); !slices.ContainsFunc(append(top.classes(), strings.Split(top.path, "/")...), isSplit) {
+			return Layout{}
+		}
+	}
+
+	l := inner.Images()
+	if len(l.Splits)+len(l.Unlabeled) < 2 {
+		return Layout{}
+	}
+	l.InArchives = true
 	return l
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 )
 
@@ -41,7 +42,7 @@ func (f *Folder) Tables() Layout {
 	groups := bySplit(names, tableStem)
 	switch trains := groups[splitname.Train]; {
 	case len(trains) == 0 || countSplits(groups) < 2:
-		return Layout{}
+		return f.configurations()
 	case len(trains) > 1:
 		return severalTrains(trains)
 	}
@@ -54,6 +55,20 @@ func (f *Folder) Tables() Layout {
 		}
 	}
 	return l
+}
+
+// configurations returns an ambiguous layout if subfolders have splits of their own, as the configurations of a Hugging Face dataset do.
+func (f *Folder) configurations() Layout {
+	var paths []string
+	for _, name := range f.names((*Folder).HasTables) {
+		if l := f.folders[name].Tables(); len(l.Splits) > 0 || l.Ambiguous != "" {
+			paths = append(paths, f.folders[name].path)
+		}
+	}
+	if len(paths) == 0 {
+		return Layout{}
+	}
+	return Layout{Ambiguous: "has configurations with their own splits: " + suggest.Shortened(paths) + "; name one of these subfolders instead"}
 }
 
 // tableNames returns the files and subfolders with tables, and one pattern for files that differ only in their number.

@@ -177,3 +177,12 @@ func settable(field nn.Field) string {
 	}
 	return field.Name + "." + settable(field.Fields[0])
 }
+
+// OneFile checks the arguments of a command that takes a job file or data. The shell may have expanded a pattern.
+func OneFile(cmd *cobra.Command, args []string) error {
+	err := cobra.ExactArgs(1)(cmd, args)
+	if len(args) > 1 {
+		return fmt.Errorf("%w; for data in several files, name their folder or a pattern in quotes, such as 'data/train-*'", err)
+	}
+	return err
+}

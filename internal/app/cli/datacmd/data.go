@@ -49,7 +49,7 @@ func NewData(r job.Reader) *cobra.Command {
 		Short:   "Describe a table or the data of a job file, or manage the named datasets of a cluster",
 		Long:    dataHelp,
 		Example: "  lockstep data customers.csv --target churn\n  lockstep data job.yaml\n  lockstep data job.yaml --set data.missing=drop --json",
-		Args:    cobra.ExactArgs(1),
+		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, f.Log = args[0], cmd.ErrOrStderr()
 			if !typedTrainingFlag(cmd) { // settings of the environment for train do not change the profile of a table

@@ -41,7 +41,7 @@ comments, to edit. Unedited, it trains a bit-identical model. FILE is a table, a
 folder with one subfolder of images per class, the data of a language model with
 --model, or a job file with model: auto.`,
 		Example: "  lockstep init train.csv --target price --test test.csv --out job.yaml\n  lockstep init photos --out job.yaml\n  lockstep init chats.jsonl --model hf://HuggingFaceTB/SmolLM2-135M-Instruct",
-		Args:    cobra.ExactArgs(1),
+		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path = args[0]
 			if _, err := os.Stat(out); err == nil && !force {

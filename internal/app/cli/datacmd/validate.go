@@ -69,7 +69,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 		Use:   "validate FILE",
 		Short: "Check a job file and its data, and print the layers",
 		Long:  validateHelp + cliflag.AutoHelp,
-		Args:  cobra.ExactArgs(1),
+		Args:  cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path = args[0]
 			out := cmd.OutOrStdout()

@@ -52,7 +52,7 @@ func NewCV(r job.Reader) *cobra.Command {
 		Short:   "Cross-validate a job file or a table",
 		Long:    cvHelp + cliflag.AutoHelp,
 		Example: "  lockstep cv customers.csv --target churn\n  lockstep cv visits.csv --target cost --split-group patient\n  lockstep cv job.yaml --folds 10 --out predictions.csv --keep id",
-		Args:    cobra.ExactArgs(1),
+		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.File.Path, v.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
 			return v.File.WithoutPlaces(v.execute(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()))

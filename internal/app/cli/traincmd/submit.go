@@ -45,7 +45,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 		Short:   "Queue a job on a running cluster",
 		Long:    submitHelp + cliflag.AutoHelp,
 		Example: "  lockstep submit examples/digits/job.yaml --watch\n  lockstep submit job.yaml --out model.safetensors\n  lockstep submit job.yaml --data-root /data --set epochs=20",
-		Args:    cobra.ExactArgs(1),
+		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
 			if parent.attached {

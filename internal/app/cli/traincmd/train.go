@@ -74,7 +74,7 @@ on the test data or, if there is none, on the validation or the training data.
 For text embeddings and rerankers, nDCG, MRR and recall before and after training
 are printed too, and are in retrieval: on the test data, or on --corpus.` + cliflag.AutoHelp,
 		Example: "  lockstep train customers.csv --target churn\n  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
-		Args:    cobra.ExactArgs(1),
+		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
 			t.Others = []outfile.Output{{Flag: "--trace", Path: t.trace}, {Flag: "--epoch-file", Path: t.parent.epochFile}}

@@ -68,7 +68,7 @@ func NewTune(r job.Reader) *cobra.Command {
 			"  lockstep tune job.yaml -c 10.0.0.1:7400 --detach\n  lockstep tune --attach digits-search-7 -c 10.0.0.1:7400",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if t.attach == "" {
-				return cobra.ExactArgs(1)(cmd, args)
+				return cliflag.OneFile(cmd, args)
 			}
 			if len(args) > 0 {
 				return errors.New("--attach takes no job file: the cluster has it")

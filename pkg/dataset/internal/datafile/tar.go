@@ -2,6 +2,7 @@ package datafile
 
 import (
 	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -26,10 +27,12 @@ type Tar struct {
 type endWatcher struct {
 	io.Reader
 	exhausted bool
+	read      int64
 }
 
 func (w *endWatcher) Read(p []byte) (int, error) {
 	n, err := w.Reader.Read(p)
+	w.read += int64(n)
 	w.exhausted = w.exhausted || n == 0 && err == io.EOF
 	return n, err
 }
@@ -83,14 +86,43 @@ func (t *Tar) Read(p []byte) (int, error) {
 	return t.archive.Read(p)
 }
 
-// CheckEnd returns an error if the archive was cut off between two files, or if the checksum of its
-// compression is wrong. Call it after Next has returned io.EOF.
+// CheckEnd returns an error if the archive was cut off between two files, if more than padding follows its end
+// marker, or if the checksum of its compression is wrong. Call it after Next has returned io.EOF.
 func (t *Tar) CheckEnd() error {
 	if t.stream.exhausted {
 		return t.file.Errorf("is cut off: it lacks the end marker of a tar archive; copy it again, or close the writer that makes it")
 	}
-	if _, err := io.Copy(io.Discard, t.stream); err != nil {
+
+	zeros, err := io.Copy(zeroWriter{}, t.stream)
+	switch {
+	case errors.Is(err, errNotZero):
+		return t.file.Errorf("has unread data after an end marker, so it is damaged or concatenated; copy it again, or unpack it with tar --ignore-zeros")
+	case err != nil:
 		return t.file.Unreadable(err)
+	case zeros >= t.maxPadding():
+		return t.file.Errorf("ends in %d zero bytes, as an unfinished download does; copy it again, or pack it with tar's default blocking factor", zeros)
 	}
 	return nil
+}
+
+// maxPadding bounds the zeros after the end marker. Writers pad to a multiple of 10 KiB, or of a power of two.
+func (t *Tar) maxPadding() int64 {
+	const usual, largest = 21 << 10, 1 << 20 // tar --concatenate ends and pads twice
+	size := t.file.Size
+	if t.file.Compression != "" {
+		size = t.stream.read
+	}
+	return max(usual, min(size&-size, largest))
+}
+
+var errNotZero = errors.New("a byte is not zero")
+
+// zeroWriter discards zeros, and refuses other bytes.
+type zeroWriter struct{}
+
+func (zeroWriter) Write(p []byte) (int, error) {
+	if bytes.Count(p, []byte{0}) < len(p) {
+		return 0, errNotZero
+	}
+	return len(p), nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"path"
 	"regexp"
@@ -15,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+	"unique"
 
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
@@ -32,27 +34,25 @@ type sample struct {
 }
 
 // listTar lists an archive. A label file that belongs to an image is not a member, and may lie anywhere in the archive.
-func listTar(ctx context.Context, src *datafile.File, checkEnd bool) (members []member, err error) {
+// If it has reached the end, err can only be a flaw of that end.
+func listTar(ctx context.Context, src *datafile.File) (members []member, reachedEnd bool, err error) {
 	archive, err := src.Tar(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 
 	samples := map[string]*sample{}
 	var images int64
 	for {
 		name, _, err := archive.Next()
-		if err == io.EOF && checkEnd {
-			err = cmp.Or(archive.CheckEnd(), err)
-		}
-		if err == io.EOF {
-			return attachLabels(members, samples), nil
+		if reachedEnd = err == io.EOF; reachedEnd {
+			members, err = attachLabels(members, samples), archive.CheckEnd()
 		}
 		if bad, ok := errors.AsType[*datafile.Error](err); ok && images > 0 {
 			bad.Record, bad.HasRecord = images-1, true
 		}
-		if err != nil {
-			return members, err
+		if err != nil || reachedEnd {
+			return members, reachedEnd, err
 		}
 
 		m := member{name: name, index: len(members), isImage: imagefile.IsName(name)}
@@ -155,7 +155,8 @@ func jsonLabel(content []byte) (label, flaw string) {
 	if err := json.Unmarshal(content, &value); err != nil || !utf8.Valid(content) {
 		return "", "its .json file is not valid JSON in UTF-8; write it again"
 	}
-	if object, ok := value.(map[string]any); ok {
+	object, isObject := value.(map[string]any)
+	if isObject {
 		value = nil
 		for _, key := range []string{"label", "cls", "class", "category"} {
 			if value == nil {
@@ -166,7 +167,9 @@ func jsonLabel(content []byte) (label, flaw string) {
 
 	switch v := value.(type) {
 	case nil:
-		return "", `its .json file has no "label", "cls", "class" or "category"; add one, or a .cls file`
+		flaw = fmt.Sprintf(`its .json file has the keys %.200s, but no value of "label", "cls", "class" or "category"; rename the key of the class, or add a .cls file`,
+			fmt.Sprintf("%q", slices.Sorted(maps.Keys(object))))
+		return "", unique.Make(flaw).Value() // millions of samples may have the same
 	case string:
 		return textLabel(strings.TrimSpace(v))
 	case bool:

@@ -11,11 +11,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	if len(s.Keep) > 0 {
+		return &core.Error{Path: s.Path, File: s.Files.Path,
+			Msg: fmt.Sprintf("is read as images, not as a table, so column %q cannot be kept; leave it out, and join the predictions by their file or row number", s.Keep[0])}
+	}
+
 	ctx = WithListings(ctx)
 	p := &imagePass{ctx: ctx, o: Fitted(o, m.Fit), s: s, m: m, f: f, decoded: e.Decoded, queue: offload.NewQueue(ctx, e.Threads)}
 	defer p.queue.Close()
@@ -23,6 +29,16 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	p.classes = map[string]int{}
 	for i, name := range slices.Backward(m.Fit.Classes) {
 		p.classes[name] = i
+	}
+
+	if s.Path == datafile.NewRecords { // other records have a summary
+		l, err := list(ctx, e, s)
+		if err != nil {
+			return err
+		}
+		for _, message := range l.warnings(!s.Unlabelled) {
+			p.warnings = append(p.warnings, core.Warning{Field: s.Path, File: s.Files.Path, Message: message})
+		}
 	}
 
 	if s.Images == 0 && s.Seen != nil {
@@ -46,6 +62,7 @@ type imagePass struct {
 	queue     *offload.Queue
 	classes   map[string]int
 	delivered int64
+	warnings  []core.Warning // of the split, until its first good record takes them
 }
 
 // add queues an image. It reads the file, unless an earlier preparation has decoded it.
@@ -89,13 +106,27 @@ func (p *imagePass) record(file File, id imagecache.ID, class int, result offloa
 		r.Err = file.bad(p.s, errBroken, "%s", result.Broken)
 		return r
 	}
-	if bits, depth := result.Original.Bits, p.o.BitDepth; p.s.Unlabelled && 0 < depth && depth < bits {
-		r.Warnings = []core.Warning{{Field: p.s.Path, File: r.File, Message: fmt.Sprintf("uses %d bits, but the model reads %d; higher values become white", bits, depth)}}
+	r.Warnings, p.warnings = p.warnings, nil
+	if message := p.depthWarning(result); message != "" {
+		r.Warnings = append(r.Warnings, core.Warning{Field: p.s.Path, File: r.File, Message: message})
 	}
 	addImage(p.s.Seen, &result.Original)
 	p.decoded.Note(id, result.Original)
 	core.DataOf(r).Planes = [][]byte{result.Pixels, binary.LittleEndian.AppendUint16(nil, uint16(class))}[:len(p.m.Planes)]
 	return r
+}
+
+// depthWarning says if a new 16-bit image loses its contrast at the model's bit depth, or returns "".
+func (p *imagePass) depthWarning(result offload.Result) string {
+	const blackBits = 2 // of the 8 that a record has
+	switch bits, depth := result.Original.Bits, cmp.Or(p.o.BitDepth, 16); {
+	case bits == 0 || !p.s.Unlabelled:
+	case bits > depth:
+		return fmt.Sprintf("uses %d bits, but the model reads %d; higher values become white", bits, depth)
+	case bits < depth && (bits-(depth-8) <= blackBits || slices.Max(result.Pixels) < 1<<blackBits): // Bits is at least 8
+		return fmt.Sprintf("uses at most %d bits, but the model reads %d, so it becomes black; scale it like the training images", bits, depth)
+	}
+	return ""
 }
 
 // deliver passes a record to f. reasons is how many reasons to skip files were known when it was read.

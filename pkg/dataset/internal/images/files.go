@@ -76,8 +76,10 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 	}
 	is := rules{first: o.Decoder == FirstDecoder && !s.Unlabelled}
 	under, byLabel := s.Files.Under, false
+	depth := 0
 	if l != nil {
 		under, byLabel = l.under, l.byLabel
+		depth = l.nesting.depth
 	}
 
 	ignored := func(name string) bool {
@@ -91,7 +93,8 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 	var number int64
 	visit := func(file File, m member) error {
 		rest, ok := NameUnder(file.Name, under)
-		class, _, inFolder := strings.Cut(rest, "/")
+		folder, inFolder := folderAt(rest, depth)
+		_, class := path.Split(folder)
 		switch {
 		case !ok && !s.Unlabelled:
 			return nil
@@ -191,8 +194,9 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 	everywhere.Files.Under, everywhere.Unlabelled = "", true
 	err := o.allFiles(ctx, e, everywhere, func(f File) error {
 		msg += "; its first image is " + f.place()
-		if f.part != "" {
-			msg += ", and WebDataset needs a .cls or .json file of the same name"
+		if f.part != "" && !strings.Contains(f.Name, "/") {
+			msg = "has no classes: " + f.place() + " is in no folder of its archive, and WebDataset needs a .cls or .json file of the same name; " +
+				"if each archive is a class, unpack each into a folder of its name"
 		}
 		return io.EOF // enough
 	})

@@ -19,10 +19,12 @@ import (
 // listing has the names and labels of all files in the parts of a split. Counting and splitting need nothing else.
 type listing struct {
 	partSet
-	members [][]member // of each part
-	errs    []error    // of each part, which follow its members
-	single  bool       // the job names one file, not a folder or a pattern
-	byLabel bool       // the classes are labels, not folders
+	members [][]member      // of each part
+	errs    []error         // of each part, which follow its members
+	single  bool            // the job names one file, not a folder or a pattern
+	byLabel bool            // the classes are labels, not folders
+	badEnd  *datafile.Error // of a single archive, which release 0.8 reads all the same; or nil
+	nesting nesting
 }
 
 // member is a file of an archive, or a row of a Parquet file.
@@ -68,6 +70,15 @@ func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
 		return nil, err
 	}
 	l.byLabel = l.usesLabels()
+	switch {
+	case s.Unlabelled:
+	case l.byLabel && l.badEnd != nil: // release 0.8 reads no labels
+		return nil, l.badEnd
+	case !l.byLabel && !l.single && l.under == "" && s.Files.Under != ".":
+		if l.nesting, err = findNesting(l.members, s); err != nil {
+			return nil, err
+		}
+	}
 	known.Store(key, l)
 	return l, nil
 }
@@ -99,12 +110,17 @@ func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name 
 		return nil, err
 	}
 	defer src.Close() // opened for reading only
+	if strings.HasPrefix(src.Head(), "version https://git-lfs") {
+		return nil, src.Errorf("is a Git LFS pointer, not the data; run `git lfs pull` in its folder")
+	}
 	if isParquet(src) {
 		return listRows(ctx, src, !s.Unlabelled)
 	}
 
-	members, err := listTar(ctx, src, !l.single) // release 0.8 accepts a single archive without its end
+	members, reachedEnd, err := listTar(ctx, src)
 	switch {
+	case l.single && reachedEnd && errors.As(err, &l.badEnd):
+		return members, nil
 	case !errors.Is(err, datafile.ErrNotTar):
 		return members, err
 	case !l.single:

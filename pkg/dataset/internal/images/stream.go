@@ -11,6 +11,9 @@ import (
 // stream is Reader.Each for the split of a manifest. It takes the pixels from the cache if that has the
 // manifest's shards, and no broken image was left out of them.
 func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	if len(s.Keep) > 0 {
+		return o.each(ctx, e, s, m, f)
+	}
 	shards := recordstore.Cached(ctx, e.Parsed, m)
 	if shards == nil {
 		return o.each(ctx, e, s, m, f)

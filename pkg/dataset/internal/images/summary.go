@@ -74,13 +74,45 @@ func warnImages(p *core.Part, field string, l *listing) {
 		}
 	}
 
-	switch {
-	case l == nil:
-	case !l.single:
-		for _, message := range l.warnings() {
-			warn(message)
-		}
-	case !l.byLabel && slices.ContainsFunc(l.members[0], func(m member) bool { return m.label != "" }):
-		warn(foldersWin)
+	for _, message := range l.warnings(true) {
+		warn(message)
 	}
+}
+
+// warnings says what may be lost or misread. l may be nil.
+func (l *listing) warnings(labeled bool) (all []string) {
+	if l == nil {
+		return nil
+	}
+	if l.badEnd != nil {
+		bad := *l.badEnd
+		bad.File = "" // the warning has it
+		all = append(all, bad.Message())
+	}
+	if !labeled {
+		return all
+	}
+
+	if !l.single {
+		all = append(all, l.partSet.warnings()...)
+	}
+	return slices.DeleteFunc(append(all, l.nesting.warning, l.unusedLabels()), func(message string) bool { return message == "" })
+}
+
+// unusedLabels returns a warning if folders give the classes although there are label files, or "".
+func (l *listing) unusedLabels() (warning string) {
+	if l.byLabel {
+		return ""
+	}
+	for _, members := range l.members {
+		for _, m := range members {
+			if m.label != "" && l.single {
+				return foldersWin
+			}
+			if m.flaw != "" && warning == "" && !(rules{}).hidden(m.name) {
+				warning = fmt.Sprintf("the folders are taken as the classes, because %s has no label: %s", m.name, m.flaw)
+			}
+		}
+	}
+	return warning
 }

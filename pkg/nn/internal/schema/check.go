@@ -160,6 +160,9 @@ func (c *checker) mismatch(path string, v any, f Field, expected func(Field) str
 	if slices.Contains([]string{TypeText, TypeTexts, TypeMap}, f.Type) && len(f.Values) == 0 && isScalar(v) {
 		remedy = "; put it in quotes if it is meant as text"
 	}
+	if _, isList := v.([]any); isList && f.Name == "path" {
+		remedy = "; for several files, name their folder or a pattern such as train-*"
+	}
 	c.errs.Addf(path, "expected %s, got %s%s", expected(f), describe(v), remedy)
 	return nil
 }

@@ -1,0 +1,97 @@
+package images
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+)
+
+// nesting says where the class folders are within the archives of a split.
+type nesting struct {
+	depth   int    // the number of folders above them
+	warning string // if the folders of another depth may be meant
+}
+
+// findNesting descends while each archive has only one folder, as in part0/CLASS. If these folders differ, they are
+// the classes themselves, unless they have a subfolder in common.
+func findNesting(parts [][]member, s core.Split) (n nesting, err error) {
+	const maxDepth = 32
+	folders, onePerPart := foldersAt(parts, 0)
+	for depth := 1; depth < maxDepth; depth++ {
+		inner, innerOnePerPart := foldersAt(parts, depth)
+		if train, other := splitFolders(inner); train != "" && other != "" {
+			return n, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("its archives have the splits %s and %s; "+
+				"name each in the job, as in {path: %q, under: %[1]q}, or unpack them into one folder", train, other, s.Files.Path)}
+		}
+		if !onePerPart || countDistinct(inner, path.Dir) < len(folders) {
+			break
+		}
+
+		switch classes := countDistinct(inner, path.Base); {
+		case classes < 2:
+		case len(folders) == 1:
+			n = nesting{depth: depth}
+		case classes < len(inner):
+			n = nesting{depth, fmt.Sprintf("the classes are folders such as %s; if they are the top folders instead, use %s", inner[0], remedy.Set("data.train.under", "."))}
+		default:
+			n.warning = fmt.Sprintf("folders such as %s are not read as classes; if they are, unpack them into one folder", inner[0])
+		}
+		folders, onePerPart = inner, innerOnePerPart
+	}
+	return n, nil
+}
+
+// foldersAt returns the paths of the folders with images that lie below depth others, in order.
+func foldersAt(parts [][]member, depth int) (folders []string, onePerPart bool) {
+	all := map[string]bool{}
+	onePerPart = true
+	for _, members := range parts {
+		own := map[string]bool{}
+		for _, m := range members {
+			if folder, ok := folderAt(m.name, depth); ok && m.isImage && !own[folder] && !(rules{}).hidden(m.name) {
+				own[folder] = true
+			}
+		}
+		maps.Copy(all, own)
+		onePerPart = onePerPart && len(own) <= 1
+	}
+	return slices.Sorted(maps.Keys(all)), onePerPart
+}
+
+// folderAt returns the first depth+1 elements of a file's path, if they are all folders.
+func folderAt(name string, depth int) (folder string, ok bool) {
+	rest := name
+	for range depth + 1 {
+		if _, rest, ok = strings.Cut(rest, "/"); !ok {
+			return "", false
+		}
+	}
+	return name[:len(name)-len(rest)-1], true
+}
+
+// splitFolders returns a training split and another split among the parents of folders, or "" for each.
+func splitFolders(folders []string) (train, other string) {
+	for _, folder := range folders {
+		switch parent := path.Dir(folder); splitname.Of(path.Base(parent)) {
+		case splitname.Train:
+			train = parent
+		case splitname.Test, splitname.Validation:
+			other = parent
+		}
+	}
+	return train, other
+}
+
+func countDistinct(names []string, key func(string) string) int {
+	keys := map[string]bool{}
+	for _, name := range names {
+		keys[key(name)] = true
+	}
+	return len(keys)
+}
