@@ -60,7 +60,7 @@ func TestImagePartsAreNotMisreadSilently(t *testing.T) {
 		{"data job.yaml --set data.train=[a,b]", "name their folder", true},
 		{"data job.yaml --set data.train=bright.tar --json", `"data.train"`, false},
 		{"eval m.safetensors --records hub/cropped", "read as one split", false},
-		{"predict m.safetensors --records inner --keep label", `"label" cannot be kept`, true},
+		{"predict m.safetensors --records inner --keep label", `"label" cannot be kept`, false},
 		{"predict m.safetensors --records dim.tar", "becomes black", false},
 		{"predict m.safetensors --records bright.tar", "become white", false},
 		{"predict m.safetensors --records twice.tar", "record 39: has unread data", false},

@@ -17,11 +17,6 @@ import (
 )
 
 func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
-	if len(s.Keep) > 0 {
-		return &core.Error{Path: s.Path, File: s.Files.Path,
-			Msg: fmt.Sprintf("is read as images, not as a table, so column %q cannot be kept; leave it out, and join the predictions by their file or row number", s.Keep[0])}
-	}
-
 	ctx = WithListings(ctx)
 	p := &imagePass{ctx: ctx, o: Fitted(o, m.Fit), s: s, m: m, f: f, decoded: e.Decoded, queue: offload.NewQueue(ctx, e.Threads)}
 	defer p.queue.Close()
@@ -31,6 +26,10 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		p.classes[name] = i
 	}
 
+	if len(s.Keep) > 0 {
+		p.warnings = append(p.warnings, core.Warning{Field: s.Path, File: s.Files.Path,
+			Message: fmt.Sprintf("is read as images, not as a table, so column %q cannot be kept and stays empty; join the predictions by their file or row number", s.Keep[0])})
+	}
 	if s.Path == datafile.NewRecords { // other records have a summary
 		l, err := list(ctx, e, s)
 		if err != nil {
