@@ -13,7 +13,8 @@ const (
 	Window = 4 << 20
 	// MaxChunk is the largest number of bytes of a file in one message.
 	MaxChunk = 1 << 20
-	minChunk = 32 << 10
+	// gRPC clears a whole MiB for every message above 32 KiB, so no chunk has a size between these two.
+	smallChunk, minLargeChunk = 31 << 10, 256 << 10
 	// rampUp keeps chunks small while the bytes that were sent may all still be in buffers.
 	rampUp = 32 * time.Second
 )
@@ -33,9 +34,13 @@ func NewMeter() *Meter { return &Meter{began: time.Now()} }
 // Add records that bytes were sent.
 func (m *Meter) Add(bytes int) { m.sent += int64(bytes) }
 
-// Chunk returns the size of the next message. It tends to what the link carries in a second.
+// Chunk returns the size of the next message. On a fast link, it tends to what the link carries in a second.
 func (m *Meter) Chunk() int64 {
-	return min(max(int64(float64(m.sent)/(time.Since(m.began)+rampUp).Seconds()), minChunk), MaxChunk)
+	rate := int64(float64(m.sent) / (time.Since(m.began) + rampUp).Seconds())
+	if rate < minLargeChunk {
+		return smallChunk
+	}
+	return min(rate, MaxChunk)
 }
 
 // Backlog returns how long the bytes that are still in buffers may take to arrive, if the link slows to half its rate.
