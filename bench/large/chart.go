@@ -83,17 +83,22 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 	return all, nil
 }
 
-// lastCommit returns the commit of the latest measurement. Within a day, the first row of the tables decides.
+// lastCommit returns the latest commit at which a CPU measured several networks, or else the latest of all: a single
+// network is no overview. Within a day, the first row of the tables decides.
 func lastCommit(files []results) string {
-	var last conditions
+	var last, lastOfSeveral conditions
 	for _, recorded := range files {
 		for _, n := range networks() {
-			if c := recorded[n.name].Conditions; c.Date > last.Date {
+			c := recorded[n.name].Conditions
+			if c.Date > last.Date {
 				last = c
+			}
+			if c.Date > lastOfSeveral.Date && len(recorded.bars(c.Commit).bars) > 1 {
+				lastOfSeveral = c
 			}
 		}
 	}
-	return last.Commit
+	return cmp.Or(lastOfSeveral.Commit, last.Commit)
 }
 
 // bars selects the jobs of a commit that were long enough for a step ratio.

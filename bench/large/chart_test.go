@@ -41,4 +41,9 @@ func TestChartShowsOneBuild(t *testing.T) {
 	if len(got) != 1 || got[0].title != "ViT-B/16, full" {
 		t.Errorf("bars %v, want only the newer one", got)
 	}
+
+	recorded["smollm2"] = measured("2026-12-30", "old")
+	if commit := lastCommit([]results{recorded}); commit != "old" {
+		t.Errorf("the single network of %s has replaced two", commit)
+	}
 }
