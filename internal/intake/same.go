@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// SameSettings reports whether r.Job and r.Resolved, which are both resolved, differ at most in their spelling.
+// SameSettings reports whether r.Job and r.Resolved, which are both resolved, differ at most in their spelling and
+// in the number of their workers.
 func (in *Intake) SameSettings(ctx context.Context, r Request) (bool, error) {
 	return sameSettingsStep().call(ctx, in, in.quick, r)
 }
@@ -18,6 +19,12 @@ func sameSettingsStep() step[bool] {
 		var normal [2][]byte
 		for i, text := range [][]byte{r.Job.JobYaml, r.Resolved} {
 			spec, err := reader.Decode(r.fileName(), text, nil)
+			if err != nil {
+				return false, err
+			}
+			// The default of lanes depends on the workers.
+			spec, err = spec.With(job.Setting{Path: "lanes", Value: spec.Lanes}, job.Setting{Path: "workers.min", Value: 1},
+				job.Setting{Path: "workers.max", Value: spec.Lanes}, job.Setting{Path: "workers.prefer", Value: 1})
 			if err != nil {
 				return false, err
 			}

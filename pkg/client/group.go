@@ -23,10 +23,19 @@ func (c *Client) AddCoordinator(ctx context.Context, id, address string) error {
 
 // RemoveCoordinator ends the membership of a coordinator, which may be lost.
 func (c *Client) RemoveCoordinator(ctx context.Context, id string) error {
-	return c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
-		_, err := g.Remove(ctx, &pb.RemoveRequest{Id: id})
+	_, err := c.DismissCoordinator(ctx, id)
+	return err
+}
+
+// DismissCoordinator is RemoveCoordinator that also reports whether the coordinator still serves users 15 seconds later,
+// because it has not learned of its removal.
+func (c *Client) DismissCoordinator(ctx context.Context, id string) (unaware bool, err error) {
+	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
+		answer, err := g.Remove(ctx, &pb.RemoveRequest{Id: id})
+		unaware = answer.GetUnaware()
 		return err
 	})
+	return unaware, err
 }
 
 // Backup returns the state of the coordinators, for Restore, and the number of its jobs.

@@ -131,7 +131,7 @@ func (c *Client) RestoreParts(ctx context.Context, id string, model *pb.CommitRe
 		}
 	}
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-		_, err := pb.NewStorageClient(conn).Commit(ctx, &pb.CommitRequest{JobId: id, File: model.File, Parts: model.Parts})
+		_, err := pb.NewStorageClient(conn).Commit(ctx, &pb.CommitRequest{JobId: id, File: model.File, Parts: model.Parts, Optimizer: model.Optimizer})
 		return false, err
 	})
 }

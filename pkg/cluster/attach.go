@@ -39,6 +39,9 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 		j.WithOptimizer = o.WithOptimizer
 		j.DataRoot, j.Shards = o.DataRoot, o.Shards // the files of an ended job may be gone
 		j.forget(c, o.Resumes)                      // a new job would not wait for absent workers either
+		if s.Writes(callsVersion) {
+			o.AttachTo(j.ID).takeOver(j, c)
+		}
 		return nil
 	})
 }

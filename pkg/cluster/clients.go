@@ -1,8 +1,8 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -23,19 +23,15 @@ const (
 	clientGrace = 30 * time.Second
 	// maxClientSilence is how long a job keeps unsaved work and unwanted workers for a client that does not poll.
 	maxClientSilence = 10 * time.Minute
-	// awaitsClient is part of the reason of every job that waits for its client.
-	awaitsClient = "waiting for its client"
-	// awaitsLostClient takes its place if the client is silent.
-	awaitsLostClient = awaitsClient + ", which is not connected"
-	// awaitsBatch is also part of it if a fed job lacks its next batch.
-	awaitsBatch = "the batch of step"
 )
 
 // ClientWait describes a supervised or fed job that cannot go on without its client.
 type ClientWait struct {
+	// Kind is AwaitsCallback, AwaitsBatch or AwaitsStore. If it is empty, a wait with a Step is for a batch.
+	Kind CauseKind
 	// Epoch is the epoch that needs a decision, from 0.
 	Epoch int32
-	// Step is the step whose batch is missing, from 1; or 0 if the job waits for a decision.
+	// Step is the step whose batch is missing or that needs a decision, from 1; or 0 for a decision after an epoch.
 	Step int64
 	// For is how long the job has waited.
 	For time.Duration
@@ -45,40 +41,61 @@ type ClientWait struct {
 	NoAttachKey bool
 }
 
-// Reason tells users what the job waits for.
+// Cause returns what the state keeps of the wait.
+func (w ClientWait) Cause() Cause {
+	c := Cause{Kind: w.Kind, Epoch: w.Epoch, Step: w.Step, ClientLost: w.Silent > 0}
+	if c.Kind == "" && c.Step > 0 || c.Kind == AwaitsStore && c.ClientLost {
+		c.Kind = AwaitsBatch
+	}
+	c.Kind = cmp.Or(c.Kind, AwaitsCallback)
+	return c
+}
+
+// Reason tells users what the job waits for. Clients and coordinators of release 0.8 read it as causeOfOldReason does.
 func (w ClientWait) Reason() string {
-	if w.Step > 0 && w.Silent == 0 {
-		return fmt.Sprintf("%s: the loader has not sent %s %d", awaitsClient, awaitsBatch, w.Step)
-	}
-	if w.Step > 0 && w.NoAttachKey {
-		return fmt.Sprintf("%s, to send %s %d: cancel the job if its program has ended", awaitsLostClient, awaitsBatch, w.Step)
-	}
-	if w.Step > 0 {
-		return fmt.Sprintf("%s, to send %s %d: repeat the call that started the job to attach to it, or cancel the job", awaitsLostClient, awaitsBatch, w.Step)
+	const lost = "waiting for its client, which is not connected"
+
+	c := w.Cause()
+	place := fmt.Sprint("epoch ", c.Epoch+1)
+	if c.Step > 0 {
+		place = fmt.Sprint("step ", c.Step)
 	}
 
-	if w.Silent == 0 {
-		return fmt.Sprintf("%s: the callback after epoch %d has not returned", awaitsClient, w.Epoch+1)
+	remedy := "repeat the call that started the job to attach to it, or cancel the job"
+	if w.NoAttachKey && c.Kind == AwaitsBatch {
+		remedy = "cancel the job if its program has ended"
+	} else if w.NoAttachKey {
+		remedy = "cancel and then resume the job to finish it without its callback"
 	}
-	if w.NoAttachKey {
-		return fmt.Sprintf("%s, after epoch %d: cancel and then resume the job to finish it without its callback", awaitsLostClient, w.Epoch+1)
+
+	switch {
+	case c.Kind == AwaitsStore:
+		return fmt.Sprintf("waiting for room for the batch of %s: the coordinators' blob store is full; `lockstep delete` and `lockstep data remove` free some, "+
+			"or the operator can raise --sent-data or free disk space", place)
+	case c.Kind == AwaitsBatch && c.ClientLost:
+		return fmt.Sprintf("%s, to send the batch of %s: %s", lost, place, remedy)
+	case c.Kind == AwaitsBatch:
+		return "waiting for its client: the loader has not sent the batch of " + place
+	case c.ClientLost:
+		return fmt.Sprintf("%s, after %s: %s", lost, place, remedy)
 	}
-	return fmt.Sprintf("%s, after epoch %d: repeat the call that started the job to attach to it, or cancel the job", awaitsLostClient, w.Epoch+1)
+	return fmt.Sprintf("waiting for its client: the callback after %s has not returned", place)
 }
 
 // SuspendedForClient reports whether the job gave up its workers while it waited for its client, and still waits.
 func (j *Job) SuspendedForClient() bool {
-	return j.Phase == Waiting && strings.Contains(j.Reason, awaitsClient)
+	return j.Phase == Waiting && j.Why().Kind == AwaitsCallback || j.SuspendedForBatch()
 }
 
 // SuspendedForBatch reports whether it waits for a batch, and not for a callback.
 func (j *Job) SuspendedForBatch() bool {
-	return j.SuspendedForClient() && strings.Contains(j.Reason, awaitsBatch)
+	kind := j.Why().Kind
+	return j.Phase == Waiting && (kind == AwaitsBatch || kind == AwaitsStore)
 }
 
 // dropLostClient lets a job go on without its callback if it is suspended for a client that is not connected.
 func (j *Job) dropLostClient(c Command) {
-	if j.Supervised && !j.Fed && strings.Contains(j.Reason, awaitsLostClient) {
+	if j.Supervised && !j.Fed && j.Why().ClientLost {
 		j.Supervised, j.WithOptimizer = false, false
 		j.log(c.At, c.Node, "resumed without its callback")
 	}
@@ -129,5 +146,5 @@ func (p *planner) holdForClient(j *Job) {
 	}
 
 	p.keep(j, nil)
-	p.hold(j, "", "suspended, "+reason)
+	p.hold(j, "", explanation{p.clients[j.ID].Cause(), "suspended, " + reason})
 }

@@ -41,7 +41,7 @@ func operations() []Op {
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
 		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{}, &SetID{}, &Reconcile{},
-		&Upgrade{}, &SeekFeed{}, &AppendFeed{},
+		&Upgrade{}, &SeekFeed{}, &AppendFeed{}, &Attach{}, &RestoreLease{}, &Collect{},
 	}
 }
 

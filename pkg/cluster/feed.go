@@ -34,6 +34,8 @@ type Feed struct {
 	// Next is the first step without a batch, and Last the hex digest of the batch before it.
 	Next int64  `json:"next"`
 	Last string `json:"last,omitempty"`
+	// Chain is the hex hash chain of all batches before Next; empty if it is unknown.
+	Chain string `json:"chain,omitzero" log:"6"`
 	// Shards are consecutive, and end at Next.
 	Shards []FeedShard `json:"shards,omitempty"`
 }
@@ -141,8 +143,9 @@ type SeekFeed struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
 	Step       int64  `json:"step"`
-	// Last is as in Feed.
-	Last string `json:"last,omitempty"`
+	// Last and Chain are as in Feed.
+	Last  string `json:"last,omitempty"`
+	Chain string `json:"chain,omitzero" log:"6"`
 	// Discard drops the shards before Step, although no durable checkpoint has passed them.
 	Discard bool `json:"discard,omitempty"`
 }
@@ -161,7 +164,7 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 		}
 
 		if !j.Feed.Reaches(o.Step) {
-			j.Feed = Feed{Open: true, Next: o.Step, Last: o.Last}
+			j.Feed = Feed{Open: true, Next: o.Step, Last: o.Last, Chain: o.Chain}
 			j.log(c.At, c.Node, "asks its client for the batches from step %d on", o.Step+1)
 		}
 		if o.Discard {
@@ -177,8 +180,11 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 type AppendFeed struct {
 	Job   string    `json:"job"`
 	Shard FeedShard `json:"shard"`
-	// Last is as in Feed.
-	Last string `json:"last"`
+	// Last and Chain are as in Feed.
+	Last  string `json:"last"`
+	Chain string `json:"chain,omitzero" log:"6"`
+	// Lease identifies the client that has sent the shard.
+	Lease uint64 `json:"lease,omitzero" log:"6"`
 }
 
 func (*AppendFeed) kind() string { return "append_feed" }
@@ -187,6 +193,10 @@ func (*AppendFeed) logVersion() uint32 { return 5 }
 
 func (o *AppendFeed) apply(s *State, _ Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
+		if j.Call.Replaced(o.Lease) {
+			return ErrReplaced
+		}
+
 		f := &j.Feed
 		if o.Shard.End <= o.Shard.First || o.Shard.Blob.Size <= 0 {
 			return fmt.Errorf("%w: an empty shard", ErrInvalid)
@@ -197,6 +207,7 @@ func (o *AppendFeed) apply(s *State, _ Command) (string, error) {
 
 		f.Shards = append(slices.Clip(f.Shards), o.Shard)
 		f.Next, f.Last = o.Shard.End, o.Last
+		f.Chain = o.Chain
 		return nil
 	})
 }

@@ -16,21 +16,21 @@ import (
 // worker was suspended lately, one attempt is enough.
 const soleAccuserAttempts = 3
 
-// enoughWorkers begins the reason of a generation that starts because workers are free.
-const enoughWorkers = "ready: "
-
 // choose picks the members of the next generation from the candidates. If that is
 // impossible, it returns nil and what the job waits for.
-func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string) {
+func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanation) {
 	need := p.need(j)
 	if why := p.unsuitable(j); why != "" {
-		return nil, why
+		return nil, explain(otherCause, why)
 	}
 	if need == never {
-		return nil, p.lacksMemory(j)
+		return nil, explain(AwaitsMemory, p.lacksMemory(j))
 	}
 	if len(from) < need && j.fit(nil, from, 0) == nil {
-		return nil, cmp.Or(p.limited(j), p.tooFew(j, len(from)))
+		if limit := p.limited(j); limit != "" {
+			return nil, explain(otherCause, limit)
+		}
+		return nil, p.tooFew(j, len(from))
 	}
 	// Workers that waiting jobs have reserved are taken only to reach the minimum.
 	n := len(from)
@@ -56,11 +56,11 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 		o.Spare = p.contenders(j)
 	}
 	chosen = p.lookup(p.priced(j).Choose(o))
-	return chosen, fmt.Sprintf("%s%d free, %d needed", enoughWorkers, len(chosen), need)
+	return chosen, explain(workersReady, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need))
 }
 
 // tooFew says what j waits for if the workers that are free for it are not enough.
-func (p *planner) tooFew(j *Job, free int) string {
+func (p *planner) tooFew(j *Job, free int) explanation {
 	needed := fmt.Sprint(p.need(j), " needed")
 	if free >= p.need(j) {
 		needed = "larger ones needed"
@@ -72,21 +72,22 @@ func (p *planner) tooFew(j *Job, free int) string {
 	if p.selective(j) {
 		alive = p.suitable(j)
 	}
+	cause := Cause{Kind: awaitsWorkers, Free: free, Alive: alive}
 	text := fmt.Sprintf("%s: %s, %d free, %d alive", p.waitingForWorkers(j), needed, free, alive)
 	if missing := j.MinWorkers - len(p.alive); missing > 0 {
 		text += fmt.Sprintf("; start %d more, or ask for fewer", missing)
 	} else if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.sound[other.ID] || len(p.owned[other.ID]) > 0) }) {
-		text += "; " + othersWork
+		cause.Kind = awaitsOtherJobs
 	}
-	return text + p.excluded(j) + p.quarantineNote()
+	return explanation{cause, text + p.excluded(j) + p.quarantineNote()}
 }
 
 // missing says what j waits for if none of the workers that it may get has its state.
-func (p *planner) missing(j *Job) string {
+func (p *planner) missing(j *Job) explanation {
 	k := j.Floor()
 	if at := p.required(j); at != j.floorCursor() {
 		holders, _ := split(p.ranked, func(w Worker) bool { return p.holds(j, w) })
-		return fmt.Sprintf("waiting for %s, which has the state at %s", names(holders), at)
+		return explain(awaitsHolder, fmt.Sprintf("waiting for %s, which has the state at %s", names(holders), at))
 	}
 	var absent, busy []string
 	holders := slices.Sorted(slices.Values(k.Workers))
@@ -98,16 +99,16 @@ func (p *planner) missing(j *Job) string {
 		}
 	}
 	if len(busy) > 0 {
-		return fmt.Sprintf("waiting for %s, which has the checkpoint at %s", strings.Join(append(busy, absent...), " or "), k.Cursor) + p.excluded(j)
+		return explain(awaitsHolder, fmt.Sprintf("waiting for %s, which has the checkpoint at %s", strings.Join(append(busy, absent...), " or "), k.Cursor)+p.excluded(j))
 	}
 	if p.mayRewind(j) {
-		return fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", j.rewindAfter(), k.Cursor, j.remaining())
+		return explain(awaitsCheckpoint, fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", j.rewindAfter(), k.Cursor, j.remaining()))
 	}
 	remedy := "start " + strings.Join(absent, " or ")
 	if len(absent) == 0 {
 		remedy = "restore the disk of " + strings.Join(holders, " or ")
 	}
-	return fmt.Sprintf("waiting for a worker that has the checkpoint at %s: %s, or resume the job to continue %s", k.Cursor, remedy, j.remaining())
+	return explain(awaitsCheckpoint, fmt.Sprintf("waiting for a worker that has the checkpoint at %s: %s, or resume the job to continue %s", k.Cursor, remedy, j.remaining()))
 }
 
 // candidates lists the workers available to j, most preferred first: its members, those that it has invited,

@@ -8,9 +8,6 @@ import (
 	"strings"
 )
 
-// othersWork ends the reason of a job that waits for the workers of other jobs.
-const othersWork = "the others work on other jobs"
-
 // maxNamed is the number of users, and of jobs of each, that Occupants names.
 const maxNamed = 3
 
@@ -45,13 +42,14 @@ func firstOf(all []string, separator string) string {
 // WithOccupants returns the reason of a job. If it waits for the workers of other jobs, that includes the result of occupants.
 // It leaves out how many workers were free when a running job started, which is soon untrue.
 func (j *Job) WithOccupants(occupants func() string) string {
-	if j.Phase == Running && strings.HasPrefix(j.Reason, enoughWorkers) {
+	why := j.Why()
+	if j.Phase == Running && why.Kind == workersReady {
 		return string(Running)
 	}
-
-	before, after, waits := strings.Cut(j.Reason, othersWork)
-	if !waits || j.Phase.Ended() || occupants() == "" {
+	if why.Kind != awaitsOtherJobs || occupants() == "" {
 		return j.Reason
 	}
-	return before + othersWork + ": " + occupants() + after
+
+	fault := why.faultNote()
+	return j.Reason[:max(len(j.Reason)-len(fault), 0)] + ": " + occupants() + fault
 }

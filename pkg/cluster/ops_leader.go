@@ -19,6 +19,7 @@ type Start struct {
 	Edition uint32   `json:"edition,omitempty"`
 	Members []Member `json:"members"`
 	Reason  string   `json:"reason"`
+	Cause   Cause    `json:"cause,omitzero" log:"6"`
 	// Suspend lists workers to keep out until SuspendUntil.
 	Suspend      []string  `json:"suspend,omitempty"`
 	SuspendUntil time.Time `json:"suspend_until,omitzero"`
@@ -110,7 +111,8 @@ func (j *Job) begin(c Command, o *Start) {
 	if j.Turn.Saving, j.Turn.Stalled = false, (time.Time{}); o.Turn != nil {
 		j.Turn.begin(c.At, *o.Turn)
 	}
-	j.Phase, j.Reason = Running, o.Reason
+	j.enter(Running, o.Reason)
+	j.Cause = o.Cause
 	j.Generation, j.GenerationAt = o.Generation, c.At
 	j.Members, j.Restore, j.Orderly = slices.Clone(o.Members), o.Restore, o.Orderly
 	j.Timing = Timing{Steps: j.Timing.Steps}
@@ -189,6 +191,7 @@ type Hold struct {
 	// Generation must be the job's last.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
+	Cause      Cause  `json:"cause,omitzero" log:"6"`
 	// Crashes, unless it is nil, replaces Job.Crashes: a member of the last generation has died.
 	Crashes *Crashes `json:"crashes,omitempty"`
 }
@@ -210,10 +213,13 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		if j.Phase == Running {
 			j.Phase = Waiting
 		}
-		if j.HeldAt.IsZero() || j.Reason != o.Reason {
+
+		reworded := j.Reason != o.Reason
+		if j.HeldAt.IsZero() || !o.Cause.continues(j.Cause) || reworded && !s.Writes(callsVersion) {
 			j.HeldAt = c.At
 		}
-		if j.Reason != o.Reason {
+		j.Cause = o.Cause
+		if reworded {
 			j.Reason = o.Reason
 			j.log(c.At, c.Node, "%s", o.Reason)
 		}

@@ -34,9 +34,12 @@ func (j *Job) ModelBlobs() []Blob {
 // BaseBlobs returns those of ModelBlobs that other jobs may share.
 func (j *Job) BaseBlobs() []Blob { return j.ModelParts[min(len(j.ModelParts), 1):] }
 
-// Blobs returns the files of the model, the checkpoints and the batches that every coordinator must keep for the job.
+// Blobs returns the files of the model, the optimizer's state, the checkpoints and the batches that every coordinator must keep for the job.
 func (j *Job) Blobs() []Blob {
 	all := slices.Clone(j.ModelBlobs())
+	if j.HasOptimizer() {
+		all = append(all, j.Optimizer)
+	}
 	if k := j.stored(); k != nil {
 		all = append(all, k.blob())
 	}
@@ -65,6 +68,11 @@ func (j *Job) Expendable(forModel bool) (all []Blob) {
 // older version left it on workers, or the job comes from a backup.
 func (j *Job) LacksModel() bool { return j.Phase == Succeeded && (j.Model == Blob{} || j.ModelLost) }
 
+// HasOptimizer reports whether the coordinators have the optimizer's last state.
+func (j *Job) HasOptimizer() bool { return j.Optimizer != Blob{} && !j.OptimizerLost }
+
+func (j *Job) dropOptimizer() { j.Optimizer, j.OptimizerLost = Blob{}, false }
+
 // stored returns the checkpoint that the coordinators have, or nil.
 func (j *Job) stored() *Checkpoint {
 	if i := slices.IndexFunc(j.Checkpoints, func(k Checkpoint) bool { return k.Stored }); i >= 0 {
@@ -91,6 +99,8 @@ type Stored struct {
 	Parts *[]Blob `json:"parts,omitempty"`
 	// Cursor is nil for the model.
 	Cursor *Cursor `json:"cursor,omitempty"`
+	// Optimizer means that the file is the optimizer's last state instead.
+	Optimizer bool `json:"optimizer,omitzero" log:"6"`
 }
 
 func (*Stored) kind() string { return "stored" }
@@ -104,7 +114,9 @@ func (o *Stored) Wanted(j *Job) error {
 		return fmt.Errorf("%w: a checkpoint has no parts", ErrInvalid)
 	case o.Key != j.Key:
 		return fmt.Errorf("%w: the job was rolled back", ErrStale)
-	case j.Phase == Succeeded && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
+	case o.Optimizer && (o.Parts != nil || o.Cursor != nil || j.Phase == Succeeded && o.Blob != j.Optimizer):
+		return fmt.Errorf("%w: the file is not the last state of its optimizer", ErrPhase)
+	case j.Phase == Succeeded && !o.Optimizer && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
 		return fmt.Errorf("%w: it has succeeded, with the model %s", ErrPhase, j.WeightsSHA)
 	case o.Cursor != nil && k != nil && o.Cursor.Compare(k.Cursor) <= 0:
 		return fmt.Errorf("%w: the checkpoint at %s is stored already", ErrStale, k.Cursor)
@@ -116,6 +128,10 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if err := o.Wanted(j); err != nil {
 			return err
+		}
+		if o.Optimizer {
+			j.Optimizer, j.OptimizerLost = o.Blob, false
+			return nil
 		}
 		if o.Cursor == nil {
 			j.Model, j.ModelParts, j.ModelLost = o.Blob, nil, false
@@ -161,6 +177,9 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 		what := "checkpoint"
 		if slices.Contains(j.Feed.blobs(), o.Blob) {
 			j.Feed, what = Feed{}, "batches"
+		}
+		if o.Blob == j.Optimizer {
+			j.OptimizerLost, what = true, "optimizer's state"
 		}
 		if ofModel {
 			j.ModelLost, what = true, "model"
@@ -218,7 +237,7 @@ func (o *Reclaim) apply(s *State, c Command) (string, error) {
 		}
 		older := slices.DeleteFunc(slices.Clone(j.Checkpoints), func(other Checkpoint) bool { return other.Cursor.Compare(k.Cursor) >= 0 })
 		j.Checkpoints, j.Abandoned = trim(append(older, *k)), nil
-		j.Phase, j.Reason = Waiting, fmt.Sprintf("the checkpoint at %s is back", k.Cursor)
+		j.enter(Waiting, fmt.Sprintf("the checkpoint at %s is back", k.Cursor))
 		j.log(c.At, c.Node, "%s", j.Reason)
 		return nil
 	})

@@ -19,6 +19,8 @@ type Submit struct {
 	RequestID string `json:"request_id,omitempty"`
 	// AttachKey is as in Job.
 	AttachKey string `json:"attach_key,omitzero" log:"5"`
+	// Call describes the client, with Leased, Digest and Scale.
+	Call Call `json:"call,omitzero" log:"6"`
 	// Resumes, if not nil, names a cancelled job with the same input that continues in place of a new one.
 	Resumes *Resume `json:"resumes,omitzero" log:"5"`
 	// Owner is the user who submits the job; empty if unknown.
@@ -149,7 +151,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
 		MinEdition: o.MinEdition, Texts: o.Texts, Recommender: o.Recommender, Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
-	j.Key = j.ID
+	j.Key, j.Call = j.ID, o.Call.after(0, c)
 	if o.Token != "" {
 		s.mark = cmp.Or(s.mark, o.Token)
 		j.Key += "." + s.mark + o.Token
@@ -178,6 +180,8 @@ type Cancel struct {
 	Job string `json:"job"`
 	// Reason is empty if the user cancels the job.
 	Reason string `json:"reason,omitempty"`
+	// Lease is set if the job's client stops it, and nil for a command.
+	Lease *uint64 `json:"lease,omitzero" log:"6"`
 }
 
 func (*Cancel) kind() string { return "cancel" }
@@ -190,6 +194,9 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 		return s.endSearch(c, h.ID, Cancelled, "")
 	}
 	return s.change(o.Job, func(j *Job) error {
+		if o.Lease != nil && j.Call.Replaced(*o.Lease) {
+			return ErrReplaced
+		}
 		if j.Phase == Cancelled {
 			return nil
 		}
@@ -248,8 +255,9 @@ func (o *Resume) apply(s *State, c Command) (string, error) {
 			if err := s.hasData(j.Data); err != nil {
 				return fmt.Errorf("%w: it was removed; add it again and submit the job anew", err)
 			}
-			j.Phase, j.Reason, j.Error = Queued, "queued: resumed", ""
-			j.EndedAt = time.Time{}
+			j.enter(Queued, "queued: resumed")
+			j.Error, j.EndedAt = "", time.Time{}
+			j.dropOptimizer()
 			if !j.Fed { // a fed job needs its client again
 				j.Supervised, j.WithOptimizer = false, false
 			}

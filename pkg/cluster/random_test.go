@@ -54,6 +54,12 @@ func (d *commandGenerator) network() Network {
 	return n
 }
 
+func (d *commandGenerator) callOp(id string) Op {
+	lease := uint64(d.now.UnixMilli()) * d.Uint64N(2)
+	attach := &Attach{Job: id, RequestID: fmt.Sprint(d.IntN(9)), Call: Call{Leased: d.IntN(3) > 0}, Supervised: d.IntN(3) > 0, MinWorkers: d.IntN(3), MaxWorkers: d.IntN(5)}
+	return []Op{attach, attach, &RestoreLease{id, lease}, &Collect{id, lease}, &Cancel{Job: id, Lease: &lease}}[d.IntN(5)]
+}
+
 func (d *commandGenerator) op(s *State) Op {
 	jobs := s.Jobs()
 	id, generation := "nonsense-7", d.Uint64N(3)
@@ -63,6 +69,9 @@ func (d *commandGenerator) op(s *State) Op {
 		if d.IntN(10) == 0 {
 			generation += d.Uint64N(3) - 1
 		}
+	}
+	if s.Writes(callsVersion) && d.IntN(8) == 0 {
+		return d.callOp(id)
 	}
 	switch d.IntN(24) {
 	case 0:
@@ -122,6 +131,9 @@ func TestReplicasAgree(t *testing.T) {
 	for seed := range uint64(10) {
 		d := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(5000, 0).UTC()}
 		a, b := NewState(), NewState()
+		if seed%2 == 0 {
+			a.logVersion, b.logVersion = callsVersion, callsVersion
+		}
 		for step := range 200 {
 			d.now = d.now.Add(time.Duration(d.Int64N(int64(time.Second))))
 			ops := []Op{d.op(a)}
@@ -190,7 +202,7 @@ func restored(t *testing.T, s *State) *State {
 func checkStep(t *testing.T, before, after *State, refusal error) {
 	t.Helper()
 	known := errors.Is(refusal, ErrNotFound) || errors.Is(refusal, ErrNoData) || errors.Is(refusal, ErrStale) || errors.Is(refusal, ErrPhase) || errors.Is(refusal, ErrLimit) || errors.Is(refusal, ErrInvalid)
-	if refusal != nil && !known {
+	if refusal != nil && !known && !errors.Is(refusal, ErrReplaced) {
 		t.Fatalf("refused with an unknown error: %v", refusal)
 	}
 	owner := map[string]string{}

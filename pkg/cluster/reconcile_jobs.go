@@ -35,7 +35,8 @@ func (m *merger) mergeJob(other *Job) {
 	}
 	other.reservations(func(worker string) {
 		if m.reserved[worker] != "" && !j.Phase.Ended() {
-			j.Phase, j.Reason, j.Members, j.Invited, j.Turn = Waiting, "restored without its workers", nil, nil, Turn{}
+			j.enter(Waiting, "restored without its workers")
+			j.Members, j.Invited, j.Turn = nil, nil, Turn{}
 		}
 	})
 	m.put(&j)
@@ -50,6 +51,12 @@ func (j *Job) succeededAs(done *Job) Job {
 	out.Cursor, out.Reached, out.Checkpoints, out.Abandoned, out.Error = done.Cursor, done.Reached, nil, nil, ""
 	out.WeightsSHA, out.Model, out.ModelParts, out.ModelLost = done.WeightsSHA, done.Model, done.ModelParts, done.ModelLost
 	out.StartedAt, out.EndedAfter, out.Edition, out.Warnings = done.StartedAt, done.EndedAfter, done.Edition, done.Warnings
+	if !done.Abridged() {
+		out.Optimizer, out.OptimizerLost = done.Optimizer, done.OptimizerLost
+	}
+	if done.Call.Lease >= j.Call.Lease {
+		out.Call = done.Call
+	}
 	if j.Phase != Succeeded && len(done.History) > 0 { // a receipt has only the final epochs
 		out.History = slices.Concat(j.History[:len(j.History)-len(Since(j.History, int(done.History[0].Epoch)))], done.History)
 	}

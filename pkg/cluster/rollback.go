@@ -88,6 +88,7 @@ func (j *Job) rollBack(to Fallback) {
 		j.Checkpoints = []Checkpoint{k}
 	}
 	j.Cursor, j.Reached, j.Model, j.ModelParts, j.Abandoned = k.Cursor, k.Cursor, Blob{}, nil, nil
+	j.dropOptimizer()
 	j.History = slices.Clip(j.History[:len(j.History)-len(Since(j.History, int(k.Cursor.Epoch)))])
 	p.Fallbacks = slices.DeleteFunc(slices.Clone(p.Fallbacks), func(f Fallback) bool { return f.Before >= to.Before })
 	p.Since = maps.Clone(p.Since)
@@ -135,7 +136,7 @@ func (o *Mismatch) apply(s *State, c Command) (string, error) {
 		switch {
 		case j.Phase.Ended():
 		case o.Outvoted:
-			j.Phase, j.Reason = Waiting, "rolled back"
+			j.enter(Waiting, "rolled back")
 		default:
 			j.Error, j.PreferWorkers = j.Provenance.Cause, max(j.PreferWorkers, toOutvote) // if it is resumed
 			j.end(c, Failed, "failed: "+j.Error)

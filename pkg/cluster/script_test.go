@@ -59,6 +59,8 @@ type script struct {
 	manual   map[string]bool // workers and jobs
 	clients  map[string]ClientWait
 	out      strings.Builder
+	// before, if set, sees each operation before it is applied.
+	before func(Op)
 }
 
 var update = flag.Bool("update", false, "rewrite testdata")
@@ -154,6 +156,9 @@ func (s *script) view() View {
 }
 
 func (s *script) apply(op Op) (string, error) {
+	if s.before != nil {
+		s.before(op)
+	}
 	data, err := Command{At: s.now, Node: "c1", Op: op}.Encode()
 	if err != nil {
 		s.t.Fatal(err)

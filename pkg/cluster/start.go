@@ -17,7 +17,7 @@ func (p *planner) place(j *Job) {
 		return
 	}
 	if w := p.handingOver(j); w != "" {
-		p.hold(j, "", "waiting for "+w+", which stops, to hand over the state")
+		p.hold(j, "", explain(awaitsHolder, "waiting for "+w+", which stops, to hand over the state"))
 		return
 	}
 	all, out := p.candidates(j), p.suspects(j)
@@ -26,7 +26,7 @@ func (p *planner) place(j *Job) {
 	if len(out) > 0 && j.fit(nil, offer, 0) == nil {
 		offer, out = p.offer(j, all, 0), nil // better with a suspect than not at all
 	}
-	chosen, reason := p.choose(j, offer)
+	chosen, why := p.choose(j, offer)
 	if chosen == nil && len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 { // better with those that must stay out than not at all
 		p.lenient = true
 		if all := p.candidates(j); len(all) > len(kept) || len(all) >= j.maxMembers() {
@@ -41,7 +41,7 @@ func (p *planner) place(j *Job) {
 	}
 	switch {
 	case chosen != nil:
-		p.launch(j, chosen, out, fault, reason)
+		p.launch(j, chosen, out, fault, why)
 	case j.Phase.Holds() && p.unwelcome(j) != "":
 		p.suspend(j, "because "+p.unwelcome(j))
 	case (len(offer) >= p.need(j) || p.share[j.ID] > 0) && p.rewinds(j):
@@ -49,24 +49,32 @@ func (p *planner) place(j *Job) {
 	default:
 		p.keep(j, nil)
 		if j.Turn.Began.IsZero() && !j.Turn.Ended.IsZero() {
-			reason = "suspended, " + reason
+			why.text = "suspended, " + why.text
 		}
-		p.hold(j, fault, reason+p.outdatedNote(j)+p.refused)
+		why.text += p.outdatedNote(j) + p.refused
+		if why.Kind == awaitsOtherJobs {
+			why.text += "; the others work on other jobs" // WithOccupants continues this
+		}
+		p.hold(j, fault, why)
 		p.makeRoom(j)
 	}
 }
 
 // launch gives j the chosen workers: as members, or by invitation.
-func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault, reason string) {
+func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string, why explanation) {
 	p.take(j, chosen)
 	if members := p.starters(j, chosen); members != nil {
-		if reason = cmp.Or(fault, reason); len(suspend) > 0 {
+		reason := cmp.Or(fault, why.text)
+		if len(suspend) > 0 {
 			reason += fmt.Sprintf(", without %s for %s: its neighbours could not exchange data with it", strings.Join(suspend, ", "), j.pause(p.now, suspend))
 		}
-		p.start(j, members, suspend, reason)
+		op := p.start(j, members, suspend, reason)
+		if fault == "" && why.Kind == workersReady {
+			op.Cause = p.logged(why.Cause)
+		}
 	} else {
 		late, _ := split(chosen, func(w Worker) bool { return p.finishing(j, w) })
-		p.hold(j, fault, "waiting for "+names(late)+" to finish a step of another job")
+		p.hold(j, fault, explain(otherCause, "waiting for "+names(late)+" to finish a step of another job"))
 	}
 	p.keep(j, chosen)
 }
@@ -78,14 +86,16 @@ func (p *planner) offer(j *Job, available []Worker, out int) []Worker {
 	return append(from, p.preemptible(j, len(from)+out)...)
 }
 
-// hold records why a job cannot run now, unless the job's reason says so already.
-func (p *planner) hold(j *Job, fault, reason string) {
-	if fault != "" {
-		reason += " (" + fault + ")"
-	} else if rest, ok := strings.CutPrefix(j.Reason, reason); ok && (rest == "" || strings.HasPrefix(rest, " (")) && j.Phase != Running {
-		return // recorded already, with the fault that led to it
+// hold records why a job cannot run now, unless the job says so already.
+func (p *planner) hold(j *Job, fault string, why explanation) {
+	current := j.Reason == why.text || j.Reason == why.text+j.Why().faultNote()
+	if fault == "" && j.Phase != Running && current && p.logged(why.Cause).continues(j.Cause) {
+		return
 	}
-	p.decisions = append(p.decisions, Decision{j.ID, reason, &Hold{Job: j.ID, Generation: j.Generation, Reason: reason, Crashes: p.crashes(j)}})
+
+	why.Fault = fault
+	op := &Hold{Job: j.ID, Generation: j.Generation, Reason: why.text + why.faultNote(), Cause: p.logged(why.Cause), Crashes: p.crashes(j)}
+	p.decisions = append(p.decisions, Decision{j.ID, op.Reason, op})
 }
 
 // start decides on the next generation, and returns it. Members that are left out become free.
@@ -100,6 +110,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		last = max(last, w.Joined[j.Key])
 	}
 	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.editionOf(j), Reason: reason, Suspend: suspend, Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
+	op.Cause = p.logged(Cause{Kind: otherCause})
 	if floor := j.Floor(); floor != nil && floor.durable() && !p.continues(j, chosen) {
 		op.Restore = true
 		op.Reason += "; fetches the copy of the checkpoint at " + floor.Cursor.String()

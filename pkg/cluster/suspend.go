@@ -24,6 +24,7 @@ type Preempt struct {
 	// Generation must be the job's last.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
+	Cause      Cause  `json:"cause,omitzero" log:"6"`
 	// Orderly means that the generation is intact: its members first finish their step.
 	Orderly bool `json:"orderly,omitempty"`
 }
@@ -38,11 +39,17 @@ func (o *Preempt) apply(s *State, c Command) (string, error) {
 		if j.Orderly = o.Orderly; j.Turn.Saving {
 			return nil
 		}
-		j.Phase, j.Reason, j.HeldAt, j.Turn = Waiting, o.Reason, c.At, Turn{Ended: c.At, Favoured: j.Turn.Favoured, Saving: true}
-		j.Invited, j.Blames, j.BrokenAt = nil, nil, time.Time{}
-		j.log(c.At, c.Node, "%s", o.Reason)
+		j.preempt(c, o.Reason)
+		j.Cause = o.Cause
 		return nil
 	})
+}
+
+func (j *Job) preempt(c Command, reason string) {
+	j.enter(Waiting, reason)
+	j.HeldAt, j.Turn = c.At, Turn{Ended: c.At, Favoured: j.Turn.Favoured, Saving: true}
+	j.Invited, j.Blames, j.BrokenAt = nil, nil, time.Time{}
+	j.log(c.At, c.Node, "%s", reason)
 }
 
 // Vacate frees the members of a suspended job, which have saved its state or are lost.
@@ -69,7 +76,13 @@ func (o *Vacate) apply(s *State, c Command) (string, error) {
 // suspend decides that a job saves its state and gives up all its workers.
 func (p *planner) suspend(j *Job, why string) {
 	reason := "suspended " + why
-	p.decisions = append(p.decisions, Decision{j.ID, reason, &Preempt{Job: j.ID, Generation: j.Generation, Reason: reason, Orderly: p.sound[j.ID]}})
+	cause := Cause{Kind: otherCause}
+	if p.waitsForClient(j) {
+		cause = p.clients[j.ID].Cause()
+	}
+
+	op := &Preempt{Job: j.ID, Generation: j.Generation, Reason: reason, Cause: p.logged(cause), Orderly: p.sound[j.ID]}
+	p.decisions = append(p.decisions, Decision{j.ID, reason, op})
 	p.deactivate(j)
 	p.saving[j.ID] = true
 }

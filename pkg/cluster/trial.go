@@ -77,7 +77,7 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 		}
 		past[o.Worker] = Suspension{Incarnation: j.Trial.Incarnation, Times: past[o.Worker].Times + 1, Until: o.Until}
 		j.Suspended, j.Suspensions, j.Trial = suspended, past, Trial{}
-		j.Reason = fmt.Sprintf("%s stays out for %s: its network slows the job %s times", o.Worker, o.Until.Sub(c.At).Round(time.Second), times(o.Faster))
+		j.enter(j.Phase, fmt.Sprintf("%s stays out for %s: its network slows the job %s times", o.Worker, o.Until.Sub(c.At).Round(time.Second), times(o.Faster)))
 		j.log(c.At, c.Node, "%s", j.Reason)
 		return nil
 	})

@@ -28,7 +28,7 @@ func (p *planner) unused(j *Job) string {
 	own := p.workersOf(j)
 	switch {
 	case p.waitsForClient(j):
-		return "the job is " + awaitsClient
+		return "the job is waiting for its client"
 	case len(own) >= j.Lanes:
 		return fmt.Sprintf("the job has %s, and each worker needs one; more lanes change the result", count(j.Lanes, "lane"))
 	case len(own) >= j.MaxWorkers:

@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -98,7 +99,7 @@ func TestAttachOnlyAfterTheClientIsGone(t *testing.T) {
 		first, second := g.program(client.Config{}), g.program(client.Config{})
 		id := first.submit().JobId
 		first.watch(id)
-		time.Sleep(2 * attachGrace)
+		time.Sleep(2 * calls.Grace)
 		g.stop(g.leader())
 
 		beside := second.submit()
@@ -122,7 +123,7 @@ func TestAttachDespiteTheStreamOfASilentClient(t *testing.T) {
 		id := p.submit().JobId
 		p.watch(id)
 		p.watch(p.submit(noCallback).JobId)
-		time.Sleep(clientTTL + attachGrace)
+		time.Sleep(calls.TTL + calls.Grace)
 
 		if answer := p.submit(noCallback); answer.Attached {
 			t.Errorf("a client without a callback need not poll: %v", answer)
@@ -132,7 +133,7 @@ func TestAttachDespiteTheStreamOfASilentClient(t *testing.T) {
 		}
 
 		go func() { _ = p.Supervise(t.Context(), id, "", nil) }() // no epoch ends before the test
-		time.Sleep(clientTTL + attachGrace)
+		time.Sleep(calls.TTL + calls.Grace)
 		if answer := p.submit(); answer.Attached {
 			t.Errorf("beside a client that polls: %v", answer)
 		}

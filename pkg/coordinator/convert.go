@@ -98,13 +98,14 @@ func toAssignment(j *cluster.Job) *pb.Assignment {
 		JobId: j.Key, Generation: j.Generation, Members: toMembers(j.Members), SpecYaml: j.Spec, DataRoot: j.DataRoot,
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest, Checkpoint: toCheckpoint(j.Floor()), Restore: j.Restore,
 		Supervised: j.Supervised, WithOptimizer: j.WithOptimizer, Orderly: j.Orderly, Shards: j.Shards, Rules: int32(j.Rules), BaseInPlace: j.Base.InPlace,
+		StoreOptimizer: j.WithOptimizer && j.Call.Leased,
 	}
 }
 
 func toEvents(in []cluster.Event) []*pb.Event {
 	var out []*pb.Event
 	for _, e := range in {
-		out = append(out, &pb.Event{At: toTime(e.At), Node: e.Node, Message: e.Message})
+		out = append(out, &pb.Event{At: toTime(e.At), Node: e.Node, Message: e.Message, Routine: e.Routine})
 	}
 	return out
 }
@@ -134,6 +135,20 @@ func toState(p cluster.Phase) pb.JobState {
 	return pb.JobState_JOB_STATE_UNSPECIFIED
 }
 
+// toWait returns nil for a cause that clients need not tell apart.
+func toWait(c cluster.Cause, suspended bool) *pb.Wait {
+	kind, ok := map[cluster.CauseKind]pb.Wait_Kind{
+		cluster.AwaitsCallback: pb.Wait_KIND_CALLBACK,
+		cluster.AwaitsBatch:    pb.Wait_KIND_BATCH,
+		cluster.AwaitsStore:    pb.Wait_KIND_STORE,
+		cluster.AwaitsMemory:   pb.Wait_KIND_MEMORY,
+	}[c.Kind]
+	if !ok {
+		return nil
+	}
+	return &pb.Wait{Kind: kind, Epoch: c.Epoch, Step: c.Step, ClientLost: c.ClientLost, Suspended: suspended}
+}
+
 // toJob returns the job as users see it. p, which may be nil, holds progress that is
 // not yet in Raft.
 func toJob(j *cluster.Job, p *live) *pb.Job {
@@ -144,6 +159,15 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Baseline: j.Baseline, Generation: j.Generation, Members: toMembers(j.Members),
 		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Warnings: warnings(j), Rollbacks: j.Provenance.Rollbacks,
 		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers), Labels: labels.List(j.Labels), Archived: j.Archived,
+	}
+	if j.Phase != cluster.Running {
+		out.Wait = toWait(j.Why(), j.SuspendedForClient())
+	}
+	if j.Phase == cluster.Succeeded && j.HasOptimizer() {
+		out.OptimizerSha256 = j.Optimizer.SHA256
+	}
+	for _, w := range j.Warnings {
+		out.WarningWorkers = append(out.WarningWorkers, w.Worker)
 	}
 	if n := len(j.History); n > 0 {
 		out.RepeatedSteps = j.History[n-1].RepeatedSteps
@@ -158,7 +182,6 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		return out
 	}
 	out.RecordsPerSecond, out.Cursor, out.StepFraction = p.rate, toCursor(p.cursor), p.fraction
-	out.FeedLimit = p.feed.limit
 	if cluster.Epochs(p.history) > cluster.Epochs(j.History) {
 		out.History = toHistory(p.history)
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/congestion"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
@@ -235,8 +236,7 @@ func (c *Coordinator) openServer() {
 	jobs := &jobs{c: c, page: pageSize}
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
-	pb.RegisterSupervisionServer(c.server, &supervision{jobs: jobs})
-	pb.RegisterFeedServer(c.server, &feed{jobs: jobs})
+	calls.Register(c.server, callGate{jobs}, c.log)
 	pb.RegisterUploadsServer(c.server, &uploads{c: c})
 	pb.RegisterSubmissionsServer(c.server, &c.submissions)
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
@@ -305,7 +305,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct{}) error {
 	c.health.Shutdown()
 	if c.leading.Load() != nil && len(c.raft.Voters()) > 1 {
-		if err := c.raft.LeadershipTransfer().Error(); err != nil {
+		if err := c.transferLeadership(context.Background()); err != nil {
 			c.log.Warn("could not transfer leadership; the other coordinators will elect a leader", zap.Error(err))
 		}
 	}

@@ -25,24 +25,26 @@ func (c *Coordinator) dismissUnary(ctx context.Context, req any, _ *grpc.UnarySe
 
 	address := c.raft.Members()[r.Id]
 	answer, err := handler(ctx, req)
-	if err == nil && address != "" {
-		c.awaitDismissal(ctx, r.Id, address)
+	if err == nil && address != "" && c.awaitDismissal(ctx, r.Id, address) {
+		return &pb.RemoveResponse{Unaware: true}, nil
 	}
 	return answer, err
 }
 
 // awaitDismissal waits until a removed member knows of its removal or no longer answers. Until then it serves users, but
 // learns of no revocations. If Raft fails to tell it, the member finds no leader, asks the others and stops.
-func (c *Coordinator) awaitDismissal(ctx context.Context, id, address string) {
+func (c *Coordinator) awaitDismissal(ctx context.Context, id, address string) (timedOut bool) {
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, dismissalTimeout)
 	defer cancel()
 	defer context.AfterFunc(c.stopping, cancel)()
 
 	for c.claimsMembership(ctx, id, address) {
 		if ctxtime.Sleep(ctx, pollEvery) != nil {
-			return
+			break
 		}
 	}
+	return time.Since(began) >= dismissalTimeout
 }
 
 // claimsMembership reports whether a coordinator answers, and counts itself among the members.

@@ -14,7 +14,7 @@
 // gRPC, Raft and the web UI share one port (internal/mux). So a node has a single address, and the
 // leader's Raft address is also the one for users. Raft's storage, transport and membership are in
 // internal/raftnode; the id of the cluster, tokens and certificates in internal/identity. Uploads, datasets,
-// checkpoints and models belong to internal/filestore, and searches to internal/hpsearch.
+// checkpoints and models belong to internal/filestore, searches to internal/hpsearch, and the clients of jobs to internal/calls.
 //
 // # The path of a request
 //

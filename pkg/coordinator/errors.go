@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -23,6 +24,8 @@ func (c *Coordinator) toStatus(err error) error {
 		return nil
 	case errors.Is(err, errNotLeading):
 		return c.notLeader(codes.Unavailable, err.Error())
+	case errors.Is(err, cluster.ErrReplaced):
+		return withDetail(codes.FailedPrecondition, err.Error(), &pb.Replaced{})
 	case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoSearch):
 		return status.Error(codes.NotFound, err.Error())
 	case errors.Is(err, cluster.ErrPhase), errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrLogVersion):
@@ -44,12 +47,12 @@ func (c *Coordinator) toStatus(err error) error {
 
 // notLeader returns a status with the leader's address in its details.
 func (c *Coordinator) notLeader(code codes.Code, message string) error {
-	return redirect(code, message, &pb.NotLeader{LeaderAddress: c.leaderAddress()})
+	return withDetail(code, message, &pb.NotLeader{LeaderAddress: c.leaderAddress()})
 }
 
-func redirect(code codes.Code, message string, to *pb.NotLeader) error {
+func withDetail(code codes.Code, message string, detail protoadapt.MessageV1) error {
 	s := status.New(code, message)
-	if detailed, err := s.WithDetails(to); err == nil {
+	if detailed, err := s.WithDetails(detail); err == nil {
 		s = detailed
 	}
 	return s.Err()

@@ -28,7 +28,7 @@ func testOnlyTheOwnerFeeds(t *testing.T) {
 	}
 
 	outsider := peer.NewContext(g.ctx(), &peer.Peer{AuthInfo: caller{secure.Worker, "w9"}})
-	if _, _, err := (&feed{jobs: &jobs{c: c}}).ofWorker(outsider, id); status.Code(err) != codes.FailedPrecondition {
+	if _, _, err := (callGate{&jobs{c: c}}).OfWorker(outsider, id); status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a worker that does not train the job: %v", err)
 	}
 

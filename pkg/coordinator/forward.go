@@ -42,7 +42,7 @@ type forwarder struct {
 
 // unavailable returns a status with the leader's address in its details.
 func (f *forwarder) unavailable(message string) error {
-	return redirect(codes.Unavailable, message, &pb.NotLeader{LeaderAddress: f.raft.LeaderAddress()})
+	return withDetail(codes.Unavailable, message, &pb.NotLeader{LeaderAddress: f.raft.LeaderAddress()})
 }
 
 // route returns the connection to the leader, which must answer a call of Jobs, or nil
@@ -62,7 +62,7 @@ func (f *forwarder) route(ctx context.Context, method string, deadline time.Time
 			return f.conns.get(a)
 		}
 		if time.Now().After(deadline) {
-			return nil, redirect(codes.Unavailable, f.leaderless(), &pb.NotLeader{None: true})
+			return nil, withDetail(codes.Unavailable, f.leaderless(), &pb.NotLeader{None: true})
 		}
 		select {
 		case <-again.C:
@@ -90,7 +90,7 @@ func forwards(method string) bool {
 	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName || method == pb.Recovery_Report_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName || method == pb.Maintenance_Drain_FullMethodName ||
-		method == pb.Planning_Survey_FullMethodName ||
+		method == pb.Planning_Survey_FullMethodName || method == pb.Calls_Collect_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Tokens_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Supervision_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Uploads_ServiceDesc.ServiceName+"/") ||

@@ -30,8 +30,6 @@ type jobs struct {
 	pb.UnimplementedHistoryServer
 	c    *Coordinator
 	page int // bytes after which a page of the list of jobs ends
-
-	attendance attendance
 }
 
 // leader returns the leader's part of this node, after a quorum has confirmed that
@@ -86,9 +84,13 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	if warning := l.c.files.DataWarning(j); warning != "" {
 		job.Warnings = append(job.Warnings, warning)
 	}
-	if wait, waits := l.clients.of(j, time.Now()); waits && j.Phase == cluster.Running {
+	job.FeedLimit = l.clients.FeedLimit(j)
+	if wait, waits := l.clients.Wait(j, time.Now()); waits && j.Phase == cluster.Running {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
-		job.RecordsPerSecond = 0
+		job.Wait, job.RecordsPerSecond = toWait(wait.Cause(), false), 0
+		if wait.Kind == cluster.AwaitsStore {
+			job.FeedLimit = "" // it would blame the loader
+		}
 	}
 	return job
 }
@@ -128,23 +130,19 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err != nil {
 		return nil, err
 	}
+	answer := &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice), Benchmark: estimate}
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice), Benchmark: estimate}, nil
+		return answer, nil
 	}
 
-	op.RequestID, op.Supervised, op.Settings = r.RequestId, r.Supervised, pathscope.RedactAll(op.Settings)
-	op.Owner = userOf(ctx).name
-	op.WithOptimizer = r.WithOptimizer
-	if op.WithOptimizer && s.c.canQueue(ctx, op) != nil { // during an upgrade, the client does without
-		op.WithOptimizer = false
-	}
-
-	orphan, err := s.attach(ctx, r, op)
+	op.Settings = pathscope.RedactAll(op.Settings)
+	s.c.describeCall(ctx, r, op)
+	id, retry, err := s.attach(ctx, r, op)
 	if err != nil {
 		return nil, err
 	}
-	if orphan != nil {
-		return s.attached(ctx, orphan.ID, slices.Concat(op.Notes, advice)), nil
+	if id != "" {
+		return s.accepted(ctx, id, !retry, answer)
 	}
 
 	if err := s.c.files.EnsureRoom(op); err != nil {
@@ -160,19 +158,15 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, err
 	}
 	defer release()
-	notes := slices.Concat(op.Notes, advice)
+	answer.Notes = slices.Concat(op.Notes, advice)
 	if op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
 	}
-	id, err := s.c.files.Propose(ctx, op)
+	id, err = s.c.files.Propose(ctx, op)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.wake()
-	if op.Resumes != nil && op.Resumes.Job == id {
-		return s.attached(ctx, id, notes), nil
-	}
-	return &pb.SubmitResponse{JobId: id, Reference: s.c.fsm.reference(id), Notes: notes, Benchmark: estimate}, nil
+	return s.accepted(ctx, id, op.Resumes != nil && op.Resumes.Job == id, answer)
 }
 
 // checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.
@@ -268,16 +262,16 @@ func (s *jobs) get(ctx context.Context, id string) (*pb.Job, error) {
 
 // Cancel ends a job.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
-	if _, err := s.get(ctx, r.JobId); err != nil { // the operation would also cancel a search
+	l, _, err := s.owned(ctx, r.JobId) // it must be a job: the operation would also cancel a search
+	if err == nil {
+		err = l.clients.Cancel(r)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if err := s.checkOwner(ctx, r.JobId); err != nil {
-		return nil, err
+	if r.Cause != pb.CancelRequest_CAUSE_CLIENT_FAILED {
+		s.audit(ctx, r.JobId, "cancelled")
 	}
-	if _, err := s.c.propose(&cluster.Cancel{Job: r.JobId}); err != nil {
-		return nil, s.c.toStatus(err)
-	}
-	s.audit(ctx, r.JobId, "cancelled")
 	s.wake()
 	job, err := s.get(ctx, r.JobId)
 	return &pb.CancelResponse{Job: job}, err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 )
 
@@ -43,7 +44,7 @@ type leader struct {
 	memos    *memos
 	places   lastPlaces
 	texts    assignedTexts
-	clients  clientWaits
+	clients  calls.Clients
 	probes   linkProbes
 	paced    atomic.Pointer[pacing]
 
@@ -84,7 +85,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l := newLeader(ctx, c)
 				l.running.Go(func() { l.models().Adopt(l.ctx) })
 				l.running.Go(func() { l.searches.Run(l.ctx) })
-				l.running.Go(l.probeEpochs)
+				l.running.Go(func() { l.clients.Run(l.ctx) })
 				l.running.Go(l.renewMemo)
 				l.running.Go(l.awaitUpgrade)
 				l.running.Go(l.loop)
@@ -161,6 +162,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 		l.cleaned = deleted[len(deleted)-1]
 	}
 	l.searches, l.memos = newSearchDriver(l), newMemos(c)
+	l.clients.Config = l.callsConfig()
 	l.pace()
 	l.ctx, l.end = context.WithCancel(ctx)
 	return l

@@ -43,7 +43,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 		LogVersion: a.c.fsm.logVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
-		out.Failure = err.Error()
+		out.Failure, out.Stalled = err.Error(), errors.Is(err, errStalled)
 	}
 	for _, s := range a.c.raft.GetConfiguration().Configuration().Servers {
 		out.Members = append(out.Members, string(s.ID))
@@ -211,7 +211,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 	case alive <= rest/2:
 		return nil, status.Errorf(codes.FailedPrecondition, "without %s, %d of %d coordinators would work, which is not a quorum: `lockstep nodes` names those that do not; repair or add some first", r.Id, alive, rest)
 	case r.Id == a.c.conf.ID:
-		if err := a.c.raft.LeadershipTransfer().Error(); err != nil {
+		if err := a.c.transferLeadership(ctx); err != nil {
 			return nil, status.Errorf(codes.FailedPrecondition, "%s leads and cannot hand over: %v", r.Id, err)
 		}
 		return nil, a.c.notLeader(codes.Unavailable, r.Id+" handed over, to be removed by the new leader")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -102,7 +101,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 			return
 		case err == nil && c.incompatible(state) != "":
 			node.Trouble = c.incompatible(state)
-		case err == nil && strings.HasPrefix(state.Failure, errStalled.Error()):
+		case err == nil && state.Stalled:
 			node.Trouble = state.Failure
 		case err == nil && state.Failure != "":
 			node.Trouble = logTrouble + state.Failure

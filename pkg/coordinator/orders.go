@@ -199,10 +199,11 @@ func (l *leader) prepared(s *session, key string) {
 // releaseLocked takes the worker out of a job. The worker keeps only the states on its disk. Those are
 // what it reported in this session: its checkpoints in the job may have been on a disk that it lost.
 func (s *session) releaseLocked(key string, j *cluster.Job) {
-	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job"}
+	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job", Ended: true} // workers of release 0.8 read the reasons
 	if j != nil {
 		s.dropMemoryLocked(key)
 		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)
+		release.Ended, release.Succeeded = j.Phase.Ended(), j.Phase == cluster.Succeeded
 		if j.Phase == cluster.Running {
 			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
 		}

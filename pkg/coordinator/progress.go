@@ -12,6 +12,9 @@ import (
 // maxPast is the number of ended jobs whose points are kept.
 const maxPast = 20
 
+// maxUncommittedWait is how much of a wait for a client the next leader may mistake for training time.
+const maxUncommittedWait = 30 * time.Second
+
 // live holds what only the leader knows about a job's current generation: progress that
 // is not yet committed, and measurements that never are. The leader's lock guards it.
 type live struct {
@@ -27,7 +30,6 @@ type live struct {
 	reports    int       // counts reports of progress
 
 	waited time.Duration // for the job's client, since flushed
-	feed   liveFeed
 }
 
 // liveLocked returns the live part of j's current generation.
@@ -121,7 +123,7 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	p.reports++
 	p.dirty = p.dirty || cursor != p.cursor || cluster.Epochs(history) > cluster.Epochs(p.history)
 	p.cursor, p.rate, p.fraction, p.history = cursor, m.RecordsPerSecond, m.StepFraction, history
-	if _, waits := l.clients.of(j, p.reported); waits {
+	if _, waits := l.clients.Wait(j, p.reported); waits {
 		p.rate = 0 // workers repeat the rate of their last step
 	}
 	// Ranks differ by at most one step, so every member has at least the state of the
@@ -132,6 +134,29 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 		}
 	}
 	l.c.fsm.changed.fire()
+}
+
+// countWait records that a running job has waited for its client, and tells its watchers if that lasts.
+func (l *leader) countWait(j *cluster.Job, waited time.Duration) {
+	var logged bool
+	l.c.fsm.read(func(s *cluster.State) { logged = s.Writes(5) })
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.live[j.ID]; p != nil && p.generation > j.Generation {
+		return
+	}
+
+	p := l.liveLocked(j)
+	if logged {
+		p.waited += waited
+		p.dirty = p.dirty || p.waited >= maxUncommittedWait
+	}
+	if _, waits := l.clients.Wait(j, time.Now()); waits {
+		p.rate = 0
+		p.reports++
+		l.c.fsm.changed.fire()
+	}
 }
 
 // pending returns the command that commits a job's newest progress, or nil if that is

@@ -12,7 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The sources of a cluster.Reconcile. The last two are followed by a name.
+// The sources of a cluster.Reconcile. The last two are followed by a name. They identify a source in logs and backups, so
+// they must never change.
 const (
 	backupSource = "a backup"
 	workerSource = "worker "

@@ -38,7 +38,7 @@ func requiredRole(method string) secure.Role {
 		return secure.View
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
 		pb.Submissions_Progress_FullMethodName, pb.Supervision_Poll_FullMethodName, pb.Supervision_Weights_FullMethodName,
-		pb.Feed_Poll_FullMethodName, pb.Feed_Append_FullMethodName, pb.Planning_Survey_FullMethodName,
+		pb.Feed_Poll_FullMethodName, pb.Feed_Append_FullMethodName, pb.Planning_Survey_FullMethodName, pb.Calls_Collect_FullMethodName,
 		pb.Uploads_CheckRoom_FullMethodName, pb.Uploads_Describe_FullMethodName:
 		return secure.Submit
 	case pb.Recovery_Report_FullMethodName, pb.Storage_Commit_FullMethodName: // the second restores the models of a backup

@@ -9,13 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // admits returns an error if the limits of its user keep a job out, before its data are read.
 func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
 	user := userOf(ctx).name
-	if r.ValidateOnly || c.fsm.admits(user, r.RequestId, math.MaxInt) == nil || c.mayAttach(user, r) {
+	if r.ValidateOnly || c.fsm.admits(user, r.RequestId, math.MaxInt) == nil || calls.MayAttach(c.fsm.clone(), user, r.AttachKey) {
 		return nil
 	}
 	head, _ := c.intake.Read(ctx, intake.Request{Job: r}) // receive reports an error

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,6 +30,10 @@ type planning struct {
 
 // Survey describes the workers that a job of the caller may use.
 func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
+	if j := calls.Planned(p.jobs.c.fsm.clone(), userOf(ctx).name, r); j != nil {
+		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil
+	}
+
 	c, err := p.jobs.survey(ctx, r)
 	if err != nil {
 		return nil, err
@@ -138,6 +144,12 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest) (*pb.Sub
 		}
 	}
 
+	r.CallDigest = calls.Key(fmt.Sprintf("%q %q", r.JobYaml, r.Overrides))
+	if j := calls.Planned(s.c.fsm.clone(), userOf(ctx).name, r); j != nil {
+		r.Overrides, r.ScaleOverride = append(r.Overrides, j.Call.Scale), j.Call.Scale
+		return r, []string{fmt.Sprintf("the plan for all machines is taken from %s, which the same call has started: %s", j.ID, j.Call.Scale)}, nil
+	}
+
 	workers, err := s.survey(ctx, &pb.SurveyRequest{Labels: head.Labels, Dataset: head.Dataset, Probe: true})
 	if err != nil {
 		return nil, nil, err
@@ -145,6 +157,6 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest) (*pb.Sub
 	if head, err = s.c.intake.Read(ctx, intake.Request{Job: r, Cluster: workers}); err != nil {
 		return nil, nil, refusal(err)
 	}
-	r.Overrides = append(r.Overrides, head.ScaleOverride)
+	r.Overrides, r.ScaleOverride = append(r.Overrides, head.ScaleOverride), head.ScaleOverride
 	return r, []string{head.ScaleNote}, nil
 }

@@ -41,30 +41,33 @@ func (l *leader) awaitUpgrade() {
 	}
 }
 
-// upgrade raises the log version to that of this program, or names the member that prevents it.
+// upgrade raises the log version as far as it can, and names the member that keeps it below that of this program.
 func (c *Coordinator) upgrade(ctx context.Context) error {
 	if !c.upgradePending() {
 		return nil
 	}
 
 	members := c.raft.Members()
-	if err := c.checkReaders(ctx, members); err != nil {
-		return err
+	version, obstacle := c.commonLog(ctx, members)
+	if c.fsm.clone().Writes(version) {
+		return obstacle
 	}
 
 	err := c.raft.WithMembers(members, func() error {
-		_, err := c.propose(&cluster.Upgrade{LogVersion: c.conf.newestLog})
+		_, err := c.propose(&cluster.Upgrade{LogVersion: version})
 		return err
 	})
-	if err == nil {
-		c.log.Info("log version raised; earlier releases can no longer be coordinators", zap.Uint32("version", c.conf.newestLog))
+	if err != nil {
+		return err
 	}
-	return err
+	c.log.Info("log version raised; earlier releases can no longer be coordinators", zap.Uint32("version", version))
+	return obstacle
 }
 
-// checkReaders returns an error unless all members say that they read this program's log, also those without a vote.
-// A fresh cluster has no earlier release to go back to, so it needs answers only from a quorum.
-func (c *Coordinator) checkReaders(ctx context.Context, members raftnode.Peers) error {
+// commonLog returns the newest log version that all members say they read, also those without a vote, and an error unless
+// that is this program's. A fresh cluster has no earlier release to go back to, so it needs answers only from a quorum.
+func (c *Coordinator) commonLog(ctx context.Context, members raftnode.Peers) (version uint32, obstacle error) {
+	version = c.conf.newestLog
 	absent := 0
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if id == c.conf.ID {
@@ -74,18 +77,18 @@ func (c *Coordinator) checkReaders(ctx context.Context, members raftnode.Peers) 
 		state, err := c.stateOf(ctx, members[id])
 		switch {
 		case ctx.Err() != nil:
-			return context.Cause(ctx)
+			return 0, context.Cause(ctx)
 		case err != nil || state.Id != id || c.identity.Foreign(state.ClusterId):
 			absent++
 			if !c.fresh.Load() || 2*absent >= len(members) {
-				return fmt.Errorf("coordinator %s does not answer: start it, or remove it", id)
+				return 0, fmt.Errorf("coordinator %s does not answer: start it, or remove it", id)
 			}
-		case newestLogOf(state) < c.conf.newestLog:
+		case newestLogOf(state) < version:
 			c.fresh.Store(false)
-			return fmt.Errorf("coordinator %s runs lockstep %s: upgrade it", id, state.Version)
+			version, obstacle = newestLogOf(state), fmt.Errorf("coordinator %s runs lockstep %s: upgrade it", id, state.Version)
 		}
 	}
-	return nil
+	return version, obstacle
 }
 
 // noteFresh sets c.fresh. A new leader calls it before it gives the cluster an id.
@@ -99,7 +102,7 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	if c.fsm.allows(op) == nil {
 		return nil
 	}
-	if err := c.upgrade(ctx); err != nil { // a new cluster may not have got to it yet
+	if err := c.upgrade(ctx); err != nil && c.fsm.allows(op) != nil { // a new cluster may not have got to it yet
 		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w; if it has its edition only for mixed or int8 precision, use %s",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}

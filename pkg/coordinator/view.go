@@ -51,7 +51,7 @@ func (l *leader) view(now time.Time) cluster.View {
 			v.Incompatible = append(v.Incompatible, r.id)
 		}
 	}
-	v.Clients = l.clients.all(jobs, now)
+	v.Clients = l.clients.Waits(jobs, now)
 	v.Settled = l.settledLocked(now, jobs) && l.c.restoring.Load() == 0
 	return v
 }

@@ -46,8 +46,11 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		return err
 	}
 	if r.Attends && s.checkOwner(stream.Context(), r.JobId) == nil {
-		s.attendance.add(r.JobId, 1)
-		defer s.attendance.add(r.JobId, -1)
+		end, err := l.clients.Attend(r.JobId, r.Lease)
+		if err != nil {
+			return err
+		}
+		defer end()
 	}
 
 	var before *pb.Job
@@ -66,6 +69,10 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		job, state, err := l.job(r.JobId)
 		if err != nil {
 			return err
+		}
+		job.Replaced = r.Attends && state.Call.Replaced(r.Lease)
+		if job.Replaced && r.Lease == 0 { // release 0.8 shows only this
+			job.Warnings = append(job.Warnings, cluster.ErrReplaced.Error()+", so this one only watches; with lockstep 0.8, interrupting it may still cancel the job")
 		}
 		for ; known < len(job.Rollbacks); known++ {
 			step = min(step, job.Rollbacks[known])

@@ -107,7 +107,7 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 	saving := g.saver.Busy() || g.task.feed.Uploading() || g.saves.waits(time.Now())
 	answer, err := g.task.feed.Await(ctx, &pb.AwaitBatchesRequest{
 		JobKey: g.task.job, Generation: g.assignment.Generation, Step: int64(step), LastSha256: g.replica.batches.Last.String(),
-		Saving: saving, ReadWaitMs: g.loader.waited.Milliseconds(),
+		BatchesSha256: g.replica.batches.All.String(), Saving: saving, ReadWaitMs: g.loader.waited.Milliseconds(),
 	})
 	g.loader.waited = 0
 	if err != nil {

@@ -28,6 +28,19 @@ type finished struct {
 	store func(ctx context.Context) error
 }
 
+// after returns a model whose store first calls another function, until that has succeeded. first may be nil.
+func (f finished) after(first func(context.Context) error) finished {
+	return finished{f.sha256, func(ctx context.Context) error {
+		if first != nil {
+			if err := first(ctx); err != nil {
+				return err
+			}
+			first = nil
+		}
+		return f.store(ctx)
+	}}
+}
+
 // finish saves the last checkpoint and the model, and checks that all ranks have the same. One rank
 // then makes the model durable, and reports that the job is done. The checkpoint is hashed and synced meanwhile.
 func (g *generation) finish(ctx, softStop context.Context) error {
@@ -41,6 +54,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := g.handOver(softStop); err != nil {
 		return cmp.Or(err, g.savePostponed(ctx))
 	}
+	storeOptimizer := g.optimizerStore()
 	c, model, err := g.agreedModel(ctx)
 	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks) {
 		err = cmp.Or(err, g.savePostponed(ctx))
@@ -49,7 +63,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 		return err
 	}
 	if g.speaks {
-		if err := g.deliver(ctx, softStop, model); err != nil {
+		if err := g.deliver(ctx, softStop, model.after(storeOptimizer)); err != nil {
 			return err
 		}
 	}

@@ -12,9 +12,21 @@ import (
 // maxHandoverSilence limits how long a job offers its optimizer's state to a client that does not poll.
 const maxHandoverSilence = 30 * time.Second
 
-// handOver offers the optimizer's state at the end of a job that is not supervised, if its client has asked for that.
-// The job does not depend on the client. Only rank 0 takes part, so the other ranks may be of release 0.7.
+// optimizerStore returns the function that makes the optimizer's last state durable, or nil if this rank need not.
+func (g *generation) optimizerStore() func(context.Context) error {
+	if !g.assignment.StoreOptimizer || !g.speaks {
+		return nil
+	}
+	return g.task.saveOptimizer(slotTensors(g.replica.learner))
+}
+
+// handOver offers the optimizer's state at the end of a job that is not supervised, if its client, a coordinator or
+// a rank runs release 0.8, and so cannot use a stored state. The job does not depend on the client.
 func (g *generation) handOver(softStop context.Context) error {
+	if g.assignment.StoreOptimizer && !g.withRelease08 {
+		return nil
+	}
+
 	r := g.replica
 	if !g.assignment.WithOptimizer || g.assignment.Supervised || g.rank != 0 || len(r.history) == 0 {
 		return nil

@@ -96,6 +96,9 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	}
 	t.evaluatesStart, t.judgesStart = j.Start != nil && t.epochEnd != nil, j.FairStart
 	t.study, t.refit, t.span.RefitPass, t.saveModel = w.studyOf(a.JobId, j), data.refit.refitData(), j.RefitSteps(0), saveModel
+	t.saveOptimizer = func(slots []nn.Tensor) func(context.Context) error {
+		return w.disk.SaveOptimizer(a.JobId, tensorsOf(slots))
+	}
 	t.sample, t.models, t.temperature = data.train.measured().open, w.modelsOf(j), temperatureOf(j)
 	return t, nil
 }

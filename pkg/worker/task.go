@@ -147,6 +147,8 @@ type task struct {
 	refit *refitData
 	// saveModel returns the model with the result of the study, and keeps a copy on the disk.
 	saveModel func(r *replica, learned *heldout.Result) (finished, error)
+	// saveOptimizer returns a function that makes the optimizer's state durable.
+	saveOptimizer func(slots []nn.Tensor) func(context.Context) error
 	// close closes the data.
 	close func() error
 }

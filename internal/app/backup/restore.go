@@ -134,12 +134,30 @@ func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string,
 	})
 }
 
+// restoreOptimizer sends the optimizer's last state, if the archive has it and the cluster still wants it.
+func restoreOptimizer(ctx context.Context, c *client.Client, files fs.FS, id string, j backupfile.Job) error {
+	if _, err := fs.Stat(files, optimizerName(j)); err != nil || j.Optimizer.Size == 0 {
+		return nil
+	}
+
+	request := &pb.CommitRequest{File: j.Optimizer.Part(), Optimizer: true}
+	err := c.RestoreParts(ctx, id, request, func(string) (io.ReadCloser, error) { return files.Open(optimizerName(j)) })
+	if err == nil || refusedWith(err, codes.FailedPrecondition) { // the job was archived since
+		return nil
+	}
+	return fmt.Errorf("its optimizer's state: %w", err)
+}
+
 func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files fs.FS, saved backupfile.Index, ids map[string]string, models []*zip.File) error {
 	jobs := byID(saved)
 	var errs []error
 	for _, f := range models {
 		id := jobOf(f)
-		if err := restoreModel(ctx, c, files, ids[id], jobs[id], f); errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
+		err := restoreModel(ctx, c, files, ids[id], jobs[id], f)
+		if err == nil {
+			err = restoreOptimizer(ctx, c, files, ids[id], jobs[id])
+		}
+		if errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("the model of %s: %w", id, err))

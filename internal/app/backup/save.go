@@ -29,12 +29,15 @@ import (
 )
 
 const (
-	stateName = "state.json.gz"
-	modelsDir = "models/"
-	basesDir  = "bases/" // followed by the hex SHA-256 of a file
+	stateName     = "state.json.gz"
+	modelsDir     = "models/"
+	basesDir      = "bases/"      // followed by the hex SHA-256 of a file
+	optimizersDir = "optimizers/" // likewise
 )
 
 func modelName(j backupfile.Job) string { return modelsDir + j.ID + outfile.ModelSuffix }
+
+func optimizerName(j backupfile.Job) string { return optimizersDir + j.Optimizer.SHA256 }
 
 func indexOf(state []byte) (backupfile.Index, error) {
 	saved, err := backupfile.Unpack(state)
@@ -78,6 +81,9 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 	}
 	_, err = fmt.Fprintf(out, "saved %s to %s\n", what, path)
 	noteDatasets(ctx, c, out, "keep their files")
+	if len(a.withoutOptimizer) > 0 {
+		fmt.Fprintf(out, "the backup lacks the optimizer's state of %s, which no running coordinator has; the models do not need it\n", suggest.Shortened(a.withoutOptimizer))
+	}
 	if lacking := a.index.Incomplete; len(lacking) > 0 {
 		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, which no running coordinator has: start the others, restore an older backup, or download their models and only then delete them", suggest.Shortened(lacking)))
 	}
@@ -108,6 +114,8 @@ type archive struct {
 	models   int
 	problems []error
 	failed   error // the archive is unusable
+
+	withoutOptimizer []string // the jobs whose optimizer's state is lost
 }
 
 func (a *archive) write(ctx context.Context, w io.Writer, state []byte) error {
@@ -116,6 +124,7 @@ func (a *archive) write(ctx context.Context, w io.Writer, state []byte) error {
 	for _, j := range a.index.Jobs {
 		if j.Phase == string(cluster.Succeeded) && a.failed == nil {
 			a.addModel(ctx, j)
+			a.addOptimizer(ctx, j)
 		}
 	}
 	return cmp.Or(a.failed, a.files.Close())
@@ -152,6 +161,23 @@ func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
 	}
 	if lost != nil {
 		a.problems = append(a.problems, fmt.Errorf(problem, j.ID, lost))
+	}
+}
+
+// addOptimizer writes the optimizer's last state, if the job has one.
+func (a *archive) addOptimizer(ctx context.Context, j backupfile.Job) {
+	name := optimizerName(j)
+	if j.Optimizer.Size == 0 || a.sizes[name] > 0 || a.failed != nil {
+		return
+	}
+
+	to := &entry{archive: a, name: name}
+	a.failed = a.client.DownloadOptimizer(ctx, j.ID, to)
+	if a.sizes[name] == 0 && refusedWith(a.failed, codes.FailedPrecondition, codes.NotFound) {
+		a.failed = a.old.copy(to, name, j.Optimizer.SHA256)
+	}
+	if a.sizes[name] == 0 {
+		a.withoutOptimizer = append(a.withoutOptimizer, j.ID)
 	}
 }
 

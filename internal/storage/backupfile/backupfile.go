@@ -105,6 +105,7 @@ type Job struct {
 	WeightsSHA string `json:"weights_sha256"`
 	Model      blobstore.File
 	Parts      []blobstore.File `json:"model_parts"`
+	Optimizer  blobstore.File   // its last state; zero for most jobs
 }
 
 // Origin identifies a job in all states, although a restore may change its id, and a rollback the end of its key.

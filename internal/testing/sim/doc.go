@@ -49,6 +49,10 @@
 //	go test ./internal/testing/sim -run TestClients -clients 100
 //	go test ./internal/testing/sim -run 'TestClients/seed=37$' -clients 100 -v
 //
+// TestCalls, with the same flag, has two clients of one call, which is plain, fed or has a callback. They sleep, vanish, are
+// interrupted and return, while leaders are lost and backups restored. There must be one job, which only its owner can end.
+// A replaced client must be told. The last must collect the model and the optimizer's state of a calm run.
+//
 // # A year
 //
 // TestYear runs three coordinators and four workers with TLS for 372 days: bursts of jobs and searches of four users, with

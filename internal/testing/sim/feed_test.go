@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -265,4 +266,33 @@ func TestFedJobThroughFaults(t *testing.T) {
 		r.net.Rate(programHost, 2000)
 		r.says("the loader's link")
 	})
+}
+
+func TestFedJobWaitsForAFullStore(t *testing.T) {
+	tier.From(t, tier.CI)
+	got := simulateFed(t, site{coordinators: 1, store: 1 << 20}, nil, func(r *fedRun) {
+		var datasets []string
+		for size := 1 << 19; size >= 64; size /= 2 {
+			name := fmt.Sprint("filler", size)
+			file := filepath.Join(r.dir, name)
+			r.check(os.WriteFile(file, make([]byte, size), 0o644))
+			if _, err := r.client.AddData(r.t.Context(), name, map[string]string{name: file}, nil); err == nil {
+				datasets = append(datasets, name)
+			}
+		}
+		r.addWorkers(1)
+
+		waits := func(j *pb.Job) bool { return j.GetWait().GetKind() == pb.Wait_KIND_STORE }
+		r.expect(r.id, "the job does not wait for room", waits)
+		time.Sleep(2 * time.Minute)
+		r.outage(time.Second)
+		r.says("blob store is full")
+
+		for _, name := range datasets {
+			r.check(r.client.RemoveData(r.t.Context(), name, 0))
+		}
+	})
+	if want := calmFeed(t); got != want {
+		t.Errorf("hash %s, want %s", got, want)
+	}
 }

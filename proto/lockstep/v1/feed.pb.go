@@ -22,8 +22,10 @@ const (
 )
 
 type PollFeedRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// As in SubmitResponse.
+	Lease         uint64 `protobuf:"varint,2,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,13 +67,22 @@ func (x *PollFeedRequest) GetJobId() string {
 	return ""
 }
 
+func (x *PollFeedRequest) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
 type PollFeedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The job takes the batches of the steps from next to until - 1. next goes back if the job does.
 	Next  int64 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
 	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
 	// The hex digest of the batch before next; empty at step 0.
-	LastSha256    string `protobuf:"bytes,3,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
+	LastSha256 string `protobuf:"bytes,3,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
+	// The hex hash chain of all batches before next; empty at step 0, or if it is unknown.
+	BatchesSha256 string `protobuf:"bytes,4,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +138,13 @@ func (x *PollFeedResponse) GetLastSha256() string {
 	return ""
 }
 
+func (x *PollFeedResponse) GetBatchesSha256() string {
+	if x != nil {
+		return x.BatchesSha256
+	}
+	return ""
+}
+
 // The first message describes the shard, and the others have its data.
 type AppendBatchesRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -135,8 +153,12 @@ type AppendBatchesRequest struct {
 	Steps     int64                  `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
 	File      *FilePart              `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	// The hex digest of its last batch.
-	LastSha256    string `protobuf:"bytes,5,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
-	Data          []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	LastSha256 string `protobuf:"bytes,5,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
+	Data       []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	// As in SubmitResponse.
+	Lease uint64 `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The hex hash chain up to its last batch; empty if it is unknown.
+	BatchesSha256 string `protobuf:"bytes,8,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +235,20 @@ func (x *AppendBatchesRequest) GetData() []byte {
 	return nil
 }
 
+func (x *AppendBatchesRequest) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *AppendBatchesRequest) GetBatchesSha256() string {
+	if x != nil {
+		return x.BatchesSha256
+	}
+	return ""
+}
+
 type AppendBatchesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -259,7 +295,9 @@ type AwaitBatchesRequest struct {
 	// A checkpoint is being saved or uploaded.
 	Saving bool `protobuf:"varint,5,opt,name=saving,proto3" json:"saving,omitempty"`
 	// How long this rank has waited for Read since its last call.
-	ReadWaitMs    int64 `protobuf:"varint,6,opt,name=read_wait_ms,json=readWaitMs,proto3" json:"read_wait_ms,omitempty"`
+	ReadWaitMs int64 `protobuf:"varint,6,opt,name=read_wait_ms,json=readWaitMs,proto3" json:"read_wait_ms,omitempty"`
+	// The hex hash chain of all batches before step.
+	BatchesSha256 string `protobuf:"bytes,7,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,6 +372,13 @@ func (x *AwaitBatchesRequest) GetReadWaitMs() int64 {
 		return x.ReadWaitMs
 	}
 	return 0
+}
+
+func (x *AwaitBatchesRequest) GetBatchesSha256() string {
+	if x != nil {
+		return x.BatchesSha256
+	}
+	return ""
 }
 
 type AwaitBatchesResponse struct {
@@ -508,14 +553,16 @@ var File_lockstep_v1_feed_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/feed.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\"(\n" +
+	"\x16lockstep/v1/feed.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\">\n" +
 	"\x0fPollFeedRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"]\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
+	"\x05lease\x18\x02 \x01(\x04R\x05lease\"\x84\x01\n" +
 	"\x10PollFeedResponse\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x03R\x04next\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x1f\n" +
 	"\vlast_sha256\x18\x03 \x01(\tR\n" +
-	"lastSha256\"\xc2\x01\n" +
+	"lastSha256\x12%\n" +
+	"\x0ebatches_sha256\x18\x04 \x01(\tR\rbatchesSha256\"\xff\x01\n" +
 	"\x14AppendBatchesRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
@@ -524,8 +571,10 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"\x04file\x18\x04 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12\x1f\n" +
 	"\vlast_sha256\x18\x05 \x01(\tR\n" +
 	"lastSha256\x12\x12\n" +
-	"\x04data\x18\x06 \x01(\fR\x04data\"\x17\n" +
-	"\x15AppendBatchesResponse\"\xbd\x01\n" +
+	"\x04data\x18\x06 \x01(\fR\x04data\x12\x14\n" +
+	"\x05lease\x18\a \x01(\x04R\x05lease\x12%\n" +
+	"\x0ebatches_sha256\x18\b \x01(\tR\rbatchesSha256\"\x17\n" +
+	"\x15AppendBatchesResponse\"\xe4\x01\n" +
 	"\x13AwaitBatchesRequest\x12\x17\n" +
 	"\ajob_key\x18\x01 \x01(\tR\x06jobKey\x12\x1e\n" +
 	"\n" +
@@ -536,7 +585,8 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"lastSha256\x12\x16\n" +
 	"\x06saving\x18\x05 \x01(\bR\x06saving\x12 \n" +
 	"\fread_wait_ms\x18\x06 \x01(\x03R\n" +
-	"readWaitMs\"d\n" +
+	"readWaitMs\x12%\n" +
+	"\x0ebatches_sha256\x18\a \x01(\tR\rbatchesSha256\"d\n" +
 	"\x14AwaitBatchesResponse\x12\x16\n" +
 	"\x06stored\x18\x01 \x01(\x03R\x06stored\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x1e\n" +

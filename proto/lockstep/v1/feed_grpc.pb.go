@@ -35,7 +35,8 @@ type FeedClient interface {
 	// Poll tells the owner which batches to send. It waits a moment if there are none. Repeat it at
 	// least every ten seconds, or the owner counts as not connected.
 	Poll(ctx context.Context, in *PollFeedRequest, opts ...grpc.CallOption) (*PollFeedResponse, error)
-	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again.
+	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again. That is also the
+	// answer while the blob stores are full; Job.wait then says so.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[AppendBatchesRequest, AppendBatchesResponse], error)
 	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
 	Await(ctx context.Context, in *AwaitBatchesRequest, opts ...grpc.CallOption) (*AwaitBatchesResponse, error)
@@ -113,7 +114,8 @@ type FeedServer interface {
 	// Poll tells the owner which batches to send. It waits a moment if there are none. Repeat it at
 	// least every ten seconds, or the owner counts as not connected.
 	Poll(context.Context, *PollFeedRequest) (*PollFeedResponse, error)
-	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again.
+	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again. That is also the
+	// answer while the blob stores are full; Job.wait then says so.
 	Append(grpc.ClientStreamingServer[AppendBatchesRequest, AppendBatchesResponse]) error
 	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
 	Await(context.Context, *AwaitBatchesRequest) (*AwaitBatchesResponse, error)

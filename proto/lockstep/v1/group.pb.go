@@ -247,7 +247,9 @@ func (x *RemoveRequest) GetId() string {
 }
 
 type RemoveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if the coordinator still counted itself as a member 15 seconds after its removal.
+	Unaware       bool `protobuf:"varint,1,opt,name=unaware,proto3" json:"unaware,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +282,13 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RemoveResponse) GetUnaware() bool {
+	if x != nil {
+		return x.Unaware
+	}
+	return false
 }
 
 type BackupRequest struct {
@@ -769,8 +778,10 @@ type StateResponse struct {
 	ClusterId string `protobuf:"bytes,14,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The newest log version that it reads; 0 stands for log_version.
 	NewestLogVersion uint32 `protobuf:"varint,15,opt,name=newest_log_version,json=newestLogVersion,proto3" json:"newest_log_version,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// True if failure is about a loop that stands still, and not about the log.
+	Stalled       bool `protobuf:"varint,16,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StateResponse) Reset() {
@@ -908,6 +919,13 @@ func (x *StateResponse) GetNewestLogVersion() uint32 {
 	return 0
 }
 
+func (x *StateResponse) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
+}
+
 var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
@@ -924,8 +942,9 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"\r\n" +
 	"\vAddResponse\"\x1f\n" +
 	"\rRemoveRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x10\n" +
-	"\x0eRemoveResponse\"E\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"*\n" +
+	"\x0eRemoveResponse\x12\x18\n" +
+	"\aunaware\x18\x01 \x01(\bR\aunaware\"E\n" +
 	"\rBackupRequest\x124\n" +
 	"\x16ignores_unknown_fields\x18\x01 \x01(\bR\x14ignoresUnknownFields\":\n" +
 	"\x0eBackupResponse\x12\x14\n" +
@@ -961,7 +980,7 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x05_jobsB\v\n" +
 	"\t_priority\"&\n" +
 	"\fStateRequest\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x80\x05\n" +
+	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x9a\x05\n" +
 	"\rStateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\rR\aedition\x12\x18\n" +
@@ -980,7 +999,8 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\abacklog\x18\r \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x0e \x01(\tR\tclusterId\x12,\n" +
-	"\x12newest_log_version\x18\x0f \x01(\rR\x10newestLogVersion\x1a<\n" +
+	"\x12newest_log_version\x18\x0f \x01(\rR\x10newestLogVersion\x12\x18\n" +
+	"\astalled\x18\x10 \x01(\bR\astalled\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x91\x03\n" +

@@ -25,6 +25,244 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type CancelRequest_Cause int32
+
+const (
+	// A user's command, which needs no lease.
+	CancelRequest_CAUSE_UNSPECIFIED CancelRequest_Cause = 0
+	// The user has interrupted the job's client.
+	CancelRequest_CAUSE_INTERRUPTED CancelRequest_Cause = 1
+	// The job's client cannot go on, as after an error in its loader or callback.
+	CancelRequest_CAUSE_CLIENT_FAILED CancelRequest_Cause = 2
+)
+
+// Enum value maps for CancelRequest_Cause.
+var (
+	CancelRequest_Cause_name = map[int32]string{
+		0: "CAUSE_UNSPECIFIED",
+		1: "CAUSE_INTERRUPTED",
+		2: "CAUSE_CLIENT_FAILED",
+	}
+	CancelRequest_Cause_value = map[string]int32{
+		"CAUSE_UNSPECIFIED":   0,
+		"CAUSE_INTERRUPTED":   1,
+		"CAUSE_CLIENT_FAILED": 2,
+	}
+)
+
+func (x CancelRequest_Cause) Enum() *CancelRequest_Cause {
+	p := new(CancelRequest_Cause)
+	*p = x
+	return p
+}
+
+func (x CancelRequest_Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CancelRequest_Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_jobs_proto_enumTypes[0].Descriptor()
+}
+
+func (CancelRequest_Cause) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_jobs_proto_enumTypes[0]
+}
+
+func (x CancelRequest_Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CancelRequest_Cause.Descriptor instead.
+func (CancelRequest_Cause) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13, 0}
+}
+
+type Wait_Kind int32
+
+const (
+	Wait_KIND_UNSPECIFIED Wait_Kind = 0
+	// The decision of its client: see the service Supervision.
+	Wait_KIND_CALLBACK Wait_Kind = 1
+	// A batch of its client: see the service Feed.
+	Wait_KIND_BATCH Wait_Kind = 2
+	// Room for that batch in the coordinators' blob stores.
+	Wait_KIND_STORE Wait_Kind = 3
+	// Workers with enough memory. The other fields are not set.
+	Wait_KIND_MEMORY Wait_Kind = 4
+)
+
+// Enum value maps for Wait_Kind.
+var (
+	Wait_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_CALLBACK",
+		2: "KIND_BATCH",
+		3: "KIND_STORE",
+		4: "KIND_MEMORY",
+	}
+	Wait_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED": 0,
+		"KIND_CALLBACK":    1,
+		"KIND_BATCH":       2,
+		"KIND_STORE":       3,
+		"KIND_MEMORY":      4,
+	}
+)
+
+func (x Wait_Kind) Enum() *Wait_Kind {
+	p := new(Wait_Kind)
+	*p = x
+	return p
+}
+
+func (x Wait_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Wait_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_jobs_proto_enumTypes[1].Descriptor()
+}
+
+func (Wait_Kind) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_jobs_proto_enumTypes[1]
+}
+
+func (x Wait_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Wait_Kind.Descriptor instead.
+func (Wait_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{29, 0}
+}
+
+type CollectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// As in SubmitResponse.
+	Lease         uint64 `protobuf:"varint,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CollectRequest) Reset() {
+	*x = CollectRequest{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CollectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CollectRequest) ProtoMessage() {}
+
+func (x *CollectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CollectRequest.ProtoReflect.Descriptor instead.
+func (*CollectRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *CollectRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *CollectRequest) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+type CollectResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CollectResponse) Reset() {
+	*x = CollectResponse{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CollectResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CollectResponse) ProtoMessage() {}
+
+func (x *CollectResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CollectResponse.ProtoReflect.Descriptor instead.
+func (*CollectResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{1}
+}
+
+// Replaced is a status detail of FAILED_PRECONDITION: another client has attached to the job. The caller may still
+// watch the job, and download its result.
+type Replaced struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Replaced) Reset() {
+	*x = Replaced{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replaced) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replaced) ProtoMessage() {}
+
+func (x *Replaced) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replaced.ProtoReflect.Descriptor instead.
+func (*Replaced) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{2}
+}
+
 type SubmissionProgressRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The request_id of the SubmitRequest.
@@ -35,7 +273,7 @@ type SubmissionProgressRequest struct {
 
 func (x *SubmissionProgressRequest) Reset() {
 	*x = SubmissionProgressRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -47,7 +285,7 @@ func (x *SubmissionProgressRequest) String() string {
 func (*SubmissionProgressRequest) ProtoMessage() {}
 
 func (x *SubmissionProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -60,7 +298,7 @@ func (x *SubmissionProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionProgressRequest.ProtoReflect.Descriptor instead.
 func (*SubmissionProgressRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{0}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SubmissionProgressRequest) GetRequestId() string {
@@ -84,7 +322,7 @@ type SubmissionProgressResponse struct {
 
 func (x *SubmissionProgressResponse) Reset() {
 	*x = SubmissionProgressResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -96,7 +334,7 @@ func (x *SubmissionProgressResponse) String() string {
 func (*SubmissionProgressResponse) ProtoMessage() {}
 
 func (x *SubmissionProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -109,7 +347,7 @@ func (x *SubmissionProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionProgressResponse.ProtoReflect.Descriptor instead.
 func (*SubmissionProgressResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{1}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SubmissionProgressResponse) GetDoing() string {
@@ -163,25 +401,34 @@ type SubmitRequest struct {
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	// If not empty, the request attaches to an unfinished job instead of queueing another, if that has the same owner,
 	// attach_key, resolved job, data and value of supervised, and has lost its client: see WatchRequest.attends.
+	// The jobs may differ in workers.min, workers.max and workers.prefer.
 	AttachKey string `protobuf:"bytes,31,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
 	// With attach_key: if the newest such job was cancelled, it continues from its checkpoint, supervised as this request says.
 	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
 	// If true, Supervision.Weights includes the optimizer's state. A job that is not supervised offers only that state,
-	// after its last epoch, and ends once the owner has decided or has not polled for 30 seconds.
+	// after its last epoch, and ends once the owner has decided or has not polled for 30 seconds. With a lease it
+	// does not wait, unless a worker runs release 0.8: see Job.optimizer_sha256.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
 	// The caller sends batches with the service Feed. A job with the field feed is refused otherwise.
 	Feeds bool `protobuf:"varint,33,opt,name=feeds,proto3" json:"feeds,omitempty"`
 	// If true, the notes do not compare the job with the cluster's workers. It is for temporary clusters.
 	OmitClusterNotes bool `protobuf:"varint,41,opt,name=omit_cluster_notes,json=omitClusterNotes,proto3" json:"omit_cluster_notes,omitempty"`
 	// If set, only the first steps of the job run. Coordinators of release 0.8 ignore it, and omit SubmitResponse.benchmark.
-	Benchmark     *Benchmark `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
+	Benchmark *Benchmark `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
+	// The caller will send SubmitResponse.lease, and call Calls.Collect. With attach_key, the request then also
+	// attaches to a job that has succeeded, if its result was not collected.
+	WantsLease bool `protobuf:"varint,34,opt,name=wants_lease,json=wantsLease,proto3" json:"wants_lease,omitempty"`
+	// With attach_key, if the caller has replaced "machines: all" itself: a digest of the job before that, and the
+	// override that has replaced it. See SurveyRequest.call_digest.
+	CallDigest    string `protobuf:"bytes,35,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
+	ScaleOverride string `protobuf:"bytes,36,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +440,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +453,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{2}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SubmitRequest) GetJobYaml() []byte {
@@ -321,6 +568,27 @@ func (x *SubmitRequest) GetBenchmark() *Benchmark {
 	return nil
 }
 
+func (x *SubmitRequest) GetWantsLease() bool {
+	if x != nil {
+		return x.WantsLease
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetCallDigest() string {
+	if x != nil {
+		return x.CallDigest
+	}
+	return ""
+}
+
+func (x *SubmitRequest) GetScaleOverride() string {
+	if x != nil {
+		return x.ScaleOverride
+	}
+	return ""
+}
+
 // Benchmark shortens a job after it has been resolved. It then has no evaluation, no verification, no checkpoint
 // before its end, and no run in the web UI.
 type Benchmark struct {
@@ -335,7 +603,7 @@ type Benchmark struct {
 
 func (x *Benchmark) Reset() {
 	*x = Benchmark{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -347,7 +615,7 @@ func (x *Benchmark) String() string {
 func (*Benchmark) ProtoMessage() {}
 
 func (x *Benchmark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -360,7 +628,7 @@ func (x *Benchmark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Benchmark.ProtoReflect.Descriptor instead.
 func (*Benchmark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Benchmark) GetSteps() int32 {
@@ -390,7 +658,7 @@ type BenchmarkEstimate struct {
 
 func (x *BenchmarkEstimate) Reset() {
 	*x = BenchmarkEstimate{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +670,7 @@ func (x *BenchmarkEstimate) String() string {
 func (*BenchmarkEstimate) ProtoMessage() {}
 
 func (x *BenchmarkEstimate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +683,7 @@ func (x *BenchmarkEstimate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchmarkEstimate.ProtoReflect.Descriptor instead.
 func (*BenchmarkEstimate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BenchmarkEstimate) GetStepSeconds() []float64 {
@@ -444,14 +712,19 @@ type SubmitResponse struct {
 	// True if the job was queued by an earlier request: see SubmitRequest.attach_key.
 	Attached bool `protobuf:"varint,4,opt,name=attached,proto3" json:"attached,omitempty"`
 	// Set if the request has a benchmark.
-	Benchmark     *BenchmarkEstimate `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
+	Benchmark *BenchmarkEstimate `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
+	// With wants_lease: identifies the caller as the client of the job. Once another client has attached, requests
+	// with this lease that change the job fail with Replaced. It is 0 until all coordinators run release 0.9.
+	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
+	// True if the request has attached to a job that has already succeeded.
+	Finished      bool `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +736,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +749,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -514,6 +787,20 @@ func (x *SubmitResponse) GetBenchmark() *BenchmarkEstimate {
 	return nil
 }
 
+func (x *SubmitResponse) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *SubmitResponse) GetFinished() bool {
+	if x != nil {
+		return x.Finished
+	}
+	return false
+}
+
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the answer may lack the newest jobs, so that it does not become too large. The
@@ -531,7 +818,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +830,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +843,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListRequest) GetPaged() bool {
@@ -600,7 +887,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +899,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +912,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -658,7 +945,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +957,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +970,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetRequest) GetJobId() string {
@@ -702,7 +989,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +1001,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +1014,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -738,15 +1025,20 @@ func (x *GetResponse) GetJob() *Job {
 }
 
 type CancelRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Cause CancelRequest_Cause    `protobuf:"varint,2,opt,name=cause,proto3,enum=lockstep.v1.CancelRequest_Cause" json:"cause,omitempty"`
+	// What has failed, for Job.reason.
+	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// As in SubmitResponse.
+	Lease         uint64 `protobuf:"varint,4,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +1050,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +1063,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CancelRequest) GetJobId() string {
@@ -779,6 +1071,27 @@ func (x *CancelRequest) GetJobId() string {
 		return x.JobId
 	}
 	return ""
+}
+
+func (x *CancelRequest) GetCause() CancelRequest_Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return CancelRequest_CAUSE_UNSPECIFIED
+}
+
+func (x *CancelRequest) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *CancelRequest) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
 }
 
 type CancelResponse struct {
@@ -790,7 +1103,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +1115,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +1128,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -834,7 +1147,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +1159,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +1172,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeRequest) GetJobId() string {
@@ -878,7 +1191,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +1203,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1216,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResumeResponse) GetJob() *Job {
@@ -922,7 +1235,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1247,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1260,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteRequest) GetJobId() string {
@@ -965,7 +1278,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1290,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1303,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 type WatchRequest struct {
@@ -1003,14 +1316,16 @@ type WatchRequest struct {
 	// If true, Job.spec_yaml is left out.
 	WithoutSpec bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
 	// True if the caller has submitted the job. No request attaches to it until 5 seconds after this stream has ended.
-	Attends       bool `protobuf:"varint,31,opt,name=attends,proto3" json:"attends,omitempty"`
+	Attends bool `protobuf:"varint,31,opt,name=attends,proto3" json:"attends,omitempty"`
+	// With attends: as in SubmitResponse.
+	Lease         uint64 `protobuf:"varint,32,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1337,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1350,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchRequest) GetJobId() string {
@@ -1073,6 +1388,13 @@ func (x *WatchRequest) GetAttends() bool {
 	return false
 }
 
+func (x *WatchRequest) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The current job; set in the first message and after each change.
@@ -1085,7 +1407,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1419,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1432,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -1138,7 +1460,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1472,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1485,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LogsRequest) GetJobId() string {
@@ -1189,7 +1511,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1201,7 +1523,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1214,7 +1536,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LogsResponse) GetEvents() []*Event {
@@ -1232,7 +1554,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1244,7 +1566,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1257,7 +1579,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{20}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{23}
 }
 
 type NodesResponse struct {
@@ -1276,7 +1598,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1610,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1623,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{21}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodesResponse) GetCoordinators() []*Coordinator {
@@ -1345,14 +1667,16 @@ type DownloadRequest struct {
 	// Send the model without the frozen weights that are in its base, if it is stored so.
 	WithoutBase bool `protobuf:"varint,2,opt,name=without_base,json=withoutBase,proto3" json:"without_base,omitempty"`
 	// Send instead the file of the model's base that has this hex SHA-256. Only for administrators.
-	BaseSha256    string `protobuf:"bytes,3,opt,name=base_sha256,json=baseSha256,proto3" json:"base_sha256,omitempty"`
+	BaseSha256 string `protobuf:"bytes,3,opt,name=base_sha256,json=baseSha256,proto3" json:"base_sha256,omitempty"`
+	// Send instead the optimizer's state: see Job.optimizer_sha256.
+	Optimizer     bool `protobuf:"varint,4,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadRequest) Reset() {
 	*x = DownloadRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1688,7 @@ func (x *DownloadRequest) String() string {
 func (*DownloadRequest) ProtoMessage() {}
 
 func (x *DownloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1701,7 @@ func (x *DownloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadRequest.ProtoReflect.Descriptor instead.
 func (*DownloadRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{22}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DownloadRequest) GetJobId() string {
@@ -1401,6 +1725,13 @@ func (x *DownloadRequest) GetBaseSha256() string {
 	return ""
 }
 
+func (x *DownloadRequest) GetOptimizer() bool {
+	if x != nil {
+		return x.Optimizer
+	}
+	return false
+}
+
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -1415,7 +1746,7 @@ type DownloadResponse struct {
 
 func (x *DownloadResponse) Reset() {
 	*x = DownloadResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1758,7 @@ func (x *DownloadResponse) String() string {
 func (*DownloadResponse) ProtoMessage() {}
 
 func (x *DownloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1771,7 @@ func (x *DownloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadResponse.ProtoReflect.Descriptor instead.
 func (*DownloadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{23}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DownloadResponse) GetData() []byte {
@@ -1473,7 +1804,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1816,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1829,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{24}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DescribeRequest) GetJobId() string {
@@ -1522,7 +1853,7 @@ type DescribeResponse struct {
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1865,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1878,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{25}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DescribeResponse) GetAbout() []byte {
@@ -1569,6 +1900,88 @@ func (x *DescribeResponse) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+// Wait says what a job waits for.
+type Wait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  Wait_Kind              `protobuf:"varint,1,opt,name=kind,proto3,enum=lockstep.v1.Wait_Kind" json:"kind,omitempty"`
+	// The epoch of a callback, from 0.
+	Epoch int32 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The step of a batch, or the step within an epoch after which a callback runs, from 1 and across epochs.
+	// It is 0 for a callback after an epoch.
+	Step int64 `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
+	// True if its client is not connected.
+	ClientLost bool `protobuf:"varint,4,opt,name=client_lost,json=clientLost,proto3" json:"client_lost,omitempty"`
+	// True if the job has given up its workers.
+	Suspended     bool `protobuf:"varint,5,opt,name=suspended,proto3" json:"suspended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Wait) Reset() {
+	*x = Wait{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Wait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Wait) ProtoMessage() {}
+
+func (x *Wait) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Wait.ProtoReflect.Descriptor instead.
+func (*Wait) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Wait) GetKind() Wait_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Wait_KIND_UNSPECIFIED
+}
+
+func (x *Wait) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Wait) GetStep() int64 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *Wait) GetClientLost() bool {
+	if x != nil {
+		return x.ClientLost
+	}
+	return false
+}
+
+func (x *Wait) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
+	}
+	return false
 }
 
 // Job is one training job.
@@ -1640,14 +2053,23 @@ type Job struct {
 	// job, if the cluster has gone back to a state from before this one.
 	Reference string `protobuf:"bytes,37,opt,name=reference,proto3" json:"reference,omitempty"`
 	// What slows a running job with the field feed, such as "waits 40% of the time for the loader".
-	FeedLimit     string `protobuf:"bytes,38,opt,name=feed_limit,json=feedLimit,proto3" json:"feed_limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FeedLimit string `protobuf:"bytes,38,opt,name=feed_limit,json=feedLimit,proto3" json:"feed_limit,omitempty"`
+	// Set if it waits for one of these things. Coordinators of release 0.8 give only the reason.
+	Wait *Wait `protobuf:"bytes,39,opt,name=wait,proto3" json:"wait,omitempty"`
+	// True if another client has replaced the caller. Only Watch with attends sets it.
+	Replaced bool `protobuf:"varint,40,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// Hex SHA-256 of the optimizer's last state (safetensors), if the job has succeeded and the coordinators keep that.
+	// It needs SubmitRequest.with_optimizer and a lease.
+	OptimizerSha256 string `protobuf:"bytes,41,opt,name=optimizer_sha256,json=optimizerSha256,proto3" json:"optimizer_sha256,omitempty"`
+	// The workers that have reported the first warnings, one for each.
+	WarningWorkers []string `protobuf:"bytes,42,rep,name=warning_workers,json=warningWorkers,proto3" json:"warning_workers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +2081,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +2094,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{26}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Job) GetId() string {
@@ -1941,6 +2363,34 @@ func (x *Job) GetFeedLimit() string {
 	return ""
 }
 
+func (x *Job) GetWait() *Wait {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+func (x *Job) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
+func (x *Job) GetOptimizerSha256() string {
+	if x != nil {
+		return x.OptimizerSha256
+	}
+	return ""
+}
+
+func (x *Job) GetWarningWorkers() []string {
+	if x != nil {
+		return x.WarningWorkers
+	}
+	return nil
+}
+
 // Coordinator is one member of the Raft group.
 type Coordinator struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1966,7 +2416,7 @@ type Coordinator struct {
 
 func (x *Coordinator) Reset() {
 	*x = Coordinator{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[27]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2428,7 @@ func (x *Coordinator) String() string {
 func (*Coordinator) ProtoMessage() {}
 
 func (x *Coordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[27]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2441,7 @@ func (x *Coordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coordinator.ProtoReflect.Descriptor instead.
 func (*Coordinator) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{27}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Coordinator) GetId() string {
@@ -2104,7 +2554,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[28]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2566,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[28]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2579,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{28}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Worker) GetId() string {
@@ -2269,14 +2719,20 @@ var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/files.proto\x1a\x17lockstep/v1/types.proto\":\n" +
+	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/files.proto\x1a\x17lockstep/v1/types.proto\"=\n" +
+	"\x0eCollectRequest\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
+	"\x05lease\x18\x02 \x01(\x04R\x05lease\"\x11\n" +
+	"\x0fCollectResponse\"\n" +
+	"\n" +
+	"\bReplaced\":\n" +
 	"\x19SubmissionProgressRequest\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\"\\\n" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xb3\x05\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\x9c\x06\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2297,7 +2753,12 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12\x14\n" +
 	"\x05feeds\x18! \x01(\bR\x05feeds\x12,\n" +
 	"\x12omit_cluster_notes\x18) \x01(\bR\x10omitClusterNotes\x124\n" +
-	"\tbenchmark\x182 \x01(\v2\x16.lockstep.v1.BenchmarkR\tbenchmark\x1a>\n" +
+	"\tbenchmark\x182 \x01(\v2\x16.lockstep.v1.BenchmarkR\tbenchmark\x12\x1f\n" +
+	"\vwants_lease\x18\" \x01(\bR\n" +
+	"wantsLease\x12\x1f\n" +
+	"\vcall_digest\x18# \x01(\tR\n" +
+	"callDigest\x12%\n" +
+	"\x0escale_override\x18$ \x01(\tR\rscaleOverride\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\";\n" +
@@ -2307,13 +2768,15 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x11BenchmarkEstimate\x12!\n" +
 	"\fstep_seconds\x18\x01 \x03(\x01R\vstepSeconds\x12\x1f\n" +
 	"\vround_steps\x18\x02 \x01(\x05R\n" +
-	"roundSteps\"\xb5\x01\n" +
+	"roundSteps\"\xe7\x01\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12\x1c\n" +
 	"\treference\x18\x03 \x01(\tR\treference\x12\x1a\n" +
 	"\battached\x18\x04 \x01(\bR\battached\x12<\n" +
-	"\tbenchmark\x182 \x01(\v2\x1e.lockstep.v1.BenchmarkEstimateR\tbenchmark\"t\n" +
+	"\tbenchmark\x182 \x01(\v2\x1e.lockstep.v1.BenchmarkEstimateR\tbenchmark\x12\x14\n" +
+	"\x05lease\x18\x05 \x01(\x04R\x05lease\x12\x1a\n" +
+	"\bfinished\x18\x06 \x01(\bR\bfinished\"t\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +
@@ -2327,9 +2790,16 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"GetRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"1\n" +
 	"\vGetResponse\x12\"\n" +
-	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"&\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"\xdc\x01\n" +
 	"\rCancelRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"4\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x126\n" +
+	"\x05cause\x18\x02 \x01(\x0e2 .lockstep.v1.CancelRequest.CauseR\x05cause\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x14\n" +
+	"\x05lease\x18\x04 \x01(\x04R\x05lease\"N\n" +
+	"\x05Cause\x12\x15\n" +
+	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11CAUSE_INTERRUPTED\x10\x01\x12\x17\n" +
+	"\x13CAUSE_CLIENT_FAILED\x10\x02\"4\n" +
 	"\x0eCancelResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"&\n" +
 	"\rResumeRequest\x12\x15\n" +
@@ -2338,14 +2808,15 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"&\n" +
 	"\rDeleteRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x10\n" +
-	"\x0eDeleteResponse\"\x9f\x01\n" +
+	"\x0eDeleteResponse\"\xb5\x01\n" +
 	"\fWatchRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
 	"after_step\x18\x02 \x01(\x03R\tafterStep\x12\x1c\n" +
 	"\trollbacks\x18\x03 \x01(\x05R\trollbacks\x12!\n" +
 	"\fwithout_spec\x18\x04 \x01(\bR\vwithoutSpec\x12\x18\n" +
-	"\aattends\x18\x1f \x01(\bR\aattends\"c\n" +
+	"\aattends\x18\x1f \x01(\bR\aattends\x12\x14\n" +
+	"\x05lease\x18  \x01(\x04R\x05lease\"c\n" +
 	"\rWatchResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\x12.\n" +
 	"\x06points\x18\x02 \x03(\v2\x16.lockstep.v1.StepPointR\x06points\"<\n" +
@@ -2361,12 +2832,13 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12,\n" +
 	"\x12jobs_without_model\x18\x04 \x03(\tR\x10jobsWithoutModel\x12.\n" +
-	"\x13log_upgrade_pending\x18\x05 \x01(\bR\x11logUpgradePending\"l\n" +
+	"\x13log_upgrade_pending\x18\x05 \x01(\bR\x11logUpgradePending\"\x8a\x01\n" +
 	"\x0fDownloadRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\fwithout_base\x18\x02 \x01(\bR\vwithoutBase\x12\x1f\n" +
 	"\vbase_sha256\x18\x03 \x01(\tR\n" +
-	"baseSha256\"_\n" +
+	"baseSha256\x12\x1c\n" +
+	"\toptimizer\x18\x04 \x01(\bR\toptimizer\"_\n" +
 	"\x10DownloadResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x03R\n" +
@@ -2377,7 +2849,22 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xd0\v\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xfd\x01\n" +
+	"\x04Wait\x12*\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x16.lockstep.v1.Wait.KindR\x04kind\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x12\n" +
+	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x1f\n" +
+	"\vclient_lost\x18\x04 \x01(\bR\n" +
+	"clientLost\x12\x1c\n" +
+	"\tsuspended\x18\x05 \x01(\bR\tsuspended\"`\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rKIND_CALLBACK\x10\x01\x12\x0e\n" +
+	"\n" +
+	"KIND_BATCH\x10\x02\x12\x0e\n" +
+	"\n" +
+	"KIND_STORE\x10\x03\x12\x0f\n" +
+	"\vKIND_MEMORY\x10\x04\"\xe7\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -2425,7 +2912,11 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\barchived\x18$ \x01(\bR\barchived\x12\x1c\n" +
 	"\treference\x18% \x01(\tR\treference\x12\x1d\n" +
 	"\n" +
-	"feed_limit\x18& \x01(\tR\tfeedLimit\x1a8\n" +
+	"feed_limit\x18& \x01(\tR\tfeedLimit\x12%\n" +
+	"\x04wait\x18' \x01(\v2\x11.lockstep.v1.WaitR\x04wait\x12\x1a\n" +
+	"\breplaced\x18( \x01(\bR\breplaced\x12)\n" +
+	"\x10optimizer_sha256\x18) \x01(\tR\x0foptimizerSha256\x12'\n" +
+	"\x0fwarning_workers\x18* \x03(\tR\x0ewarningWorkers\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2481,7 +2972,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse\x12A\n" +
 	"\x06Delete\x12\x1a.lockstep.v1.DeleteRequest\x1a\x1b.lockstep.v1.DeleteResponse2j\n" +
 	"\vSubmissions\x12[\n" +
-	"\bProgress\x12&.lockstep.v1.SubmissionProgressRequest\x1a'.lockstep.v1.SubmissionProgressResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\bProgress\x12&.lockstep.v1.SubmissionProgressRequest\x1a'.lockstep.v1.SubmissionProgressResponse2M\n" +
+	"\x05Calls\x12D\n" +
+	"\aCollect\x12\x1b.lockstep.v1.CollectRequest\x1a\x1c.lockstep.v1.CollectResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_jobs_proto_rawDescOnce sync.Once
@@ -2495,116 +2988,128 @@ func file_lockstep_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_jobs_proto_rawDescData
 }
 
-var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_lockstep_v1_jobs_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_lockstep_v1_jobs_proto_goTypes = []any{
-	(*SubmissionProgressRequest)(nil),  // 0: lockstep.v1.SubmissionProgressRequest
-	(*SubmissionProgressResponse)(nil), // 1: lockstep.v1.SubmissionProgressResponse
-	(*SubmitRequest)(nil),              // 2: lockstep.v1.SubmitRequest
-	(*Benchmark)(nil),                  // 3: lockstep.v1.Benchmark
-	(*BenchmarkEstimate)(nil),          // 4: lockstep.v1.BenchmarkEstimate
-	(*SubmitResponse)(nil),             // 5: lockstep.v1.SubmitResponse
-	(*ListRequest)(nil),                // 6: lockstep.v1.ListRequest
-	(*ListResponse)(nil),               // 7: lockstep.v1.ListResponse
-	(*GetRequest)(nil),                 // 8: lockstep.v1.GetRequest
-	(*GetResponse)(nil),                // 9: lockstep.v1.GetResponse
-	(*CancelRequest)(nil),              // 10: lockstep.v1.CancelRequest
-	(*CancelResponse)(nil),             // 11: lockstep.v1.CancelResponse
-	(*ResumeRequest)(nil),              // 12: lockstep.v1.ResumeRequest
-	(*ResumeResponse)(nil),             // 13: lockstep.v1.ResumeResponse
-	(*DeleteRequest)(nil),              // 14: lockstep.v1.DeleteRequest
-	(*DeleteResponse)(nil),             // 15: lockstep.v1.DeleteResponse
-	(*WatchRequest)(nil),               // 16: lockstep.v1.WatchRequest
-	(*WatchResponse)(nil),              // 17: lockstep.v1.WatchResponse
-	(*LogsRequest)(nil),                // 18: lockstep.v1.LogsRequest
-	(*LogsResponse)(nil),               // 19: lockstep.v1.LogsResponse
-	(*NodesRequest)(nil),               // 20: lockstep.v1.NodesRequest
-	(*NodesResponse)(nil),              // 21: lockstep.v1.NodesResponse
-	(*DownloadRequest)(nil),            // 22: lockstep.v1.DownloadRequest
-	(*DownloadResponse)(nil),           // 23: lockstep.v1.DownloadResponse
-	(*DescribeRequest)(nil),            // 24: lockstep.v1.DescribeRequest
-	(*DescribeResponse)(nil),           // 25: lockstep.v1.DescribeResponse
-	(*Job)(nil),                        // 26: lockstep.v1.Job
-	(*Coordinator)(nil),                // 27: lockstep.v1.Coordinator
-	(*Worker)(nil),                     // 28: lockstep.v1.Worker
-	nil,                                // 29: lockstep.v1.SubmitRequest.FileDigestsEntry
-	nil,                                // 30: lockstep.v1.Job.NaiveEntry
-	nil,                                // 31: lockstep.v1.Job.BaselineEntry
-	(*Upload)(nil),                     // 32: lockstep.v1.Upload
-	(*StepPoint)(nil),                  // 33: lockstep.v1.StepPoint
-	(*Event)(nil),                      // 34: lockstep.v1.Event
-	(JobState)(0),                      // 35: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil),      // 36: google.protobuf.Timestamp
-	(*Cursor)(nil),                     // 37: lockstep.v1.Cursor
-	(*Member)(nil),                     // 38: lockstep.v1.Member
-	(*EpochResult)(nil),                // 39: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),                 // 40: lockstep.v1.Checkpoint
-	(*Disk)(nil),                       // 41: lockstep.v1.Disk
-	(*Backlog)(nil),                    // 42: lockstep.v1.Backlog
-	(*Load)(nil),                       // 43: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 44: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 45: lockstep.v1.TraceResponse
+	(CancelRequest_Cause)(0),           // 0: lockstep.v1.CancelRequest.Cause
+	(Wait_Kind)(0),                     // 1: lockstep.v1.Wait.Kind
+	(*CollectRequest)(nil),             // 2: lockstep.v1.CollectRequest
+	(*CollectResponse)(nil),            // 3: lockstep.v1.CollectResponse
+	(*Replaced)(nil),                   // 4: lockstep.v1.Replaced
+	(*SubmissionProgressRequest)(nil),  // 5: lockstep.v1.SubmissionProgressRequest
+	(*SubmissionProgressResponse)(nil), // 6: lockstep.v1.SubmissionProgressResponse
+	(*SubmitRequest)(nil),              // 7: lockstep.v1.SubmitRequest
+	(*Benchmark)(nil),                  // 8: lockstep.v1.Benchmark
+	(*BenchmarkEstimate)(nil),          // 9: lockstep.v1.BenchmarkEstimate
+	(*SubmitResponse)(nil),             // 10: lockstep.v1.SubmitResponse
+	(*ListRequest)(nil),                // 11: lockstep.v1.ListRequest
+	(*ListResponse)(nil),               // 12: lockstep.v1.ListResponse
+	(*GetRequest)(nil),                 // 13: lockstep.v1.GetRequest
+	(*GetResponse)(nil),                // 14: lockstep.v1.GetResponse
+	(*CancelRequest)(nil),              // 15: lockstep.v1.CancelRequest
+	(*CancelResponse)(nil),             // 16: lockstep.v1.CancelResponse
+	(*ResumeRequest)(nil),              // 17: lockstep.v1.ResumeRequest
+	(*ResumeResponse)(nil),             // 18: lockstep.v1.ResumeResponse
+	(*DeleteRequest)(nil),              // 19: lockstep.v1.DeleteRequest
+	(*DeleteResponse)(nil),             // 20: lockstep.v1.DeleteResponse
+	(*WatchRequest)(nil),               // 21: lockstep.v1.WatchRequest
+	(*WatchResponse)(nil),              // 22: lockstep.v1.WatchResponse
+	(*LogsRequest)(nil),                // 23: lockstep.v1.LogsRequest
+	(*LogsResponse)(nil),               // 24: lockstep.v1.LogsResponse
+	(*NodesRequest)(nil),               // 25: lockstep.v1.NodesRequest
+	(*NodesResponse)(nil),              // 26: lockstep.v1.NodesResponse
+	(*DownloadRequest)(nil),            // 27: lockstep.v1.DownloadRequest
+	(*DownloadResponse)(nil),           // 28: lockstep.v1.DownloadResponse
+	(*DescribeRequest)(nil),            // 29: lockstep.v1.DescribeRequest
+	(*DescribeResponse)(nil),           // 30: lockstep.v1.DescribeResponse
+	(*Wait)(nil),                       // 31: lockstep.v1.Wait
+	(*Job)(nil),                        // 32: lockstep.v1.Job
+	(*Coordinator)(nil),                // 33: lockstep.v1.Coordinator
+	(*Worker)(nil),                     // 34: lockstep.v1.Worker
+	nil,                                // 35: lockstep.v1.SubmitRequest.FileDigestsEntry
+	nil,                                // 36: lockstep.v1.Job.NaiveEntry
+	nil,                                // 37: lockstep.v1.Job.BaselineEntry
+	(*Upload)(nil),                     // 38: lockstep.v1.Upload
+	(*StepPoint)(nil),                  // 39: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 40: lockstep.v1.Event
+	(JobState)(0),                      // 41: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil),      // 42: google.protobuf.Timestamp
+	(*Cursor)(nil),                     // 43: lockstep.v1.Cursor
+	(*Member)(nil),                     // 44: lockstep.v1.Member
+	(*EpochResult)(nil),                // 45: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 46: lockstep.v1.Checkpoint
+	(*Disk)(nil),                       // 47: lockstep.v1.Disk
+	(*Backlog)(nil),                    // 48: lockstep.v1.Backlog
+	(*Load)(nil),                       // 49: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 50: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 51: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
-	29, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
-	32, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
-	3,  // 2: lockstep.v1.SubmitRequest.benchmark:type_name -> lockstep.v1.Benchmark
-	4,  // 3: lockstep.v1.SubmitResponse.benchmark:type_name -> lockstep.v1.BenchmarkEstimate
-	26, // 4: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	26, // 5: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
-	26, // 6: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	26, // 7: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	26, // 8: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	33, // 9: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	34, // 10: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	27, // 11: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	28, // 12: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	35, // 13: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	36, // 14: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	36, // 15: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	36, // 16: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	37, // 17: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	38, // 18: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	39, // 19: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	40, // 20: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	30, // 21: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	31, // 22: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
-	36, // 23: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	41, // 24: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
-	42, // 25: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
-	36, // 26: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	43, // 27: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	36, // 28: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	2,  // 29: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	6,  // 30: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	8,  // 31: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	10, // 32: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	12, // 33: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	16, // 34: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	18, // 35: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	20, // 36: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	22, // 37: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	24, // 38: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	44, // 39: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	14, // 40: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	0,  // 41: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	5,  // 42: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	7,  // 43: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	9,  // 44: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	11, // 45: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	13, // 46: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	17, // 47: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	19, // 48: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	21, // 49: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	23, // 50: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	25, // 51: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	45, // 52: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	15, // 53: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	1,  // 54: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	42, // [42:55] is the sub-list for method output_type
-	29, // [29:42] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	35, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
+	38, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
+	8,  // 2: lockstep.v1.SubmitRequest.benchmark:type_name -> lockstep.v1.Benchmark
+	9,  // 3: lockstep.v1.SubmitResponse.benchmark:type_name -> lockstep.v1.BenchmarkEstimate
+	32, // 4: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	32, // 5: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	0,  // 6: lockstep.v1.CancelRequest.cause:type_name -> lockstep.v1.CancelRequest.Cause
+	32, // 7: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	32, // 8: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	32, // 9: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	39, // 10: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	40, // 11: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	33, // 12: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	34, // 13: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	1,  // 14: lockstep.v1.Wait.kind:type_name -> lockstep.v1.Wait.Kind
+	41, // 15: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	42, // 16: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	42, // 17: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	42, // 18: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	43, // 19: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	44, // 20: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	45, // 21: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	46, // 22: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	36, // 23: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	37, // 24: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
+	31, // 25: lockstep.v1.Job.wait:type_name -> lockstep.v1.Wait
+	42, // 26: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	47, // 27: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
+	48, // 28: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
+	42, // 29: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	49, // 30: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	42, // 31: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	7,  // 32: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	11, // 33: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	13, // 34: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	15, // 35: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	17, // 36: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	21, // 37: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	23, // 38: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	25, // 39: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	27, // 40: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	29, // 41: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	50, // 42: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	19, // 43: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	5,  // 44: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	2,  // 45: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
+	10, // 46: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	12, // 47: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	14, // 48: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	16, // 49: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	18, // 50: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	22, // 51: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	24, // 52: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	26, // 53: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	28, // 54: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	30, // 55: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	51, // 56: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	20, // 57: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	6,  // 58: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	3,  // 59: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
+	46, // [46:60] is the sub-list for method output_type
+	32, // [32:46] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }
@@ -2619,13 +3124,14 @@ func file_lockstep_v1_jobs_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_jobs_proto_rawDesc), len(file_lockstep_v1_jobs_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   32,
+			NumEnums:      2,
+			NumMessages:   36,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_lockstep_v1_jobs_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_jobs_proto_depIdxs,
+		EnumInfos:         file_lockstep_v1_jobs_proto_enumTypes,
 		MessageInfos:      file_lockstep_v1_jobs_proto_msgTypes,
 	}.Build()
 	File_lockstep_v1_jobs_proto = out.File

@@ -85,9 +85,13 @@ type SurveyRequest struct {
 	// The job's data.name, which may require further labels.
 	Dataset string `protobuf:"bytes,2,opt,name=dataset,proto3" json:"dataset,omitempty"`
 	// If true, links are probed unless that was done within the last hour. It takes up to 15 seconds.
-	Probe         bool `protobuf:"varint,3,opt,name=probe,proto3" json:"probe,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Probe bool `protobuf:"varint,3,opt,name=probe,proto3" json:"probe,omitempty"`
+	// As in the SubmitRequest that will follow. If that may attach to a job with the same call_digest, the response names it.
+	AttachKey       string `protobuf:"bytes,4,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
+	CallDigest      string `protobuf:"bytes,5,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
+	ResumeCancelled bool   `protobuf:"varint,6,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SurveyRequest) Reset() {
@@ -141,6 +145,27 @@ func (x *SurveyRequest) GetProbe() bool {
 	return false
 }
 
+func (x *SurveyRequest) GetAttachKey() string {
+	if x != nil {
+		return x.AttachKey
+	}
+	return ""
+}
+
+func (x *SurveyRequest) GetCallDigest() string {
+	if x != nil {
+		return x.CallDigest
+	}
+	return ""
+}
+
+func (x *SurveyRequest) GetResumeCancelled() bool {
+	if x != nil {
+		return x.ResumeCancelled
+	}
+	return false
+}
+
 // Cores, rate and latency are rounded to usual values.
 type SurveyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -154,7 +179,11 @@ type SurveyResponse struct {
 	// The longest one-way delay; 0 if unknown.
 	LatencyNanos int64 `protobuf:"varint,5,opt,name=latency_nanos,json=latencyNanos,proto3" json:"latency_nanos,omitempty"`
 	// The workers that compute much slower than the others, the fastest first.
-	Slow          []*SurveyResponse_SlowWorker `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`
+	Slow []*SurveyResponse_SlowWorker `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`
+	// The job of an earlier call, and its SubmitRequest.scale_override. Use that again to attach to it. The other fields
+	// are not set then.
+	EarlierJobId  string `protobuf:"bytes,7,opt,name=earlier_job_id,json=earlierJobId,proto3" json:"earlier_job_id,omitempty"`
+	ScaleOverride string `protobuf:"bytes,8,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -229,6 +258,20 @@ func (x *SurveyResponse) GetSlow() []*SurveyResponse_SlowWorker {
 		return x.Slow
 	}
 	return nil
+}
+
+func (x *SurveyResponse) GetEarlierJobId() string {
+	if x != nil {
+		return x.EarlierJobId
+	}
+	return ""
+}
+
+func (x *SurveyResponse) GetScaleOverride() string {
+	if x != nil {
+		return x.ScaleOverride
+	}
+	return ""
 }
 
 type MeasureLinkRequest struct {
@@ -394,18 +437,25 @@ var File_lockstep_v1_planning_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_planning_proto_rawDesc = "" +
 	"\n" +
-	"\x1alockstep/v1/planning.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/types.proto\"W\n" +
+	"\x1alockstep/v1/planning.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/types.proto\"\xc2\x01\n" +
 	"\rSurveyRequest\x12\x16\n" +
 	"\x06labels\x18\x01 \x01(\tR\x06labels\x12\x18\n" +
 	"\adataset\x18\x02 \x01(\tR\adataset\x12\x14\n" +
-	"\x05probe\x18\x03 \x01(\bR\x05probe\"\xb6\x03\n" +
+	"\x05probe\x18\x03 \x01(\bR\x05probe\x12\x1d\n" +
+	"\n" +
+	"attach_key\x18\x04 \x01(\tR\tattachKey\x12\x1f\n" +
+	"\vcall_digest\x18\x05 \x01(\tR\n" +
+	"callDigest\x12)\n" +
+	"\x10resume_cancelled\x18\x06 \x01(\bR\x0fresumeCancelled\"\x83\x04\n" +
 	"\x0eSurveyResponse\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x03(\x03R\vmemoryBytes\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\x05R\x05cores\x12&\n" +
 	"\x0fbits_per_second\x18\x03 \x01(\x03R\rbitsPerSecond\x12:\n" +
 	"\x06source\x18\x04 \x01(\x0e2\".lockstep.v1.SurveyResponse.SourceR\x06source\x12#\n" +
 	"\rlatency_nanos\x18\x05 \x01(\x03R\flatencyNanos\x12:\n" +
-	"\x04slow\x18\x06 \x03(\v2&.lockstep.v1.SurveyResponse.SlowWorkerR\x04slow\x1a2\n" +
+	"\x04slow\x18\x06 \x03(\v2&.lockstep.v1.SurveyResponse.SlowWorkerR\x04slow\x12$\n" +
+	"\x0eearlier_job_id\x18\a \x01(\tR\fearlierJobId\x12%\n" +
+	"\x0escale_override\x18\b \x01(\tR\rscaleOverride\x1a2\n" +
 	"\n" +
 	"SlowWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +

@@ -1914,8 +1914,10 @@ type Assignment struct {
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	// As in SubmitRequest.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The optimizer's last state is stored before the model, and the job does not wait for its client to fetch it.
+	StoreOptimizer bool `protobuf:"varint,41,opt,name=store_optimizer,json=storeOptimizer,proto3" json:"store_optimizer,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Assignment) Reset() {
@@ -2074,6 +2076,13 @@ func (x *Assignment) GetWithOptimizer() bool {
 	return false
 }
 
+func (x *Assignment) GetStoreOptimizer() bool {
+	if x != nil {
+		return x.StoreOptimizer
+	}
+	return false
+}
+
 // Release takes the worker out of a job that has ended, was cancelled or continues without
 // it. The worker stops training and drops the job's state from memory.
 type Release struct {
@@ -2091,7 +2100,10 @@ type Release struct {
 	// answers with RingBroken.
 	HandOver bool `protobuf:"varint,7,opt,name=hand_over,json=handOver,proto3" json:"hand_over,omitempty"`
 	// The record of a job that has succeeded, sealed like a Memo, to keep beside its model.
-	Receipt       []byte `protobuf:"bytes,8,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	Receipt []byte `protobuf:"bytes,8,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	// The job has ended or is unknown; it has succeeded. Coordinators of release 0.8 set neither.
+	Ended         bool `protobuf:"varint,9,opt,name=ended,proto3" json:"ended,omitempty"`
+	Succeeded     bool `protobuf:"varint,10,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2180,6 +2192,20 @@ func (x *Release) GetReceipt() []byte {
 		return x.Receipt
 	}
 	return nil
+}
+
+func (x *Release) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+func (x *Release) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
 }
 
 var File_lockstep_v1_session_proto protoreflect.FileDescriptor
@@ -2336,7 +2362,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xfc\x04\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xa5\x05\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2363,7 +2389,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"supervised\x18\x1e \x01(\bR\n" +
 	"supervised\x12%\n" +
-	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\"\xd7\x01\n" +
+	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12'\n" +
+	"\x0fstore_optimizer\x18) \x01(\bR\x0estoreOptimizer\"\x8b\x02\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -2374,7 +2401,10 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aorderly\x18\x05 \x01(\bR\aorderly\x12\x12\n" +
 	"\x04save\x18\x06 \x01(\bR\x04save\x12\x1b\n" +
 	"\thand_over\x18\a \x01(\bR\bhandOver\x12\x18\n" +
-	"\areceipt\x18\b \x01(\fR\areceipt2T\n" +
+	"\areceipt\x18\b \x01(\fR\areceipt\x12\x14\n" +
+	"\x05ended\x18\t \x01(\bR\x05ended\x12\x1c\n" +
+	"\tsucceeded\x18\n" +
+	" \x01(\bR\tsucceeded2T\n" +
 	"\bSessions\x12H\n" +
 	"\aConnect\x12\x1b.lockstep.v1.ConnectRequest\x1a\x1c.lockstep.v1.ConnectResponse(\x010\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 

@@ -120,7 +120,9 @@ type CommitRequest struct {
 	// The cursor of a checkpoint; not set for a model.
 	Cursor *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// The files that were sent instead of a model: its delta, and then its base.
-	Parts         []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
+	Parts []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
+	// The file is the optimizer's last state, and not a model.
+	Optimizer     bool `protobuf:"varint,5,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +183,13 @@ func (x *CommitRequest) GetParts() []*FilePart {
 		return x.Parts
 	}
 	return nil
+}
+
+func (x *CommitRequest) GetOptimizer() bool {
+	if x != nil {
+		return x.Optimizer
+	}
+	return false
 }
 
 type CommitResponse struct {
@@ -449,12 +458,13 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\rMirrorRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12+\n" +
 	"\x05files\x18\x02 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x10\n" +
-	"\x0eMirrorResponse\"\xab\x01\n" +
+	"\x0eMirrorResponse\"\xc9\x01\n" +
 	"\rCommitRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12+\n" +
 	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12+\n" +
-	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\"\x10\n" +
+	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\x12\x1c\n" +
+	"\toptimizer\x18\x05 \x01(\bR\toptimizer\"\x10\n" +
 	"\x0eCommitResponse\"\xdc\x01\n" +
 	"\x10ReplicateRequest\x12\x1b\n" +
 	"\tdata_root\x18\x01 \x01(\tR\bdataRoot\x12)\n" +

@@ -87,9 +87,15 @@ func addCoordinator(ctx context.Context, c *client.Client, out io.Writer, args [
 }
 
 func removeCoordinator(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-	if err := c.RemoveCoordinator(ctx, args[0]); err != nil {
+	unaware, err := c.DismissCoordinator(ctx, args[0])
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s is no longer a coordinator of the cluster; stop it if it runs\n", args[0])
+
+	advice := "; stop it if it runs"
+	if unaware {
+		advice = ", but has not learned that within 15 s; stop it now, because it still answers users and gets no revocations"
+	}
+	_, err = fmt.Fprintf(out, "%s is no longer a coordinator of the cluster%s\n", args[0], advice)
 	return err
 }

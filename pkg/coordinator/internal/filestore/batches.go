@@ -19,7 +19,7 @@ const batchLease = "batches:"
 // AppendBatches stores a shard of a fed job, replicates it, and then records it in Raft.
 func (s *Store) AppendBatches(ctx context.Context, op *cluster.AppendFeed, content io.Reader) error {
 	if s.conf.Limit < 0 {
-		return fmt.Errorf("%w: coordinator %s accepts no uploads (flag --sent-data)", blobstore.ErrFull, s.conf.ID)
+		return fmt.Errorf("%w: coordinator %s accepts no uploads (flag --sent-data)", cluster.ErrPhase, s.conf.ID)
 	}
 
 	f := blobstore.File(op.Shard.Blob)

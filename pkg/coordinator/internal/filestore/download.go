@@ -45,6 +45,9 @@ func (s Models) Download(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_D
 	if errors.Is(err, blobstore.ErrFull) {
 		return s.conf.Status(s.relayModel(j, r, stream))
 	}
+	if err != nil && r.Optimizer {
+		return noOptimizer(j, err)
+	}
 	if err != nil {
 		return s.noModel(j, err)
 	}
@@ -76,7 +79,7 @@ func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_Do
 // openModel is openStored, except that it asks the workers for what no coordinator has.
 func (s Models) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
 	f, content, err := s.openStored(ctx, j, r)
-	if !errors.Is(err, blobstore.ErrAbsent) {
+	if !errors.Is(err, blobstore.ErrAbsent) || r.Optimizer {
 		return f, content, err
 	}
 	model, parts, failed := s.adoptModel(ctx, j)
@@ -94,6 +97,10 @@ func (s Models) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadReq
 func (s *Store) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
 	files, whole := j.ModelBlobs(), false
 	switch {
+	case r.Optimizer && !j.HasOptimizer():
+		files = nil
+	case r.Optimizer:
+		files = []cluster.Blob{j.Optimizer}
 	case r.BaseSha256 != "":
 		files = slices.DeleteFunc(slices.Clone(j.BaseBlobs()), func(b cluster.Blob) bool { return b.SHA256 != r.BaseSha256 })
 	case r.WithoutBase:
@@ -148,6 +155,10 @@ func (s *Store) noModel(j *cluster.Job, err error) error {
 	return status.Errorf(codes.FailedPrecondition, "no machine has an intact copy of the model of %s now (%s): %s", j.ID, strings.ReplaceAll(err.Error(), "\n", "; "), remedy)
 }
 
+func noOptimizer(j *cluster.Job, err error) error {
+	return status.Errorf(codes.FailedPrecondition, "no coordinator has the optimizer's state of %s now (%v): start those that are down, restore a backup with models, or train the job again", j.ID, err)
+}
+
 // keepAlive sends empty messages while work runs.
 func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	var sending sync.WaitGroup
@@ -166,11 +177,14 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 func (s Models) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
 	var errs []error
 	for _, from := range s.sources(nil) {
-		began, err := relayFrom(from, &pb.DownloadRequest{JobId: j.ID, WithoutBase: r.WithoutBase, BaseSha256: r.BaseSha256}, stream)
+		began, err := relayFrom(from, &pb.DownloadRequest{JobId: j.ID, WithoutBase: r.WithoutBase, BaseSha256: r.BaseSha256, Optimizer: r.Optimizer}, stream)
 		if err == nil || began { // no other machine can take over
 			return err
 		}
 		errs = append(errs, fmt.Errorf("%s: %s", from.Address, status.Convert(err).Message()))
+	}
+	if r.Optimizer {
+		return noOptimizer(j, errors.Join(errs...))
 	}
 	if r.BaseSha256 != "" {
 		return s.noModel(j, errors.Join(append(errs, blobstore.ErrFull)...))

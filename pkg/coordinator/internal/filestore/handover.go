@@ -18,9 +18,18 @@ func (s *Store) HasModel(j *cluster.Job) bool {
 		!slices.ContainsFunc(j.ModelBlobs(), func(b cluster.Blob) bool { return !s.Blobs.HasFile(blobstore.File(b)) })
 }
 
-// SendModel makes the model of a job durable in another group, where the job has this id.
+// SendModel makes the model of a job durable in another group, where the job has this id, and then the optimizer's state.
 func (s *Store) SendModel(ctx context.Context, to *grpc.ClientConn, id string, j *cluster.Job) error {
-	for _, b := range j.ModelBlobs() {
+	err := s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: blobstore.File(j.Model).Part(), Parts: toParts(j.ModelParts)}, j.ModelBlobs()...)
+	if state := blobstore.File(j.Optimizer); err == nil && j.HasOptimizer() && s.Blobs.HasFile(state) {
+		return s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: state.Part(), Optimizer: true}, j.Optimizer)
+	}
+	return err
+}
+
+// commitAt sends files to another group, and then the request that names them.
+func (s *Store) commitAt(ctx context.Context, to *grpc.ClientConn, r *pb.CommitRequest, files ...cluster.Blob) error {
+	for _, b := range files {
 		f := blobstore.File(b)
 		if _, err := blobstore.Output(f, func() (io.ReadCloser, error) { return s.Blobs.Read(f) }).Send(ctx, to, func(int64, int64) {}); err != nil {
 			return err
@@ -28,6 +37,6 @@ func (s *Store) SendModel(ctx context.Context, to *grpc.ClientConn, id string, j
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
 	defer cancel()
-	_, err := pb.NewStorageClient(to).Commit(ctx, &pb.CommitRequest{JobId: id, File: blobstore.File(j.Model).Part(), Parts: toParts(j.ModelParts)})
+	_, err := pb.NewStorageClient(to).Commit(ctx, r)
 	return err
 }

@@ -239,7 +239,7 @@ func (o *outputs) collect() {
 		switch {
 		case err == nil && refersTo(j, files.parts): // perhaps only since jobs was read, so the lease counts once more
 			delete(o.leases, l)
-		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash, err != nil && o.deleted(id):
+		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash && j.Optimizer.SHA256 != l.hash, err != nil && o.deleted(id):
 			delete(o.leases, l)
 			continue
 		}

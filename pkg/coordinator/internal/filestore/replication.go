@@ -40,6 +40,7 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 		return nil, s.conf.Status(err)
 	}
 	op := stored(j, blobstore.FileOf(r.File), fromParts(r.Parts))
+	op.Optimizer = r.Optimizer
 	if r.Cursor != nil {
 		op.Cursor = &cluster.Cursor{Epoch: r.Cursor.Epoch, Step: r.Cursor.Step}
 	}

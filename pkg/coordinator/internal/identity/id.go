@@ -80,7 +80,7 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) error {
 	err := s.Admit(ctx, cert)
 	switch {
-	case !strings.HasPrefix(status.Convert(err).Message(), join.ErrOtherCluster.Error()):
+	case err == nil || s.ClusterID() == "" || s.ids().Admit(secure.ClusterOf(cert)):
 		return err
 	case len(secure.ClusterOf(cert)) < idLength && read(s, (*cluster.State).Empty):
 		return s.checkRevoked(cert)

@@ -92,16 +92,14 @@ func (d *outputs) Train(job string) (done func()) {
 	return d.Use(job)
 }
 
-// Released records the phase of a job, which a release gives as its reason. Not knowing it only delays eviction.
+// Released records whether a job has ended. Not knowing it only delays eviction.
 func (d *outputs) Released(r *pb.Release) {
 	defer d.TrimSoon()
 	d.keepReceipt(r)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[r.JobId]; j != nil {
-		phase := strings.TrimPrefix(r.Reason, "the job is ")
-		j.succeeded = phase == "succeeded"
-		j.ended = j.succeeded || phase == "failed" || phase == "cancelled" || phase == "no such job"
+		j.ended, j.succeeded = r.Ended, r.Succeeded
 	}
 }
 

@@ -46,7 +46,7 @@ func trained(t *testing.T, d *Disk, job, phase string, finished bool) {
 		})
 	}
 	done()
-	d.Released(&pb.Release{JobId: job, Reason: "the job is " + phase})
+	d.Released(&pb.Release{JobId: job, Ended: phase == "succeeded" || phase == "failed" || phase == "cancelled", Succeeded: phase == "succeeded"})
 	d.tidy()
 	d.budget.Trim()
 	time.Sleep(time.Minute)

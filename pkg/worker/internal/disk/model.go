@@ -93,6 +93,21 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	}, err
 }
 
+// SaveOptimizer returns a function that makes the optimizer's last state durable. The tensors must not change while
+// that is in use.
+func (d *Disk) SaveOptimizer(id string, tensors []safetensors.Tensor) (store func(context.Context) error) {
+	write := func(to io.Writer) error { return safetensors.Write(to, tensors, nil) }
+	describe := sync.OnceValues(func() (blobstore.File, error) { return blobstore.Describe(write) })
+
+	return func(ctx context.Context) error {
+		f, err := describe()
+		if err != nil {
+			return err
+		}
+		return d.coordinators.commit(ctx, &pb.CommitRequest{JobId: id, File: f.Part(), Optimizer: true}, output{f, blobstore.Generated(write)})
+	}
+}
+
 // OpenModel opens the model of a job, or the part of it that a coordinator asks for. The caller must call release when it has closed the file.
 func (d *Disk) OpenModel(ctx context.Context, r *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error) {
 	if part := blobstore.FileOf(r.GetPart()); r.GetPart() != nil {

@@ -2,6 +2,7 @@ from google.protobuf import timestamp_pb2 as _timestamp_pb2
 from lockstep.v1 import files_pb2 as _files_pb2
 from lockstep.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
@@ -25,16 +26,39 @@ class BenchmarkEstimate(_message.Message):
     def __init__(self, step_seconds: _Optional[_Iterable[float]] = ..., round_steps: _Optional[int] = ...) -> None: ...
 
 class CancelRequest(_message.Message):
-    __slots__ = ["job_id"]
+    __slots__ = ["cause", "detail", "job_id", "lease"]
+    class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = []
+    CAUSE_CLIENT_FAILED: CancelRequest.Cause
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_INTERRUPTED: CancelRequest.Cause
+    CAUSE_UNSPECIFIED: CancelRequest.Cause
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    cause: CancelRequest.Cause
+    detail: str
     job_id: str
-    def __init__(self, job_id: _Optional[str] = ...) -> None: ...
+    lease: int
+    def __init__(self, job_id: _Optional[str] = ..., cause: _Optional[_Union[CancelRequest.Cause, str]] = ..., detail: _Optional[str] = ..., lease: _Optional[int] = ...) -> None: ...
 
 class CancelResponse(_message.Message):
     __slots__ = ["job"]
     JOB_FIELD_NUMBER: _ClassVar[int]
     job: Job
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
+
+class CollectRequest(_message.Message):
+    __slots__ = ["job_id", "lease"]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    job_id: str
+    lease: int
+    def __init__(self, job_id: _Optional[str] = ..., lease: _Optional[int] = ...) -> None: ...
+
+class CollectResponse(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
 
 class Coordinator(_message.Message):
     __slots__ = ["address", "alive", "backlog", "certificate_ends", "disk", "id", "leader", "store_available_bytes", "trouble", "version"]
@@ -87,14 +111,16 @@ class DescribeResponse(_message.Message):
     def __init__(self, about: _Optional[bytes] = ..., examination: _Optional[bytes] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class DownloadRequest(_message.Message):
-    __slots__ = ["base_sha256", "job_id", "without_base"]
+    __slots__ = ["base_sha256", "job_id", "optimizer", "without_base"]
     BASE_SHA256_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_BASE_FIELD_NUMBER: _ClassVar[int]
     base_sha256: str
     job_id: str
+    optimizer: bool
     without_base: bool
-    def __init__(self, job_id: _Optional[str] = ..., without_base: bool = ..., base_sha256: _Optional[str] = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., without_base: bool = ..., base_sha256: _Optional[str] = ..., optimizer: bool = ...) -> None: ...
 
 class DownloadResponse(_message.Message):
     __slots__ = ["data", "sha256", "total_bytes"]
@@ -119,7 +145,7 @@ class GetResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ["archived", "baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "feed_limit", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "owner", "parameters", "priority", "reason", "records", "records_per_second", "reference", "repeated_steps", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
+    __slots__ = ["archived", "baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "feed_limit", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "optimizer_sha256", "owner", "parameters", "priority", "reason", "records", "records_per_second", "reference", "repeated_steps", "replaced", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "wait", "warning_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
     class BaselineEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +177,7 @@ class Job(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     NAIVE_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    OPTIMIZER_SHA256_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PARAMETERS_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
@@ -159,6 +186,7 @@ class Job(_message.Message):
     RECORDS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
     REPEATED_STEPS_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_FIELD_NUMBER: _ClassVar[int]
     ROLLBACKS_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     SPEC_YAML_FIELD_NUMBER: _ClassVar[int]
@@ -168,7 +196,9 @@ class Job(_message.Message):
     STEP_FRACTION_FIELD_NUMBER: _ClassVar[int]
     SUBMITTED_AT_FIELD_NUMBER: _ClassVar[int]
     UNUSED_WORKERS_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    WARNING_WORKERS_FIELD_NUMBER: _ClassVar[int]
     WEIGHTS_SHA256_FIELD_NUMBER: _ClassVar[int]
     WORKERS_MAX_FIELD_NUMBER: _ClassVar[int]
     WORKERS_MIN_FIELD_NUMBER: _ClassVar[int]
@@ -189,6 +219,7 @@ class Job(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[_types_pb2.Member]
     naive: _containers.ScalarMap[str, float]
     name: str
+    optimizer_sha256: str
     owner: str
     parameters: int
     priority: int
@@ -197,6 +228,7 @@ class Job(_message.Message):
     records_per_second: float
     reference: str
     repeated_steps: int
+    replaced: bool
     rollbacks: _containers.RepeatedScalarFieldContainer[int]
     settings: _containers.RepeatedScalarFieldContainer[str]
     spec_yaml: bytes
@@ -206,11 +238,13 @@ class Job(_message.Message):
     steps_per_epoch: int
     submitted_at: _timestamp_pb2.Timestamp
     unused_workers: str
+    wait: Wait
+    warning_workers: _containers.RepeatedScalarFieldContainer[str]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     weights_sha256: str
     workers_max: int
     workers_min: int
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ..., reference: _Optional[str] = ..., feed_limit: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ..., reference: _Optional[str] = ..., feed_limit: _Optional[str] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., replaced: bool = ..., optimizer_sha256: _Optional[str] = ..., warning_workers: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListRequest(_message.Message):
     __slots__ = ["after", "paged", "recent", "without_spec"]
@@ -266,6 +300,10 @@ class NodesResponse(_message.Message):
     workers: _containers.RepeatedCompositeFieldContainer[Worker]
     def __init__(self, coordinators: _Optional[_Iterable[_Union[Coordinator, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[Worker, _Mapping]]] = ..., cluster_id: _Optional[str] = ..., jobs_without_model: _Optional[_Iterable[str]] = ..., log_upgrade_pending: bool = ...) -> None: ...
 
+class Replaced(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
 class ResumeRequest(_message.Message):
     __slots__ = ["job_id"]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
@@ -295,7 +333,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attach_key", "benchmark", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "supervised", "upload", "validate_only", "with_optimizer"]
+    __slots__ = ["attach_key", "benchmark", "call_digest", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "supervised", "upload", "validate_only", "wants_lease", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -305,6 +343,7 @@ class SubmitRequest(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTACH_KEY_FIELD_NUMBER: _ClassVar[int]
     BENCHMARK_FIELD_NUMBER: _ClassVar[int]
+    CALL_DIGEST_FIELD_NUMBER: _ClassVar[int]
     DATA_ROOT_FIELD_NUMBER: _ClassVar[int]
     FEEDS_FIELD_NUMBER: _ClassVar[int]
     FILE_DIGESTS_FIELD_NUMBER: _ClassVar[int]
@@ -315,12 +354,15 @@ class SubmitRequest(_message.Message):
     PACKED_IMAGES_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     RESUME_CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    SCALE_OVERRIDE_FIELD_NUMBER: _ClassVar[int]
     SUPERVISED_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_FIELD_NUMBER: _ClassVar[int]
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    WANTS_LEASE_FIELD_NUMBER: _ClassVar[int]
     WITH_OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
     attach_key: str
     benchmark: Benchmark
+    call_digest: str
     data_root: str
     feeds: bool
     file_digests: _containers.ScalarMap[str, str]
@@ -331,39 +373,68 @@ class SubmitRequest(_message.Message):
     packed_images: int
     request_id: str
     resume_cancelled: bool
+    scale_override: str
     supervised: bool
     upload: _files_pb2.Upload
     validate_only: bool
+    wants_lease: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ["attached", "benchmark", "job_id", "notes", "reference"]
+    __slots__ = ["attached", "benchmark", "finished", "job_id", "lease", "notes", "reference"]
     ATTACHED_FIELD_NUMBER: _ClassVar[int]
     BENCHMARK_FIELD_NUMBER: _ClassVar[int]
+    FINISHED_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
     attached: bool
     benchmark: BenchmarkEstimate
+    finished: bool
     job_id: str
+    lease: int
     notes: _containers.RepeatedScalarFieldContainer[str]
     reference: str
-    def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., attached: bool = ..., benchmark: _Optional[_Union[BenchmarkEstimate, _Mapping]] = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., attached: bool = ..., benchmark: _Optional[_Union[BenchmarkEstimate, _Mapping]] = ..., lease: _Optional[int] = ..., finished: bool = ...) -> None: ...
+
+class Wait(_message.Message):
+    __slots__ = ["client_lost", "epoch", "kind", "step", "suspended"]
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = []
+    CLIENT_LOST_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    KIND_BATCH: Wait.Kind
+    KIND_CALLBACK: Wait.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    KIND_MEMORY: Wait.Kind
+    KIND_STORE: Wait.Kind
+    KIND_UNSPECIFIED: Wait.Kind
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    SUSPENDED_FIELD_NUMBER: _ClassVar[int]
+    client_lost: bool
+    epoch: int
+    kind: Wait.Kind
+    step: int
+    suspended: bool
+    def __init__(self, kind: _Optional[_Union[Wait.Kind, str]] = ..., epoch: _Optional[int] = ..., step: _Optional[int] = ..., client_lost: bool = ..., suspended: bool = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ["after_step", "attends", "job_id", "rollbacks", "without_spec"]
+    __slots__ = ["after_step", "attends", "job_id", "lease", "rollbacks", "without_spec"]
     AFTER_STEP_FIELD_NUMBER: _ClassVar[int]
     ATTENDS_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
     ROLLBACKS_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_SPEC_FIELD_NUMBER: _ClassVar[int]
     after_step: int
     attends: bool
     job_id: str
+    lease: int
     rollbacks: int
     without_spec: bool
-    def __init__(self, job_id: _Optional[str] = ..., after_step: _Optional[int] = ..., rollbacks: _Optional[int] = ..., without_spec: bool = ..., attends: bool = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., after_step: _Optional[int] = ..., rollbacks: _Optional[int] = ..., without_spec: bool = ..., attends: bool = ..., lease: _Optional[int] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ["job", "points"]

@@ -116,14 +116,16 @@ class EpochResult(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ..., uncalibrated: _Optional[_Union[EpochResult, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ["at", "message", "node"]
+    __slots__ = ["at", "message", "node", "routine"]
     AT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
+    ROUTINE_FIELD_NUMBER: _ClassVar[int]
     at: _timestamp_pb2.Timestamp
     message: str
     node: str
-    def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
+    routine: bool
+    def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ..., routine: bool = ...) -> None: ...
 
 class Load(_message.Message):
     __slots__ = ["disk", "memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]

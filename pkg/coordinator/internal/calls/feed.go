@@ -1,7 +1,8 @@
-package coordinator
+package calls
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -11,9 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -24,48 +25,33 @@ const feedPoll = time.Second
 // feed implements the service Feed on the leader; pkg/cluster/feed.go has its rules.
 type feed struct {
 	pb.UnimplementedFeedServer
-	jobs *jobs
+	gate Gate
 }
 
 // ofOwner returns a fed job of the caller.
-func (s *feed) ofOwner(ctx context.Context, id string) (*leader, *cluster.Job, error) {
-	l, j, err := s.jobs.owned(ctx, id)
+func (s *feed) ofOwner(ctx context.Context, id string) (*Clients, *cluster.Job, error) {
+	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Fed {
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s takes no batches: its job file lacks the field feed", j.ID)
 	}
-	return l, j, err
+	return c, j, err
 }
 
-// ofWorker returns a job that the caller trains. It is called in every step, so it asks no quorum.
-func (s *feed) ofWorker(ctx context.Context, key string) (*leader, *cluster.Job, error) {
-	c := s.jobs.c
-	l := c.leading.Load()
-	if l == nil {
-		return nil, nil, c.toStatus(errNotLeading)
-	}
-
-	j, err := c.fsm.byKey(key)
-	if who := userOf(ctx); err == nil && who.Role == secure.Worker && j.Member(who.name) == nil {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s does not train %s", who.name, j.ID)
-	}
-	return l, j, c.toStatus(err)
-}
-
-func (l *leader) planFeed(j *cluster.Job) cluster.FeedPlan {
-	return j.PlanFeed(l.ringStep(j), int64(l.c.files.Room()))
+func (c *Clients) planFeed(j *cluster.Job) cluster.FeedPlan {
+	return j.PlanFeed(c.ringStep(j), int64(c.Room()))
 }
 
 // awaitFeed returns the newest state of a job and its plan, once ready accepts them or feedPoll has passed.
-func (l *leader) awaitFeed(ctx context.Context, j *cluster.Job, ready func(*cluster.Job, cluster.FeedPlan) bool) (*cluster.Job, cluster.FeedPlan) {
+func (c *Clients) awaitFeed(ctx context.Context, j *cluster.Job, ready func(*cluster.Job, cluster.FeedPlan) bool) (*cluster.Job, cluster.FeedPlan) {
 	ctx, cancel := context.WithTimeout(ctx, feedPoll)
 	defer cancel()
 
 	for {
-		changed := l.c.fsm.changed.next()
-		if newer, err := l.c.fsm.job(j.ID); err == nil {
+		changed := c.Changed()
+		if newer, err := c.job(j.ID); err == nil {
 			j = newer
 		}
-		if plan := l.planFeed(j); ready(j, plan) || ctx.Err() != nil {
+		if plan := c.planFeed(j); ready(j, plan) || ctx.Err() != nil {
 			return j, plan
 		}
 
@@ -78,111 +64,125 @@ func (l *leader) awaitFeed(ctx context.Context, j *cluster.Job, ready func(*clus
 
 // Poll says which batches the job takes.
 func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedResponse, error) {
-	l, j, err := s.ofOwner(ctx, r.JobId)
+	c, j, err := s.ofOwner(ctx, r.JobId)
 	if err != nil {
 		return nil, err
 	}
+	if owns, err := c.owns(j, r.Lease); err != nil {
+		return nil, err
+	} else if !owns {
+		return &pb.PollFeedResponse{}, ctxtime.Sleep(ctx, feedPoll)
+	}
 
 	takes := func(j *cluster.Job, plan cluster.FeedPlan) bool { return plan.SendUntil > j.Feed.Next }
-	j, plan := l.awaitFeed(ctx, j, takes)
-	l.clients.heardFrom(j, time.Now())
+	j, plan := c.awaitFeed(ctx, j, takes)
+	c.heardFrom(j, time.Now())
 	if !takes(j, plan) {
-		l.clients.supplied(j, time.Now())
+		c.supplied(j, time.Now())
 	}
-	return &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last}, nil
+	return &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last, BatchesSha256: j.Feed.Chain}, nil
 }
 
 // Append adds a shard to the window.
 func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	ctx := stream.Context()
 	r, err := stream.Recv()
-	if err == nil {
-		err = s.jobs.c.resolve(ctx, r)
-	}
 	if err != nil {
 		return err
 	}
-	l, j, err := s.ofOwner(ctx, r.JobId)
+	c, j, err := s.ofOwner(ctx, r.JobId)
 	if err != nil {
 		return err
 	}
 
-	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size {
+	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
 		return status.Errorf(codes.InvalidArgument, "a shard needs 1 to %d batches, at most %s, and the digest of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
 	}
 	unwanted := status.Errorf(codes.Aborted, "%s takes no batch for step %d now; poll again", j.ID, r.FirstStep)
-	if !j.Feed.Open || r.FirstStep != j.Feed.Next || l.planFeed(j).Full {
+	if owns, err := c.owns(j, r.Lease); !owns {
+		return cmp.Or(err, unwanted)
+	}
+	if !j.Feed.Open || r.FirstStep != j.Feed.Next || c.planFeed(j).Full {
 		return unwanted
 	}
 
 	began := time.Now()
 	content := blobstore.Receive(func() ([]byte, error) {
-		l.clients.heardFrom(j, time.Now())
-		l.clients.supplied(j, time.Now()) // a transfer that advances is work
+		c.uploading(j, time.Now())
 		m, err := stream.Recv()
 		return m.GetData(), err
 	})
 	shard := cluster.FeedShard{First: r.FirstStep, End: r.FirstStep + r.Steps, Blob: cluster.Blob(blobstore.FileOf(r.File))}
-	err = l.c.files.AppendBatches(ctx, &cluster.AppendFeed{Job: j.ID, Shard: shard, Last: r.LastSha256}, content)
-	l.withLive(j, func(p *live) { p.feed.spent.uploading += time.Since(began) })
+	op := &cluster.AppendFeed{Job: j.ID, Shard: shard, Last: r.LastSha256, Chain: r.BatchesSha256, Lease: r.Lease}
+	c.Read(func(s *cluster.State) { s.Trim(op) })
+	err = c.Files.AppendBatches(ctx, op, content)
 
-	if errors.Is(err, cluster.ErrStale) {
+	full := status.Code(c.Status(err)) == codes.ResourceExhausted
+	c.with(j, time.Now(), func(l *lease) { l.storeFull = full })
+	c.withFeed(j, func(f *liveFeed) { f.spent.uploading += time.Since(began) })
+
+	switch {
+	case full: // the job waits, and says why
+		_ = ctxtime.Sleep(ctx, feedPoll) // the answer is the same
+		return status.Errorf(codes.Aborted, "%s; poll again", status.Convert(err).Message())
+	case errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrReplaced): // the next poll tells which
 		return unwanted
+	case err != nil:
+		return c.Status(err)
 	}
-	if err != nil {
-		return l.c.toStatus(err)
-	}
+	c.supplied(j, time.Now())
 	return stream.SendAndClose(&pb.AppendBatchesResponse{})
 }
 
 // Await says how far the ring may train.
 func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitBatchesResponse, error) {
-	l, j, err := s.ofWorker(ctx, r.JobKey)
+	c, j, err := s.gate.OfWorker(ctx, r.JobKey)
 	if err != nil {
 		return nil, err
 	}
 	if r.Generation != j.Generation {
-		return nil, l.c.toStatus(cluster.ErrStale)
+		return nil, c.Status(cluster.ErrStale)
 	}
 
-	wasFull := l.planFeed(j).Full
-	discard := wasFull && r.Step == j.Feed.Next && l.checkpointOverdue(j)
+	wasFull := c.planFeed(j).Full
+	discard := wasFull && r.Step == j.Feed.Next && c.checkpointOverdue(j)
 	if discard || !j.Feed.Reaches(r.Step) {
-		if _, err := l.c.propose(&cluster.SeekFeed{Job: j.ID, Generation: r.Generation, Step: r.Step, Last: r.LastSha256, Discard: discard}); err != nil {
-			return nil, l.c.toStatus(err)
+		seek := &cluster.SeekFeed{Job: j.ID, Generation: r.Generation, Step: r.Step, Last: r.LastSha256, Chain: r.BatchesSha256, Discard: discard}
+		if err := c.propose(seek); err != nil {
+			return nil, c.Status(err)
 		}
 	}
 
-	l.withLive(j, func(p *live) { p.feed.step = &r.Step })
-	l.c.fsm.changed.fire() // the client may send more now
+	c.withFeed(j, func(f *liveFeed) { f.step = &r.Step })
+	c.Notify() // the client may send more now
 
 	began := time.Now()
-	j, plan := l.awaitFeed(ctx, j, func(_ *cluster.Job, plan cluster.FeedPlan) bool {
+	j, plan := c.awaitFeed(ctx, j, func(_ *cluster.Job, plan cluster.FeedPlan) bool {
 		return plan.TrainUntil > r.Step || plan.Checkpoint && !r.Saving
 	})
 	if r.Generation != j.Generation || !j.Feed.Reaches(r.Step) {
-		return nil, l.c.toStatus(cluster.ErrStale)
+		return nil, c.Status(cluster.ErrStale)
 	}
 
 	if plan.TrainUntil > r.Step || plan.Full {
-		l.clients.supplied(j, time.Now())
+		c.supplied(j, time.Now())
 	} else {
-		l.clients.starved(j, began)
+		c.starved(j, began)
 	}
-	l.countFeedWait(j, began, wasFull, time.Duration(r.ReadWaitMs)*time.Millisecond)
+	c.countFeedWait(j, began, wasFull, time.Duration(r.ReadWaitMs)*time.Millisecond)
 	return &pb.AwaitBatchesResponse{Stored: j.Feed.Next, Until: plan.TrainUntil, Checkpoint: plan.Checkpoint}, nil
 }
 
 // Read sends some lanes of a batch.
 func (s *feed) Read(r *pb.ReadBatchRequest, stream pb.Feed_ReadServer) error {
-	l, j, err := s.ofWorker(stream.Context(), r.JobKey)
+	c, j, err := s.gate.OfWorker(stream.Context(), r.JobKey)
 	if err != nil {
 		return err
 	}
 
 	to := bufio.NewWriterSize(batchWriter{stream}, batchfile.ChunkBytes)
-	if err := l.c.files.ReadBatch(stream.Context(), to, j, r.Step, r.FirstRecords); err != nil {
-		return l.c.toStatus(err)
+	if err := c.Files.ReadBatch(stream.Context(), to, j, r.Step, r.FirstRecords); err != nil {
+		return c.Status(err)
 	}
 	return to.Flush()
 }

@@ -1,6 +1,7 @@
-package coordinator
+package calls
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -27,36 +28,25 @@ const (
 // supervision implements the service Supervision. It passes calls on to rank 0.
 type supervision struct {
 	pb.UnimplementedSupervisionServer
-	jobs *jobs
+	gate Gate
+	log  *zap.Logger
 
 	mu     sync.Mutex // guards logged
 	logged time.Time
 }
 
 // job returns a supervised job of the caller.
-func (s *supervision) job(ctx context.Context, id string) (*leader, *cluster.Job, error) {
-	l, j, err := s.jobs.owned(ctx, id)
-	if err == nil && !j.Supervised && !j.WithOptimizer {
+func (s *supervision) job(ctx context.Context, id string, lease uint64) (*Clients, *cluster.Job, error) {
+	c, j, err := s.gate.OfOwner(ctx, id)
+	if err == nil && !j.Supervised && !j.WithOptimizer && !j.Call.Replaced(lease) {
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
 	}
-	return l, j, err
+	return c, j, err
 }
 
-// firstRank returns the connection to rank 0 of a job, or nil if there is none now.
-func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
-	if j.Phase != cluster.Running || len(j.Members) == 0 {
-		return nil, nil
-	}
-	address := l.addressOf(j.Members[0].Worker)
-	if address == "" {
-		return nil, nil
-	}
-	return l.c.connTo(j.Members[0].Worker, address)
-}
-
-// connect is like firstRank, but logs the error.
-func (s *supervision) connect(l *leader, j *cluster.Job) grpc.ClientConnInterface {
-	conn, err := l.firstRank(j)
+// connect is like Config.FirstRank, but logs the error.
+func (s *supervision) connect(c *Clients, j *cluster.Job) grpc.ClientConnInterface {
+	conn, err := c.FirstRank(j)
 	if err != nil {
 		s.logFailure(j.ID, err)
 		return nil
@@ -70,26 +60,31 @@ func (s *supervision) logFailure(id string, err error) {
 	defer s.mu.Unlock()
 	if time.Since(s.logged) >= supervisionTimeout {
 		s.logged = time.Now()
-		s.jobs.c.log.Warn("cannot pass a callback's poll on to the job's first worker; if this lasts, check the route to its port", zap.String("job", id), zap.Error(err))
+		s.log.Warn("cannot pass a callback's poll on to the job's first worker; if this lasts, check the route to its port", zap.String("job", id), zap.Error(err))
 	}
 }
 
 // Poll passes a decision on, and returns the epoch that waits for the next one.
 func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
-	l, j, err := s.job(ctx, r.JobId)
+	c, j, err := s.job(ctx, r.JobId, r.Lease)
 	if err != nil {
 		return nil, err
 	}
-	l.clients.polled(j, r.Decided, r.Busy, time.Now())
+	if owns, err := c.owns(j, r.Lease); err != nil {
+		return nil, err
+	} else if !owns {
+		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, epochProbeEvery)
+	}
+	c.polled(j, r.Decided, r.Busy, time.Now())
 
 	answer := &pb.PollEpochResponse{}
-	if conn := s.connect(l, j); conn != nil {
+	if conn := s.connect(c, j); conn != nil {
 		answer, err = s.pollWorker(ctx, conn, j.Key, r)
 	} else {
 		err = ctxtime.Sleep(ctx, supervisionRetry)
 	}
 	if err == nil && answer.Epoch == nil {
-		l.clients.polledInVain(j, time.Now())
+		c.polledInVain(j, time.Now())
 	}
 	return answer, err
 }
@@ -115,11 +110,15 @@ func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterf
 func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_WeightsServer) error {
 	ctx, cancel := context.WithCancel(to.Context())
 	defer cancel()
-	l, j, err := s.job(ctx, r.JobId)
+	c, j, err := s.job(ctx, r.JobId, r.Lease)
 	if err != nil {
 		return err
 	}
-	conn := s.connect(l, j)
+	if owns, err := c.owns(j, r.Lease); !owns {
+		return cmp.Or(err, status.Error(codes.Aborted, cluster.ErrReplaced.Error()))
+	}
+
+	conn := s.connect(c, j)
 	if conn == nil {
 		return status.Errorf(codes.Aborted, "%s has no workers now", r.JobId)
 	}
@@ -132,7 +131,7 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 			return nil
 		} else if err == nil {
 			idle.Stop()
-			l.clients.fetched(j, r.Epoch, time.Now())
+			c.fetched(j, r.Epoch, time.Now())
 			err = to.Send(&pb.StateChunk{Data: chunk.Data})
 			idle.Reset(supervisionTimeout)
 		}

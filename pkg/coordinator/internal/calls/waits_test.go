@@ -1,4 +1,4 @@
-package coordinator
+package calls
 
 import (
 	"strings"
@@ -9,18 +9,18 @@ import (
 )
 
 func TestSlowTransferOfWeightsIsNotAWait(t *testing.T) {
-	var w clientWaits
+	var w leases
 	j, now := &cluster.Job{Supervised: true, Phase: cluster.Running}, time.Unix(1, 0)
 	for second := range 600 {
 		w.offered(j, 1, now)
 		w.fetched(j, 1, now)
 		now = now.Add(time.Second)
-		if wait, waits := w.of(j, now); waits {
+		if wait, waits := w.Wait(j, now); waits {
 			t.Fatalf("after %d s: %+v", second, wait)
 		}
 	}
 
-	if _, waits := w.of(j, now.Add(quickCallback)); !waits {
+	if _, waits := w.Wait(j, now.Add(quickCallback)); !waits {
 		t.Error("a transfer that has stalled is not a wait")
 	}
 }
@@ -37,13 +37,13 @@ func TestPollsThatWakeASuspendedJob(t *testing.T) {
 		"a repeated poll":        {time.Millisecond, 0, true},
 		"a return after silence": {time.Hour, 0, true},
 	} {
-		var w clientWaits
+		var w leases
 		now := time.Unix(1, 0)
 		w.polledInVain(j, now)
 
 		now = now.Add(c.pause)
 		w.polled(j, c.decided, nil, now)
-		if _, waits := w.of(j, now); waits == c.wakes {
+		if _, waits := w.Wait(j, now); waits == c.wakes {
 			t.Errorf("after %s, the job waits: %t", name, waits)
 		}
 	}
@@ -51,11 +51,11 @@ func TestPollsThatWakeASuspendedJob(t *testing.T) {
 
 func TestAttachingIsAdvisedOnlyIfItWorks(t *testing.T) {
 	for key, advice := range map[string]string{"key": "repeat the call", "": "cancel and then resume"} {
-		var w clientWaits
+		var w leases
 		j, now := &cluster.Job{Supervised: true, Phase: cluster.Running, AttachKey: key}, time.Unix(1, 0)
 		w.offered(j, 1, now)
 
-		if wait, _ := w.of(j, now.Add(clientTTL)); !strings.Contains(wait.Reason(), advice) {
+		if wait, _ := w.Wait(j, now.Add(TTL)); !strings.Contains(wait.Reason(), advice) {
 			t.Errorf("with the key %q: %s", key, wait.Reason())
 		}
 	}
@@ -65,12 +65,12 @@ func TestBusyClientMayPollAtAnyRate(t *testing.T) {
 	j := &cluster.Job{Supervised: true, Phase: cluster.Waiting, Cursor: cluster.Cursor{Epoch: 1}, Reason: cluster.ClientWait{Epoch: 1}.Reason()}
 	for _, pause := range []time.Duration{time.Millisecond, 10 * time.Second, time.Hour} {
 		for _, busy := range []bool{false, true} {
-			var w clientWaits
+			var w leases
 			now := time.Unix(1, 0)
 			w.polledInVain(j, now)
 
 			w.polled(j, 1, &busy, now.Add(pause))
-			if _, waits := w.of(j, now.Add(pause)); waits != busy {
+			if _, waits := w.Wait(j, now.Add(pause)); waits != busy {
 				t.Errorf("busy %t after %s: the job waits: %t", busy, pause, waits)
 			}
 		}
@@ -78,18 +78,18 @@ func TestBusyClientMayPollAtAnyRate(t *testing.T) {
 }
 
 func TestWaitsForBatchAndCallbackAreSeparate(t *testing.T) {
-	var w clientWaits
+	var w leases
 	j, now := &cluster.Job{Supervised: true, Fed: true, Phase: cluster.Running}, time.Unix(1, 0)
 	w.starved(j, now)
 	w.notOffered(j, now)
 	w.polled(j, 1, new(false), now)
-	if wait, waits := w.of(j, now.Add(quickCallback)); !waits || wait.Step != 1 {
+	if wait, waits := w.Wait(j, now.Add(quickCallback)); !waits || wait.Step != 1 {
 		t.Errorf("a poll for an epoch has ended the wait for a batch: %+v", wait)
 	}
 
 	w.offered(j, 0, now)
 	w.supplied(j, now)
-	if wait, waits := w.of(j, now.Add(quickCallback)); !waits || wait.Step != 0 {
+	if wait, waits := w.Wait(j, now.Add(quickCallback)); !waits || wait.Step != 0 {
 		t.Errorf("a batch has ended the wait for the callback: %+v", wait)
 	}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package calls
 
 import (
 	"context"
@@ -28,7 +28,7 @@ func (f failingRank) Invoke(context.Context, string, any, any, ...grpc.CallOptio
 func TestFailedPollsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
-		s, r := &supervision{jobs: &jobs{c: &Coordinator{log: zap.New(core)}}}, &pb.PollEpochRequest{JobId: "job"}
+		s, r := &supervision{log: zap.New(core)}, &pb.PollEpochRequest{JobId: "job"}
 		for range 3 {
 			if _, err := s.pollWorker(t.Context(), failingRank{code: codes.Unavailable}, "key", r); err != nil || logs.Len() != 1 {
 				t.Errorf("a lost worker: %v, and the log has %v", err, logs.All())

@@ -1,4 +1,4 @@
-package coordinator
+package calls
 
 import (
 	"fmt"
@@ -19,6 +19,8 @@ const (
 
 // liveFeed holds what only the leader knows about the generation of a fed job.
 type liveFeed struct {
+	generation uint64
+
 	step  *int64    // that the ring has asked for last; nil before
 	since time.Time // when the period began; zero before the first batch
 	spent feedTimes // since then
@@ -53,30 +55,41 @@ func (t feedTimes) limit(period time.Duration) string {
 	return fmt.Sprintf("waits %.0f%% of the time for %s", 100*fraction, cause)
 }
 
-// withLive calls f with the lock and the live part of j, unless a later generation has replaced that.
-func (l *leader) withLive(j *cluster.Job, f func(*live)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if p := l.live[j.ID]; p == nil || p.generation <= j.Generation {
-		f(l.liveLocked(j))
+// withFeed calls f with the lock and the feed of j's generation, unless a later one has replaced that.
+func (c *Clients) withFeed(j *cluster.Job, f func(*liveFeed)) {
+	c.with(j, time.Now(), func(l *lease) {
+		if l.feed.generation < j.Generation {
+			l.feed = liveFeed{generation: j.Generation}
+		}
+		if l.feed.generation == j.Generation {
+			f(&l.feed)
+		}
+	})
+}
+
+// FeedLimit says what slows a running fed job, or returns "".
+func (c *Clients) FeedLimit(j *cluster.Job) (limit string) {
+	if j.Fed && j.Phase == cluster.Running {
+		c.withFeed(j, func(f *liveFeed) { limit = f.limit })
 	}
+	return limit
 }
 
 // ringStep returns the step that the ring of a fed job has asked for last, or -1.
-func (l *leader) ringStep(j *cluster.Job) int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if p := l.live[j.ID]; p != nil && p.generation == j.Generation && p.feed.step != nil {
-		return *p.feed.step
-	}
-	return -1
+func (c *Clients) ringStep(j *cluster.Job) int64 {
+	step := int64(-1)
+	c.withFeed(j, func(f *liveFeed) {
+		if f.step != nil {
+			step = *f.step
+		}
+	})
+	return step
 }
 
 // checkpointOverdue reports whether a ring that has used up its full window should discard it. After the deadline it
 // discards each further window at once, until a checkpoint frees one.
-func (l *leader) checkpointOverdue(j *cluster.Job) (overdue bool) {
-	l.withLive(j, func(p *live) {
-		f := &p.feed
+func (c *Clients) checkpointOverdue(j *cluster.Job) (overdue bool) {
+	c.withFeed(j, func(f *liveFeed) {
 		if f.blocked.IsZero() || j.Feed.First() > f.first {
 			f.blocked, f.first = time.Now(), j.Feed.First()
 		}
@@ -90,15 +103,12 @@ func (l *leader) checkpointOverdue(j *cluster.Job) (overdue bool) {
 }
 
 // countFeedWait records that a ring has waited for a batch since began, and before that for some reads.
-func (l *leader) countFeedWait(j *cluster.Job, began time.Time, full bool, read time.Duration) {
+func (c *Clients) countFeedWait(j *cluster.Job, began time.Time, full bool, read time.Duration) {
 	now := time.Now()
 	waited := now.Sub(began)
+	c.Waited(j, waited)
 
-	l.withLive(j, func(p *live) {
-		p.waited += waited
-		p.dirty = p.dirty || p.waited >= maxUncommittedWait
-
-		f := &p.feed
+	c.withFeed(j, func(f *liveFeed) {
 		f.spent.read += read
 		if full {
 			f.spent.checkpoint += waited

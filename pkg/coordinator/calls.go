@@ -1,0 +1,133 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// callsConfig connects package calls to the leader.
+func (l *leader) callsConfig() calls.Config {
+	c := l.c
+	return calls.Config{
+		Files: c.files, Room: c.files.Room, Text: c.files.Text, Status: c.toStatus,
+		Read: c.fsm.read, Propose: c.propose, Changed: c.fsm.changed.next, Notify: c.fsm.changed.fire,
+		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.countWait,
+		SameSettings: func(ctx context.Context, a, b []byte) bool {
+			same, err := c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: a}, Resolved: b})
+			return err == nil && same
+		},
+	}
+}
+
+// resumption returns the operation that resumes j. It gives up no checkpoint while workers may still be connecting.
+func (l *leader) resumption(j *cluster.Job) *cluster.Resume {
+	if v := l.view(time.Now()); v.Settled {
+		return v.Resume(j)
+	}
+	return &cluster.Resume{Job: j.ID}
+}
+
+// firstRank returns the connection to rank 0 of a job, or nil if there is none now.
+func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
+	if j.Phase != cluster.Running || len(j.Members) == 0 {
+		return nil, nil
+	}
+	address := l.addressOf(j.Members[0].Worker)
+	if address == "" {
+		return nil, nil
+	}
+	return l.c.connTo(j.Members[0].Worker, address)
+}
+
+// callGate implements calls.Gate.
+type callGate struct{ *jobs }
+
+func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *cluster.Job, error) {
+	id, err := g.c.awaitID(ctx, id) // no interceptor sees the messages of an upload
+	if err != nil {
+		return nil, nil, g.c.toStatus(err)
+	}
+	l, j, err := g.owned(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &l.clients, j, nil
+}
+
+// OfWorker is called in every step, so it asks no quorum.
+func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cluster.Job, error) {
+	l := g.c.leading.Load()
+	if l == nil {
+		return nil, nil, g.c.toStatus(errNotLeading)
+	}
+
+	j, err := g.c.fsm.byKey(key)
+	if who := userOf(ctx); err == nil && who.Role == secure.Worker && j.Member(who.name) == nil {
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s does not train %s", who.name, j.ID)
+	}
+	return &l.clients, j, g.c.toStatus(err)
+}
+
+// describeCall adds to op what a request says about its client. During an upgrade, the client does without what
+// some coordinators cannot read.
+func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) {
+	op.Owner, op.RequestID = userOf(ctx).name, r.RequestId
+	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
+	op.AttachKey = calls.Key(r.AttachKey)
+	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: truncate(r.ScaleOverride)}
+	if c.canQueue(ctx, op) != nil {
+		c.fsm.read(func(s *cluster.State) { s.Trim(op) })
+	}
+
+	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
+		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3 // the two moments of Adam
+	}
+}
+
+// attach implements [calls.Clients.Attach]. Its error is a gRPC status.
+func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (id string, retry bool, err error) {
+	if op.AttachKey == "" {
+		return "", false, nil
+	}
+	l, err := s.leader()
+	if err != nil {
+		return "", false, err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(l.ctx, cancel)()
+
+	id, retry, err = l.clients.Attach(ctx, op, r.ResumeCancelled)
+	if l.ctx.Err() != nil { // its leases are out of date
+		err = errNotLeading
+	}
+	return id, retry, s.c.toStatus(err)
+}
+
+// accepted completes the answer to a request that has got a job.
+func (s *jobs) accepted(ctx context.Context, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
+	s.wake()
+	j, err := s.c.fsm.job(id)
+	if err != nil {
+		return nil, s.c.toStatus(err)
+	}
+	if attached {
+		s.audit(ctx, id, "attached to")
+	}
+
+	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
+	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
+	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
+	return answer, nil
+}

@@ -1,0 +1,83 @@
+package coordinator
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func leased(r *pb.SubmitRequest) { r.WantsLease, r.ResumeCancelled = true, true }
+
+func TestOnlyAUserCancels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newGroup(t, 1).program(client.Config{})
+		for want, failure := range map[string]error{"cancelled by the user": nil, "stopped by its client: no such image": errors.New("no such image")} {
+			j, err := p.Abandon(t.Context(), p.submit(leased).JobId, failure)
+			if err != nil || j.Id != "a-1" || j.Reason != want {
+				t.Errorf("got %v, %v; want %s", j, err, want)
+			}
+		}
+	})
+}
+
+func TestRetryKeepsItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		p := g.program(client.Config{})
+		same := func(r *pb.SubmitRequest) { r.RequestId = "second" }
+		first, second := p.submit(leased), p.submit(leased, same)
+		g.crash(g.leader())
+
+		if retry := p.submit(leased, same); second.Lease <= first.Lease || retry.Lease != second.Lease || !retry.Attached {
+			t.Errorf("%v, then %v, then %v", first, second, retry)
+		}
+	})
+}
+
+// An error would make it cancel the job of its successor.
+func TestReplacedClientOfRelease08StaysIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		old := g.program(client.Config{})
+		id := old.submit().JobId
+		if answer := g.program(client.Config{}).submit(leased, func(r *pb.SubmitRequest) { r.Supervised = false }); answer.JobId != id {
+			t.Fatalf("the upgraded script has got %v", answer)
+		}
+
+		if _, err := pb.NewSupervisionClient(g.dial("c1")).Poll(g.ctx(), &pb.PollEpochRequest{JobId: id}); err != nil {
+			t.Error(err)
+		}
+		told := old.Watch(g.ctx(), id, func(m *pb.WatchResponse) error { return errors.New(strings.Join(m.Job.Warnings, "")) })
+		if !strings.Contains(told.Error(), "another client") {
+			t.Errorf("its warnings: %v", told)
+		}
+	})
+}
+
+func TestCallsWorkWithoutLeasesDuringAnUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3, func(c *Config) {
+			if c.ID == "c3" {
+				c.newestLog = 5
+			}
+		})
+		p := g.program(client.Config{})
+		first, second := p.submit(leased), p.submit(leased)
+		if second.JobId != first.JobId || !second.Attached || second.Lease != 0 {
+			t.Errorf("%v, then %v", first, second)
+		}
+
+		g.stop("c3")
+		g.adapt = nil
+		g.start("c3", nil)
+		g.eventually("upgrade", func() bool { return g.nodes["c3"].c.fsm.logVersion() == buildinfo.LogVersion })
+		if _, err := p.Abandon(t.Context(), first.JobId, nil); err != nil {
+			t.Errorf("after the upgrade: %v", err)
+		}
+	})
+}

@@ -1,0 +1,146 @@
+package calls
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+// A call that is repeated attaches to the job of the earlier call, if that job's lease has lapsed. Two calls
+// that run side by side get a job each, because either may stop or cancel its own.
+//
+// A call is identified by its user, its attach key, its data and its resolved settings, except the number of workers.
+
+// Key returns an attach key or a call's digest as the state keeps it, with a fixed length.
+func Key(given string) string {
+	if given == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(given))
+	return hex.EncodeToString(sum[:16])
+}
+
+// isOpen reports whether a job is unfinished, or its result waits.
+func isOpen(j *cluster.Job) bool { return !j.Phase.Ended() || j.AwaitsCollection() }
+
+// MayAttach reports whether a request may turn out to need no new job.
+func MayAttach(s *cluster.State, user, attachKey string) bool {
+	return slices.ContainsFunc(s.OfCaller(user, Key(attachKey)), isOpen)
+}
+
+// Request is a pb.SubmitRequest or a pb.SurveyRequest.
+type Request interface {
+	GetAttachKey() string
+	GetCallDigest() string
+	GetResumeCancelled() bool
+}
+
+// Planned returns the job whose Call.Scale a request with "machines: all" needs in order to continue it, or nil.
+func Planned(s *cluster.State, user string, r Request) *cluster.Job {
+	digest, newest := Key(r.GetCallDigest()), true
+	for _, j := range slices.Backward(s.OfCaller(user, Key(r.GetAttachKey()))) {
+		if digest == "" || j.Call.Digest != digest || j.Call.Scale == "" {
+			continue
+		}
+		if isOpen(j) || newest && r.GetResumeCancelled() && j.Phase == cluster.Cancelled {
+			return j
+		}
+		newest = false
+	}
+	return nil
+}
+
+// Attach returns the id of the existing job that a request gets, and whether the request is a retry. If the id is
+// empty, the caller proposes op, which Attach may have told to resume a cancelled job.
+func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelled bool) (id string, retry bool, err error) {
+	for compared := map[string]bool{}; ; {
+		twins := c.twins(ctx, op, compared)
+		if ctx.Err() != nil {
+			return "", false, ctx.Err()
+		}
+		if i := slices.IndexFunc(twins, func(j *cluster.Job) bool { return op.RequestID != "" && j.RequestID == op.RequestID }); i >= 0 {
+			return twins[i].ID, true, nil
+		}
+
+		open := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool { return !canServe(op, j) })
+		claimed, inDoubt := c.claim(open, time.Now())
+		if claimed != nil {
+			return claimed.ID, false, c.propose(op.AttachTo(claimed.ID))
+		}
+		if !inDoubt {
+			if resumeCancelled && len(twins) > 0 && twins[0].Phase == cluster.Cancelled {
+				op.Resumes = c.Resumption(twins[0])
+			}
+			return "", false, nil
+		}
+
+		if err := ctxtime.Sleep(ctx, Grace/10); err != nil {
+			return "", false, err
+		}
+	}
+}
+
+// canServe reports whether the client of op can take a job of the same call as it is.
+func canServe(op *cluster.Submit, j *cluster.Job) bool {
+	if !isOpen(j) || j.Phase.Ended() && !op.Call.Leased {
+		return false
+	}
+	upgraded := op.Call.Leased && !j.Call.Leased // release 0.8 also supervised scripts that need no callback
+	return j.Supervised == op.Supervised || j.Supervised && upgraded
+}
+
+// maxRespelled bounds the jobs with the same data and workers but another text that a request is compared with. Each
+// takes a child process, and most have other settings.
+const maxRespelled = 8
+
+// twins returns the jobs of the same call, newest first. compared caches sameSettings by the ids of jobs.
+func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[string]bool) (twins []*cluster.Job) {
+	var all, exact []*cluster.Job
+	c.Read(func(s *cluster.State) { all, exact = s.OfCaller(op.Owner, op.AttachKey), s.Twins(op) })
+
+	for _, j := range slices.Backward(all) {
+		same, known := compared[j.ID]
+		switch {
+		case slices.Contains(exact, j):
+			same = true
+		case !known && (isOpen(j) || j.Phase == cluster.Cancelled) && sameData(op, j):
+			same = c.sameSettings(ctx, op, j, len(compared) < maxRespelled)
+			compared[j.ID] = same
+		}
+		if same {
+			twins = append(twins, j)
+		}
+	}
+	return twins
+}
+
+// sameData reports whether a job has the name, the lanes and the manifests of op.
+func sameData(op *cluster.Submit, j *cluster.Job) bool {
+	return j.Name == op.Name && j.Data == op.Data && j.Lanes == op.Lanes &&
+		slices.EqualFunc(op.TextFields(), j.TextFields(), func(a, b cluster.TextField) bool {
+			return a.Inline == &op.Spec || a.Inline == &op.About || a.Blob() == b.Blob()
+		})
+}
+
+// sameSettings reports whether the text of a job differs from that of op only by an earlier version, the number of
+// workers or, if anySpelling is set, its spelling. A job that cannot be compared counts as another.
+func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *cluster.Job, anySpelling bool) bool {
+	now, err := c.Text(ctx, op.Spec, op.Texts.Spec)
+	if err != nil {
+		return false
+	}
+	then, err := c.Text(ctx, j.Spec, j.Texts.Spec)
+	if err != nil {
+		return false
+	}
+
+	version, earlier := defaults.MarkOf(now).Version, defaults.MarkOf(then).Version
+	resized := j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.Call.Attached // which may have replaced the bounds of its text
+	return (earlier < version || earlier == version && (resized || anySpelling)) && c.SameSettings(ctx, now, then)
+}
