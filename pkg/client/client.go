@@ -84,7 +84,8 @@ type Client struct {
 	conns     []*grpc.ClientConn // one for each address
 	patience  time.Duration
 	known     references
-	attended  references // the jobs that it has submitted with an attach key
+	owned     byID[ownership]
+	polled    byID[*pb.PollFeedResponse] // the last answer of PollFeed
 
 	reconnectTimeout time.Duration
 	contact          contact
@@ -192,8 +193,12 @@ func (c *Client) Job(ctx context.Context, id string) (job *pb.Job, err error) {
 
 // Cancel ends a job and returns it.
 func (c *Client) Cancel(ctx context.Context, id string) (job *pb.Job, err error) {
+	return c.cancel(ctx, &pb.CancelRequest{JobId: c.known.of(id)})
+}
+
+func (c *Client) cancel(ctx context.Context, r *pb.CancelRequest) (job *pb.Job, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
-		answer, err := jobs.Cancel(ctx, &pb.CancelRequest{JobId: c.known.of(id)})
+		answer, err := jobs.Cancel(ctx, r)
 		job = answer.GetJob()
 		return err
 	})
@@ -266,14 +271,33 @@ func plain(err error) error {
 	if err == nil || errors.As(err, &own) {
 		return err
 	}
-	if s, ok := status.FromError(err); ok {
-		return &Error{Code: s.Code(), Message: s.Message(), DataMissing: slices.ContainsFunc(s.Details(), func(d any) bool {
-			_, missing := d.(*pb.DataMissing)
-			return missing
-		})}
+	s, ok := status.FromError(err)
+	if !ok {
+		return err
 	}
-	return err
+
+	refusal := &Error{Code: s.Code(), Message: s.Message()}
+	for _, detail := range s.Details() {
+		switch detail.(type) {
+		case *pb.DataMissing:
+			refusal.DataMissing = true
+		case *pb.Replaced:
+			return fmt.Errorf("%w: %w", ErrReplaced, refusal)
+		}
+	}
+	if leaderless(err) {
+		return leaderlessError{refusal}
+	}
+	return refusal
 }
+
+// leaderlessError is the Error of a coordinator that has no leader.
+type leaderlessError struct{ error }
+
+func (e leaderlessError) Unwrap() error { return e.error }
+
+// Leaderless marks the type for other packages.
+func (leaderlessError) Leaderless() {}
 
 // unavailable reports whether the coordinator is down or does not lead, so that
 // another one may answer.

@@ -37,6 +37,11 @@ func (c *Client) DownloadBase(ctx context.Context, id, sum string, w io.Writer) 
 	return c.download(ctx, &pb.DownloadRequest{JobId: id, BaseSha256: sum}, w)
 }
 
+// DownloadOptimizer is Download for the optimizer's last state, as safetensors, of a job that has an OptimizerSha256.
+func (c *Client) DownloadOptimizer(ctx context.Context, id string, w io.Writer) error {
+	return c.download(ctx, &pb.DownloadRequest{JobId: id, Optimizer: true}, w)
+}
+
 func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Writer) error {
 	h, id := sha256.New(), r.JobId
 	r.JobId = c.known.of(id)

@@ -50,11 +50,11 @@ func unmark(err error) error {
 func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse) error) error {
 	var step int64
 	var rollbacks int
-	reference := c.known.of(id)
+	reference, own := c.known.of(id), c.owned.get(id)
 	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks), Attends: c.attended.has(id)})
+		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks), Attends: own.attends, Lease: own.lease})
 		if err != nil {
 			return false, err
 		}

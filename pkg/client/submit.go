@@ -28,7 +28,8 @@ const generatedID = "lockstep-generated:"
 // one. The cluster refuses a known request id whose job or data differ, with InvalidArgument.
 //
 // With r.AttachKey, a program that is started again gets its unfinished job back. Call Watch right after Submit:
-// while that runs, no other request attaches to the job.
+// while that runs, no other request attaches to the job. With r.WantsLease it also gets a job that has succeeded,
+// until it calls Collect.
 func (c *Client) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
 	return c.SubmitWithProgress(ctx, r, nil)
 }
@@ -52,8 +53,8 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 		return err
 	})
 	c.known.put(answer.GetJobId(), answer.GetReference())
-	if r.AttachKey != "" {
-		c.attended.put(answer.GetJobId(), answer.GetReference())
+	if err == nil && (r.AttachKey != "" || r.WantsLease) {
+		c.owned.set(answer.JobId, ownership{attends: true, lease: answer.Lease})
 	}
 	return answer, err
 }

@@ -24,15 +24,15 @@ const (
 // Supervise calls decide once after each epoch of a job that was submitted as Supervised, while the job waits. The
 // file then has the trained parameters, or with ema their averages, and the buffers, as safetensors. If decide says
 // stop, that epoch is the last: early_stop may still restore a better one, and data.refit follows without calls.
-// Supervise returns only after an error or when ctx ends, so run it beside Watch.
+// Supervise returns only after an error, such as ErrReplaced, or when ctx ends, so run it beside Watch.
 func (c *Client) Supervise(ctx context.Context, id, file string, decide func(context.Context, *pb.EpochResult) (stop bool, err error)) error {
-	last, aborts := &pb.PollEpochRequest{JobId: c.known.of(id)}, 0
+	last, aborts := &pb.PollEpochRequest{JobId: c.known.of(id), Lease: c.lease(id)}, 0
 	for {
 		epoch, err := c.pollEpoch(ctx, last, false)
 		if epoch != nil {
 			end := c.keepWaiting(ctx, last)
-			if err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Epoch: epoch.Epoch}, file); err == nil {
-				last, aborts = &pb.PollEpochRequest{JobId: last.JobId, Decided: epoch.Epoch + 1}, 0
+			if err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Lease: last.Lease, Epoch: epoch.Epoch}, file); err == nil {
+				last, aborts = &pb.PollEpochRequest{JobId: last.JobId, Lease: last.Lease, Decided: epoch.Epoch + 1}, 0
 				if last.Stop, err = decide(ctx, epoch); err != nil {
 					end()
 					return err
@@ -53,7 +53,7 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 }
 
 func (c *Client) pollEpoch(ctx context.Context, last *pb.PollEpochRequest, busy bool) (epoch *pb.EpochResult, err error) {
-	r := &pb.PollEpochRequest{JobId: last.JobId, Decided: last.Decided, Stop: last.Stop, Busy: &busy}
+	r := &pb.PollEpochRequest{JobId: last.JobId, Lease: last.Lease, Decided: last.Decided, Stop: last.Stop, Busy: &busy}
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		answer, err := pb.NewSupervisionClient(conn).Poll(ctx, r)
 		epoch = answer.GetEpoch()

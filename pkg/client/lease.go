@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// ErrReplaced means that another client has attached to a job. The caller can still watch it, and download its model.
+var ErrReplaced = errors.New("another client has taken the job over")
+
+// ownership describes a job that a client has submitted with an attach key or a lease.
+type ownership struct {
+	attends bool
+	lease   uint64 // 0 if it has none
+}
+
+func (c *Client) lease(id string) uint64 { return c.owned.get(id).lease }
+
+// Abandon is Cancel for the client that has submitted a job with WantsLease. It returns ErrReplaced, and leaves the
+// job alone, if another client has attached. failure is why the client cannot go on, or nil if its user has interrupted it.
+func (c *Client) Abandon(ctx context.Context, id string, failure error) (*pb.Job, error) {
+	r := &pb.CancelRequest{JobId: c.known.of(id), Lease: c.lease(id), Cause: pb.CancelRequest_CAUSE_INTERRUPTED}
+	if failure != nil {
+		r.Cause, r.Detail = pb.CancelRequest_CAUSE_CLIENT_FAILED, strings.ToValidUTF8(failure.Error(), "?")
+	}
+	return c.cancel(ctx, r)
+}
+
+// Collect tells the cluster that the result of a job with WantsLease is saved. Until then, a repeated request with
+// its AttachKey gets that job, and not a new one. Collect deletes nothing.
+func (c *Client) Collect(ctx context.Context, id string) error {
+	if c.lease(id) == 0 {
+		return nil
+	}
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		_, err := pb.NewCallsClient(conn).Collect(ctx, &pb.CollectRequest{JobId: c.known.of(id), Lease: c.lease(id)})
+		return false, err
+	})
+}
