@@ -2,6 +2,7 @@ package lockstep
 
 import (
 	"cmp"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,7 +65,7 @@ func (j Job) locate(f *jobfile.File, err error) error {
 	message := err.Error()
 	if j.Model != nil {
 		message = locateLayers(message, override("model", j.Model), "Job.Model", j.Model)
-		if f.IsData() && strings.Contains(message, `" is missing`) {
+		if f.IsData() && isIncomplete(f) {
 			message = "Job.Model needs a job that describes the data and the training, in Job.File or Job.Text; these are chosen only for an automatic model\n" + message
 		}
 	}
@@ -73,6 +74,13 @@ func (j Job) locate(f *jobfile.File, err error) error {
 		message = locateLayers(message, override("loss", j.Loss), "Job.Loss", layers)
 	}
 	return locatedError{message, err}
+}
+
+// isIncomplete reports whether the job that f derives from its data has a problem outside the overrides.
+func isIncomplete(f *jobfile.File) bool {
+	_, _, err := f.Decode()
+	problems, _ := errors.AsType[job.Problems](err)
+	return slices.ContainsFunc(problems, func(p job.Problem) bool { return p.Set == "" })
 }
 
 // layerProblem matches a problem of a field or of a layer: where it is, the path, the rest of the message, and the

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -63,8 +64,8 @@ func (j *Job) orderWarnings() []dataset.Warning {
 // withoutSpellings returns the warnings of the data, except those on pairs of classes that a warning of the table sums up.
 func withoutSpellings(data, table []dataset.Warning) []dataset.Warning {
 	return slices.DeleteFunc(slices.Clone(data), func(d dataset.Warning) bool {
-		return strings.Contains(d.Message, "are two categories") && slices.ContainsFunc(table, func(w dataset.Warning) bool {
-			return w.Field == d.Field && strings.Contains(w.Message, "classes differ only by")
+		return strings.Contains(d.Message, phrase.TwoSpellings) && slices.ContainsFunc(table, func(w dataset.Warning) bool {
+			return w.Field == d.Field && strings.Contains(w.Message, phrase.ManySpellings)
 		})
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
@@ -114,7 +115,7 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 		sum = s.SHA256
 	}
 	if s.SHA256 != "" && sum != s.SHA256 {
-		return nil, nil, bad("start.sha256", "%s has the checksum %s, but the job requires %s; restore the file, or remove sha256 and submit the job again",
+		return nil, nil, bad("start.sha256", "%s has the checksum %s, but the job requires %s"+phrase.RestorePinned+" and submit the job again",
 			s.Weights, sum, s.SHA256)
 	}
 	r := &Report{File: s.Weights, SHA256: sum, Started: []string{}, Drawn: []string{}, Unused: []string{}}

@@ -18,15 +18,17 @@ func explainDataFields(err error) error {
 	for i, p := range problems {
 		path, value, _ := strings.Cut(p.Set, "=")
 		name, _, _ := strings.Cut(path, ".")
-		if unknown := fmt.Sprintf("unknown field %q", name); strings.HasPrefix(p.Message, unknown) && isDataField(name) {
-			problems[i].Message = unknown + "; it belongs to data, so write " + remedy.Set("data."+path, remedy.Verbatim(value))
+		if isDataField(name) && !hasField(job.Schema(), name) {
+			problems[i].Message = fmt.Sprintf("unknown field %q; it belongs to data, so write %s", name, remedy.Set("data."+path, remedy.Verbatim(value)))
 		}
 	}
 	return err
 }
 
 func isDataField(name string) bool {
-	return slices.ContainsFunc(dataset.Catalogue(), func(format nn.Entry) bool {
-		return slices.ContainsFunc(format.Fields, func(f nn.Field) bool { return f.Name == name })
-	})
+	return slices.ContainsFunc(dataset.Catalogue(), func(format nn.Entry) bool { return hasField(format.Fields, name) })
+}
+
+func hasField(fields []nn.Field, name string) bool {
+	return slices.ContainsFunc(fields, func(f nn.Field) bool { return f.Name == name })
 }

@@ -150,9 +150,9 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	request := f.Redacted(spec, text)
+	request, format := f.Redacted(spec, text), spec.Data.Format
 	if spec, err = f.pin(ctx, spec, root); err != nil {
-		return nil, nil, f.explainEncoder(err)
+		return nil, nil, f.explainEncoder(format, err)
 	}
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
 		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.

@@ -50,8 +50,8 @@ func (f *File) languageJob() ([]byte, error) {
 }
 
 // explainEncoder replaces the error of pinning an encoder in the job of a language model, which names a format that the user has not chosen.
-func (f *File) explainEncoder(err error) error {
-	if !f.IsData() || f.Auto.Model == "" || f.Auto.continuesModel() || !strings.Contains(err.Error(), "data.format: is language, but") {
+func (f *File) explainEncoder(format string, err error) error {
+	if !f.IsData() || f.Auto.Model == "" || f.Auto.continuesModel() || format != "language" || !strings.Contains(err.Error(), "data.format: ") {
 		return err
 	}
 	return usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder, so --target must name the column to predict", f.Auto.Model),

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -47,7 +48,7 @@ func (s Sources) Explain(err error) error {
 		remedy = "delete the downloaded copy of the base model, and verify again"
 	}
 	for _, p := range problems {
-		if cause, advice, _ := strings.Cut(p.Message, "; restore "); strings.Contains(advice, "remove sha256") {
+		if cause, _, ok := strings.Cut(p.Message, phrase.RestorePinned); ok {
 			return fmt.Errorf("%s; %s", cause, remedy)
 		}
 	}

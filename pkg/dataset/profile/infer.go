@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -122,7 +123,7 @@ func (c *column) infer(distinct int64, except string) (kind, reason string) {
 	case c.present == 0:
 		return Ignore, "empty"
 	case distinct == 1 && (c.missing == 0 || c.target):
-		return Ignore, "constant"
+		return Ignore, phrase.Constant
 	case distinct == 1:
 		return Category, "one value or none"
 	case c.isImage():
@@ -130,7 +131,7 @@ func (c *column) infer(distinct int64, except string) (kind, reason string) {
 	case except != Date && c.isDate():
 		return Date, "dates"
 	case except != Number && c.isQuantities(distinct) && !c.isNumberedFiles() && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
-		return Number, "numbers in " + cell.UnitName(c.units().Unit())
+		return Number, phrase.NumbersInUnit + cell.UnitName(c.units().Unit())
 	case c.notNumbers.few(c.numbers.Present) && c.numberLists().proven():
 		return List, "lists of numbers"
 	case c.quantities == 0 && c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
@@ -191,7 +192,7 @@ func (c *column) inferNumbers(distinct int64) (kind, reason string) {
 	gapless := integers && n.Max-n.Min+1 <= 1.1*float64(distinct) && (n.Min == 0 || n.Min == 1)
 	switch unique := c.isUnique(distinct); {
 	case distinct == 1 && c.target:
-		return Ignore, "constant"
+		return Ignore, phrase.Constant
 	case c.target && distinct == 2:
 		return Category, "two values"
 	case c.target && integers && className.MatchString(c.name) && !unique, c.target && gapless && anyTarget.MatchString(c.name) && distinct <= fewValues && n.Min == 0:
@@ -204,9 +205,9 @@ func (c *column) inferNumbers(distinct int64) (kind, reason string) {
 	case c.countsRows():
 		return Ignore, increasing
 	case c.code:
-		return Category, "codes with leading zeros"
+		return Category, phrase.PaddedCodes
 	case integers && idName.MatchString(c.name):
-		return Category, "codes, by the name"
+		return Category, phrase.NamedCodes
 	}
 	if integers {
 		return Number, "integers"

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -196,7 +197,7 @@ func profileValues(c profile.Column) string {
 		return c.Reason
 	case c.Type == profile.Text:
 		return fmt.Sprintf("%.0f words: %s", c.Words, strings.Join(examples, ", "))
-	case strings.HasPrefix(c.Reason, "codes"):
+	case c.Reason == phrase.PaddedCodes, c.Reason == phrase.NamedCodes:
 		return "codes: " + strings.Join(examples, ", ")
 	}
 	return display.Dash(strings.Join(examples, ", "))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -77,7 +78,7 @@ func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 // explainColumns adds the remedy to the error of a published model, or one that embeds, whose columns a table lacks.
 func (u *modelUse) explainColumns(err error, embeds bool) error {
 	switch {
-	case err == nil || !strings.Contains(err.Error(), "has no column"):
+	case err == nil || !strings.Contains(err.Error(), phrase.NoColumn):
 		return err
 	case u.isPublished():
 		return usererr.Hint(err, "--text names the column with the text, and eval's --target that with the label")

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -24,7 +25,7 @@ func (f *file) checkAligned(head []byte, format textfile.Format, wanted []shard.
 	remedy := fmt.Sprintf("is read as one column, but its fields seem to be separated by spaces; "+
 		"convert it with `sed -E 's/^ +|[[:space:]]+$//g; s/%s/|/g' FILE > table.csv`", gap)
 	if len(wanted) > 0 {
-		return f.Source.Errorf("has no column %q: it %s", wanted[0].Name, remedy)
+		return f.Source.Errorf(phrase.NoColumn+" %q: it %s", wanted[0].Name, remedy)
 	}
 	f.note("aligned", 0, "%s", remedy)
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -116,7 +117,7 @@ func (w *warner) warnWords(col *csvColumn) {
 		}
 		fold := strings.TrimRight(unicode15.ToLower(strings.Join(strings.Fields(word), " ")), ".")
 		if other, again := folded[fold]; again && col.Type == core.ColCategory {
-			w.warn("columns."+col.Name, "%q and %q are two categories; write them alike if they are one", other, word)
+			w.warn("columns."+col.Name, "%q and %q "+phrase.TwoSpellings+"; write them alike if they are one", other, word)
 		}
 		folded[fold] = word
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -52,7 +53,7 @@ func findColumns(rows *tablefile.Rows, names []string, remedy string) (at []int,
 		}
 	}
 	if at == nil {
-		err = rows.Source.Errorf("has no column %s; its columns are %s; %s", strings.Join(names, " or "), wording.ClipList(rows.Names), remedy)
+		err = rows.Source.Errorf(phrase.NoColumn+" %s; its columns are %s; %s", strings.Join(names, " or "), wording.ClipList(rows.Names), remedy)
 	}
 	return at, err
 }
