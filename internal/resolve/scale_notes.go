@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -98,7 +99,7 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 		return nil
 	case c.adjusted != nil:
 		why = fmt.Sprintf("the settings that the job names limit it; with %s, %s would be an estimated %.1f times as fast as the one-machine job%s: "+
-			"repeat the command with `--machines %d --adjust`",
+			phrase.RepeatWith+"`--machines %d --adjust`",
 			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
 	case c.machines < s.Machines:
 		steps, _ := c.base.Length()

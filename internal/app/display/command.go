@@ -5,12 +5,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 )
 
 type argumentsKey struct{}
 
 var (
-	adjustHint = regexp.MustCompile("repeat the command with `--machines [0-9]+ --adjust`")
+	adjustHint = regexp.MustCompile(regexp.QuoteMeta(phrase.RepeatWith) + "`--machines [0-9]+ --adjust`")
 	plainWord  = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 )
 

@@ -1,4 +1,4 @@
-// Package phrase names the findings about data that one package reports and another reacts to. They travel in
+// Package phrase names the findings about jobs and data that one package reports and another reacts to. They travel in
 // released types that have only a text, such as profile.Column and job.Problem. Both sides use these constants,
 // so rewording one changes no decision.
 package phrase
@@ -16,6 +16,8 @@ const (
 	TwoSpellings  = "are two categories"
 	ManySpellings = "classes differ only by case, spaces or a period"
 	NoColumn      = "has no column"
+	// RepeatWith precedes the flags that would adjust a plan.
+	RepeatWith = "repeat the command with "
 	// RestorePinned begins the remedy for files that lack the checksum which their job requires.
 	RestorePinned = "; restore the original, or remove sha256"
 )
