@@ -10,9 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +43,7 @@ type Program struct {
 // and the closing of the terminal stop the command.
 func (p Program) Main() int {
 	machine.LimitThreads()
-	ctx, stop := signal.NotifyContext(daemon.Begin(p.Kinds), stopSignals()...)
+	ctx, stop := untilSignal(daemon.Begin(p.Kinds))
 	root := p.root()
 	if runsDaemon(root, os.Args[1:]) {
 		flush := daemon.QueueOutput(root)
@@ -65,16 +63,6 @@ func (p Program) Main() int {
 func runsDaemon(root *cobra.Command, args []string) bool {
 	cmd, _, err := root.Find(args)
 	return err == nil && cmd.Parent() == root && slices.Contains([]string{"coordinator", "worker", "up", "join", "serve", "ui"}, cmd.Name())
-}
-
-// stopSignals returns the signals that stop a command. SIGHUP is not among them if nohup has
-// made the process ignore it.
-func stopSignals() []os.Signal {
-	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) {
-		all = append(all, syscall.SIGHUP)
-	}
-	return all
 }
 
 // reader returns a reader for job files that knows the program's kinds.

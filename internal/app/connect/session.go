@@ -114,7 +114,7 @@ func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ct
 		return usererr.Hint(err, hint)
 	}
 	if unreachable && to.identity != nil {
-		return usererr.Hint(err, joinedHint(err.Error()))
+		return usererr.Hint(err, joinedHint(err))
 	}
 	if unreachable {
 		if hint := to.workerHint(); hint != "" {
@@ -130,7 +130,7 @@ func explain(err error) error {
 		return err
 	}
 	if errors.Is(err, client.ErrUnreachable) {
-		return usererr.Hint(err, reachHint(err.Error()))
+		return usererr.Hint(err, reachHint(err))
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return usererr.Hint(errors.New("the cluster did not answer in time"), "it may have lost the quorum of its coordinators; the log of each says what keeps it from the others")
@@ -159,9 +159,9 @@ func explain(err error) error {
 
 // reachHint says what to do when no coordinator answers. If only one side uses TLS, only the
 // text of gRPC's error reveals that.
-func reachHint(text string) string {
-	switch {
-	case strings.Contains(text, "no leader for "):
+func reachHint(err error) string {
+	switch text := err.Error(); {
+	case leaderless(err):
 		return "start the coordinators that are down; the log of each says what keeps it from the others"
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
@@ -177,11 +177,20 @@ func reachHint(text string) string {
 	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators names another"
 }
 
+// LacksRoom reports whether the cluster has refused an upload because a store is full.
+func LacksRoom(err error) bool {
+	refusal, ok := errors.AsType[*client.Error](err)
+	return ok && refusal.Code == codes.ResourceExhausted
+}
+
+// leaderless reports whether a coordinator has answered that it has no leader.
+func leaderless(err error) bool { return errors.As(err, new(interface{ Leaderless() })) }
+
 // joinedHint is reachHint for the cluster that the user has joined.
-func joinedHint(text string) string {
-	switch {
-	case strings.Contains(text, "no leader for "), strings.Contains(text, secure.NotYetValid):
-		return reachHint(text)
+func joinedHint(err error) string {
+	switch text := err.Error(); {
+	case leaderless(err), strings.Contains(text, secure.NotYetValid):
+		return reachHint(err)
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a token, and run `lockstep join` with it"
 	}

@@ -141,6 +141,10 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 				v.Finished(f)
 			}
 		}
+
+		for _, f := range folds { // only now, so that an interrupted call trains no fold twice
+			c.Delivered(ctx, f.Result.Job)
+		}
 		return nil
 	})
 	return summarize(folds), err

@@ -4,8 +4,8 @@
 //	   ^-- Request --'  ^-- PollFeed ----------'
 //
 // The loader sends only what a Request allows, so Put never waits, and the queue holds at most queueBytes or two
-// batches. The cluster knows where the job is: a loader that starts again is told where to continue. It repeats the
-// batch before that step, which shows whether it gives the same batches as before. Steps count from 0, across epochs.
+// batches. The cluster knows where the job is: a loader that starts again is told where to continue. The batches
+// that it repeats on the way are compared with the job's (replay.go). Steps count from 0, across epochs.
 package feed
 
 import (
@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -32,7 +33,7 @@ const (
 	queueBytes = 4 * shardBytes
 	// pollEvery is the time between two polls while the loader sends nothing, and between two failed uploads.
 	pollEvery = time.Second
-	// maxFailures is the number of uploads in a row that may fail although the leader answers polls.
+	// maxFailures is the number of uploads in a row that may fail although the leader answers polls. A full store does not count.
 	maxFailures = 30
 )
 
@@ -41,6 +42,8 @@ type Request struct {
 	// From, unless it is nil, is the step at which to continue. It may be an earlier one.
 	From  *int64 `json:"from,omitempty"`
 	Until int64  `json:"until"`
+	// Replay asks also for the batches before From, from step 0 on, if the loader must produce them anyway.
+	Replay bool `json:"replay,omitempty"`
 }
 
 // Cluster is the part of client.Client that a Feeder needs.
@@ -61,7 +64,8 @@ type Feeder struct {
 	until    int64             // of the last request; 0 before the first
 	seeking  bool              // batches from before the last From may still arrive
 	repeated string            // the digest of the expected batch, if the job has had that already
-	largest  int               // the most bytes of a record so far
+	replay   replay
+	largest  int // the most bytes of a record so far
 	err      error
 }
 
@@ -90,6 +94,13 @@ func (f *Feeder) End(step int64) {
 	f.wake()
 }
 
+// Finish is called once the job has succeeded. It warns if the job had all of its batches from an earlier call.
+func (f *Feeder) Finish() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.replay.finish(f.warn)
+}
+
 // Fail makes Run return an error.
 func (f *Feeder) Fail(err error) {
 	f.mu.Lock()
@@ -115,6 +126,7 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
+	f.replay.add(step, batch)
 	switch {
 	case step > f.expected && !f.seeking:
 		return fmt.Errorf("the loader has skipped step %d", f.expected+1)
@@ -122,9 +134,8 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 		return nil
 	case f.repeated == "":
 		f.queue = append(f.queue, batch)
-	case f.repeated != batch.Digest().String():
-		fmt.Fprintf(f.warn, "lockstep: warning: the loader gives other batches than before, at step %d. Training continues with them, "+
-			"so the model will differ from an uninterrupted run; seed the loader, or start over with fresh=True if its data have changed\n", step+1)
+	default:
+		f.replay.compare(f.warn, step+1, f.repeated == batch.Digest().String())
 	}
 
 	f.expected++
@@ -135,6 +146,7 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 
 // Run feeds a job. It returns only after an error or when ctx ends, so run it beside client.Client.Watch.
 func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) error {
+	full := false
 	for failures := 0; ctx.Err() == nil; {
 		if err := f.failure(); err != nil { // also while the job wants no batches
 			return err
@@ -164,13 +176,19 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 
 		switch err := c.AppendFeed(ctx, id, wanted.Next, shard); {
 		case err == nil:
-			failures = 0
+			failures, full = 0, false
+			continue
+		case connect.LacksRoom(err): // from a leader of release 0.8; others put it into the job's reason
+			if !full {
+				fmt.Fprintf(f.warn, "lockstep: waiting for the cluster to have room for the batches of %s: %v\n", id, err)
+			}
+			full = true
 		case failures == maxFailures:
 			return err
-		default: // a store may be full for a moment
+		default:
 			failures++
-			_ = ctxtime.Sleep(ctx, pollEvery) // the loop notices the end
 		}
+		_ = ctxtime.Sleep(ctx, pollEvery) // the loop notices the end
 	}
 	return ctx.Err()
 }
@@ -203,7 +221,7 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 		if f.repeated != "" {
 			f.expected--
 		}
-		r.From = new(f.expected)
+		r.From, r.Replay = new(f.expected), f.replay.seek(wanted)
 	}
 
 	if r.From == nil && r.Until <= f.until {

@@ -30,17 +30,18 @@ func frames(steps ...int64) (text string) {
 func TestLoaderFollowsTheJob(t *testing.T) {
 	var warnings strings.Builder
 	f := New(nil, &warnings)
+	f.replay.done = true
 	for _, c := range []struct {
 		next    int64
 		request *Request
 		sent    []int64
 		queued  int
 	}{
-		{10, &Request{new(int64(9)), 12}, nil, 0},
+		{10, &Request{From: new(int64(9)), Until: 12}, nil, 0},
 		{10, nil, []int64{8, 9, 10, 11}, 2},
-		{11, &Request{nil, 16}, []int64{12}, 2},
-		{3, &Request{new(int64(2)), 8}, []int64{13, 14, 2, 3}, 1},
-		{18, &Request{new(int64(17)), 20}, []int64{4, 17, 18, 19}, 2},
+		{11, &Request{Until: 16}, []int64{12}, 2},
+		{3, &Request{From: new(int64(2)), Until: 8}, []int64{13, 14, 2, 3}, 1},
+		{18, &Request{From: new(int64(17)), Until: 20}, []int64{4, 17, 18, 19}, 2},
 		{20, nil, nil, 0},
 	} {
 		last, _ := parse(fedjob.Batch(c.next - 1))

@@ -44,6 +44,10 @@ type File struct {
 	// answer, once Load has replaced "machines: all".
 	Survey  func(context.Context, *job.Spec) (*survey.Cluster, error)
 	Workers *survey.Cluster
+	// EarlierScale, if not nil, returns the job that a call with an Expansion.Digest has left on that cluster, and its
+	// Expansion.Override; both are empty if there is none. Otherwise Load uses that override, and Workers stays nil.
+	EarlierScale func(ctx context.Context, digest string) (id, override string, err error)
+	Expansion    Expansion
 	// Auto is nil unless Path may name data. Completed says that the job was automatic, and Table
 	// has its columns if it reads a table.
 	Auto      *Auto
@@ -127,21 +131,6 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 		f.reportSplits()
 	}
 	return spec, text, root, err
-}
-
-// expandMachines adds the override that replaces "machines: all", and decodes the job again.
-func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (_ *job.Spec, text []byte, err error) {
-	if f.Survey == nil {
-		return nil, nil, usererr.Usage(resolve.RefuseAllMachines(spec))
-	}
-	if f.Workers, err = f.Survey(ctx, spec); err != nil {
-		return nil, nil, fmt.Errorf("plan for all machines: %w", err)
-	}
-
-	override, note := resolve.ExpandMachines(spec, *f.Workers)
-	f.Overrides = append(slices.Clip(f.Overrides), override)
-	fmt.Fprintln(f.Warnings(), "lockstep:", note) // the Python package passes this line on by its first words
-	return f.Decode()
 }
 
 // Read loads the job, pins its pretrained models, and returns it with the request that submits it.

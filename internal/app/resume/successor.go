@@ -135,7 +135,7 @@ func (t *Training) EarlierJobs() (files []string, err error) {
 }
 
 // Continue returns the interrupted training that a job continues, or nil: its own, or else the most recent one
-// of its source whose finished steps it leaves as they are. The caller must close it.
+// of the same call whose finished steps it leaves as they are. The caller must close it.
 func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	t, err := s.Find(ctx, n.Job)
 	if t == nil && err == nil {
@@ -156,7 +156,7 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	}
 	n.refused = map[string]error{}
 	for _, t := range s.list() {
-		if t.Job.Source != n.Job.Source || !maps.Equal(t.Job.Files, n.Job.Files) || t.claim() != nil {
+		if !maps.Equal(t.Job.Files, n.Job.Files) || !n.sameCall(t) || t.claim() != nil {
 			continue
 		}
 		old := t.Job
@@ -168,6 +168,9 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 		if err == nil && t.Checkpoint() != "" {
 			s.Say(n.Job.changes(old) + ", which leaves the finished steps as they are")
 			s.noteDifferences(t)
+			if n.Job.Source != t.path(jobFile) {
+				t.Job.Source = n.Job.Source
+			}
 			_ = os.Remove(t.path(jobFile)) // it may be absent
 			return t, nil
 		}
@@ -177,6 +180,16 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 		}
 	}
 	return nil, nil
+}
+
+// sameCall reports whether n has the source of a training, or its name and all settings but their placement.
+// Python writes the job of each call into a new folder.
+func (n *Successor) sameCall(t *Training) bool {
+	if t.Job.Source == n.Job.Source {
+		return true
+	}
+	old, err := n.decode(t, t.Job.Spec)
+	return err == nil && old.Name == n.Spec.Name && len(changedFields(old, n.Spec)) == 0
 }
 
 // MentionChanged says, once, why the last interrupted training of the same source is not continued. ways returns

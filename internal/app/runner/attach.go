@@ -2,10 +2,12 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/user"
 
+	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -16,17 +18,35 @@ type Attach int
 const (
 	// AttachNever queues a new job, which no later call takes over.
 	AttachNever Attach = iota
-	// AttachUnfinished takes over a job that has not ended, and has lost its client.
+	// AttachUnfinished takes over a job that has lost its client, unless its result was collected.
 	AttachUnfinished
 	// AttachCancelled also resumes a cancelled job. It is for calls that cancel theirs when they are interrupted.
 	AttachCancelled
 )
 
-// mark sets the fields of a request that ask for it.
-func (a Attach) mark(r *pb.SubmitRequest) {
-	if a != AttachNever {
-		r.AttachKey, r.ResumeCancelled = account(), a == AttachCancelled
+// mark sets the fields of a request that identify the call.
+func (t *Target) mark(r *pb.SubmitRequest) {
+	if t.Attach != AttachNever {
+		r.AttachKey, r.ResumeCancelled, r.WantsLease = account(), t.Attach == AttachCancelled, true
+		r.CallDigest, r.ScaleOverride = t.expansion.Digest, t.expansion.Override
 	}
+}
+
+// earlierScale implements jobfile.File.EarlierScale.
+func (t *Target) earlierScale(ctx context.Context, digest string) (id, override string, err error) {
+	if t.Attach == AttachNever {
+		return "", "", nil
+	}
+
+	err = t.Session.Talk(ctx, func(ctx context.Context, c *client.Client) error {
+		r, err := c.Survey(ctx, &pb.SurveyRequest{AttachKey: account(), ResumeCancelled: t.Attach == AttachCancelled, CallDigest: digest})
+		id, override = r.GetEarlierJobId(), r.GetScaleOverride()
+		if errors.Is(err, client.ErrUnreachable) {
+			return err
+		}
+		return nil // the survey of the workers follows, and explains a refusal
+	})
+	return id, override, err
 }
 
 // account names the user of this process. It tells users apart where certificates do not. The host is left out, because
@@ -55,5 +75,37 @@ func (c *Conn) submitThroughOutages(ctx context.Context, spec *job.Spec, request
 			return nil, err
 		}
 		request.DataRoot = root // an upload has replaced it
+	}
+}
+
+// reportAttached says that a call has got the job of an earlier one. Release 0.8 of the Python package passes
+// these lines on by their first words.
+func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
+	switch {
+	case answer.GetFinished():
+		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the finished job of the same call, to collect its result\n", answer.JobId)
+	case answer.GetAttached():
+		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the unfinished job of the same call\n", answer.JobId)
+	}
+}
+
+// ReportReplaced returns an observer that says, once, that another client has attached to the job.
+func (c *Conn) ReportReplaced() Observer {
+	reported := false
+	return func(j *pb.Job, _ []*pb.StepPoint) {
+		if j.GetReplaced() && !reported {
+			reported = true
+			fmt.Fprintf(c.on.Log, "lockstep: another client has taken over %s; this one only watches now, and Ctrl-C here cancels nothing\n", j.Id)
+		}
+	}
+}
+
+// Delivered tells a running cluster that the user has the result of a job, so that the same call trains anew.
+func (c *Conn) Delivered(ctx context.Context, id string) {
+	if !c.Attaches() {
+		return
+	}
+	if err := c.Collect(ctx, id); err != nil && !errors.Is(err, client.ErrReplaced) {
+		fmt.Fprintf(c.on.Log, "lockstep: warning: the same call may get the result of %s again, because it could not be marked as collected: %v\n", id, err)
 	}
 }

@@ -34,6 +34,8 @@ type Result struct {
 	WeightsSHA256     string          `json:"weights_sha256"`
 	// BatchesSHA256 is as in model.Provenance.
 	BatchesSHA256 string `json:"batches_sha256,omitempty"`
+	// Replaced says that another client took the job over, and this one only watched.
+	Replaced bool `json:"replaced,omitempty"`
 	// RefitSteps are those of Steps in which the model was trained anew on all records. All results are from before them.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
 	// HeldOut has the calibration, the threshold or the scores of the answers.

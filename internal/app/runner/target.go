@@ -3,9 +3,7 @@
 package runner
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -40,20 +38,23 @@ type Target struct {
 	ChooseWorkers bool
 	// Started, if not nil, is called once the temporary cluster runs, and stop before it ends.
 	Started func(ctx context.Context) (stop func())
+
+	expansion jobfile.Expansion // of the job that Read has loaded
 }
 
 // Read loads a job for this target, and returns it with the request that submits it. A running
 // cluster is asked whether it would take the job before any data are read.
 func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	if t.Remote {
-		f.Survey = t.Session.Survey
+		f.Survey, f.EarlierScale = t.Session.Survey, t.earlierScale
 		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
-			t.Attach.mark(r)
+			t.mark(r)
 			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
 		}
 	}
 	ctx, end := display.Reading(ctx, f.Warnings()) // an automatic job reads its table
 	spec, request, err := f.Read(ctx)
+	t.expansion = f.Expansion
 	if f.Fetched && t.Send == "auto" { // the copies are here, and nowhere else
 		t.Send = "always"
 	}
@@ -177,54 +178,8 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	if err := c.resolveForOlderLeader(ctx, spec, request); err != nil {
 		return nil, err
 	}
-	c.on.Attach.mark(request)
+	c.on.mark(request)
 	answer, err := c.submitThroughOutages(ctx, spec, request)
-	if answer.GetAttached() { // the Python package passes this line on by its first words
-		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the unfinished job of the same call\n", answer.GetJobId())
-	}
+	c.reportAttached(answer)
 	return answer, err
-}
-
-// Await follows a job until it ends. If ctx ends first, it cancels the job.
-func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
-	j, err := Follow(ctx, c.Client, id, observers...)
-	if ctx.Err() == nil {
-		return j, err
-	}
-	if c.Local != nil {
-		if alive, _ := c.Local.Alive(); alive <= c.on.Local.Coordinators/2 { // there is no quorum to cancel it
-			return j, err
-		}
-	}
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerTimeout)
-	defer done()
-	cancelled, failure := c.Cancel(late, id)
-	if failure == nil {
-		return cancelled, err
-	}
-	if c.Local == nil && (late.Err() != nil || errors.Is(failure, client.ErrUnreachable)) {
-		fmt.Fprintf(c.on.Log, "lockstep: could not cancel %s, because the cluster does not answer; `lockstep cancel %[1]s` ends it later\n", id)
-	}
-	return j, err
-}
-
-// Observer receives the current state of a job, and its steps since the last call.
-type Observer func(j *pb.Job, points []*pb.StepPoint)
-
-// Follow calls the observers that are not nil with each update of a job until it has ended, and returns its last state.
-func Follow(ctx context.Context, c *client.Client, id string, observers ...Observer) (*pb.Job, error) {
-	var last *pb.Job
-	err := c.Watch(ctx, id, func(r *pb.WatchResponse) error {
-		last = cmp.Or(r.GetJob(), last)
-		for _, observe := range observers {
-			if observe != nil {
-				observe(last, r.GetPoints())
-			}
-		}
-		return nil
-	})
-	if err == nil && last == nil {
-		err = fmt.Errorf("job %s: the coordinator sent nothing about it", id)
-	}
-	return last, err
 }

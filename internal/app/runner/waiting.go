@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
-	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -130,13 +129,13 @@ func (w *waits) check(j *pb.Job) error {
 			alive++
 		}
 	}
-	why, lacksMemory := strings.CutPrefix(j.GetReason(), scheduler.LacksMemory)
+	lacksMemory := j.GetWait().GetKind() == pb.Wait_KIND_MEMORY
 	switch need := int(j.GetWorkersMin()); {
 	case alive < need:
 		return usererr.Hint(fmt.Errorf("the job needs %s (workers.min), and only %d of %d run", display.Plural(need, "worker"), alive, len(states)),
 			fmt.Sprintf("workers that are killed usually lack memory; use fewer, with %s", remedy.Set("workers.min", max(alive, 1))))
 	case lacksMemory && time.Since(w.restartedAt) > restartTime:
-		return fmt.Errorf("too little memory: %s", why)
+		return fmt.Errorf("this machine has too little memory, so the job would keep %s", j.GetReason())
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -31,7 +30,7 @@ func (f *fakeWorkers) Restart(name string) error {
 // A job of a temporary cluster may wait for other jobs, but not for workers or memory that cannot come.
 func TestWaits(t *testing.T) {
 	const waiting, running = pb.JobState_JOB_STATE_WAITING, pb.JobState_JOB_STATE_RUNNING
-	memory := cluster.LacksMemory + "the job needs 4 workers"
+	memory := &pb.Job{State: waiting, Wait: &pb.Wait{Kind: pb.Wait_KIND_MEMORY}, Reason: "waiting for 4 workers"}
 	for name, c := range map[string]struct {
 		job          *pb.Job
 		dead, doomed bool
@@ -40,11 +39,11 @@ func TestWaits(t *testing.T) {
 		want         string
 	}{
 		"other jobs":            {job: &pb.Job{State: waiting, WorkersMin: 2, Reason: "waiting for workers: 2 needed, 0 free, 2 alive"}},
-		"memory":                {job: &pb.Job{State: waiting, Reason: memory}, want: "too little memory: the job needs 4 workers"},
+		"memory":                {job: memory, want: "too little memory, so the job would keep waiting for 4 workers"},
 		"an unneeded worker":    {job: &pb.Job{State: running, WorkersMin: 1}, dead: true},
 		"a worker that returns": {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, restarts: 1},
 		"one that dies again":   {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, doomed: true, restarts: 1, want: "needs 2 workers (workers.min), and only 1 of 2 run"},
-		"its memory":            {job: &pb.Job{State: waiting, Reason: memory}, dead: true, restarts: 1, after: restartTime, want: "too little memory"},
+		"its memory":            {job: memory, dead: true, restarts: 1, after: restartTime, want: "too little memory"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)

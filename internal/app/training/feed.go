@@ -26,18 +26,22 @@ func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awai
 		if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor == nil {
 			return j, usererr.Hint(err, "once the cluster is back, the same call attaches to "+id+", with its loader")
 		}
+		if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !j.GetReplaced() {
+			t.Feeder.Finish()
+		}
 		return j, err
 	}
 }
 
 // with runs a service of the client beside await. If that fails, the context of await ends with the cause errCallback.
+// The service of a replaced client ends, and await goes on.
 func (await awaitFunc) with(ctx context.Context, name string, serve func(context.Context) error) (*pb.Job, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	failure := make(chan error, 1)
 	go func() {
 		defer close(failure)
 		err := serve(ctx)
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !errors.Is(err, client.ErrReplaced) {
 			failure <- err
 			cancel(errCallback)
 		}

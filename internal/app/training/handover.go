@@ -2,14 +2,31 @@ package training
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"os"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// receiveOptimizer writes the state that a job offers at its end to OptimizerFile, unless end is called first.
+// downloadOptimizer writes the state that the coordinators keep for a succeeded job to OptimizerFile.
+func (t *Training) downloadOptimizer(ctx context.Context, c *runner.Conn, j *pb.Job) error {
+	if t.OptimizerFile == "" || j.GetOptimizerSha256() == "" || t.Supervisor.sawEnd(j) {
+		return nil
+	}
+
+	err := atomicfile.WriteUnsynced(t.OptimizerFile, func(w io.Writer) error { return c.DownloadOptimizer(ctx, j.Id, w) })
+	if err != nil {
+		return fmt.Errorf("download the optimizer's state: %w", err)
+	}
+	return nil
+}
+
+// receiveOptimizer is for clusters with a machine of release 0.8, which keep no such state.
+// It writes the state that a job offers at its end to OptimizerFile, unless end is called first.
 // A failure leaves no file, and does not harm the job. Clusters of release 0.7 offer nothing.
 func (t *Training) receiveOptimizer(ctx context.Context, c *runner.Conn, id string) (end func()) {
 	if t.OptimizerFile == "" || t.Supervisor != nil {

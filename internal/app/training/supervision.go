@@ -3,6 +3,7 @@ package training
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -14,29 +15,39 @@ import (
 type Supervisor struct {
 	File   string
 	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
+
+	seen *pb.EpochResult // the last epoch that Decide has got
 }
 
-var errCallback = errors.New("the callback has failed")
+// errCallback means that this program could not serve the callback or the loader of a job, which a repeated call may.
+var errCallback = fmt.Errorf("the callback has failed: %w", runner.ErrDetached)
 
 // beside supervises a job while await runs. A failure ends the context of await with the cause errCallback. s may be nil.
 func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.SubmitResponse, await awaitFunc) (*pb.Job, error) {
-	if s == nil {
+	if s == nil || queued.GetFinished() {
 		return await(ctx)
 	}
 
 	id := queued.GetJobId()
-	called := queued.GetAttached() // the earlier client may have seen the last epoch
 	j, err := await.with(ctx, "the callback of job "+id, func(ctx context.Context) error {
 		return c.Supervise(ctx, id, s.File, func(ctx context.Context, e *pb.EpochResult) (bool, error) {
-			called = true
+			s.seen = e
 			return s.Decide(ctx, e)
 		})
 	})
 	if errors.Is(err, client.ErrUnreachable) && c.Attaches() {
 		return j, usererr.Hint(err, "once the cluster is back, the same call attaches to "+id+", with its callback")
 	}
+
+	called := s.seen != nil || queued.GetAttached() || j.GetReplaced() // another client may have seen the epochs
 	if !called && c.Local == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
 		return j, errors.New("the job has ended without waiting for its callback; upgrade all machines to lockstep 0.7 or newer")
 	}
 	return j, err
+}
+
+// sawEnd reports whether File has the last state of a job. s may be nil.
+func (s *Supervisor) sawEnd(j *pb.Job) bool {
+	history := j.GetHistory()
+	return s != nil && s.seen != nil && len(history) > 0 && s.seen.GlobalStep == history[len(history)-1].GlobalStep
 }

@@ -51,7 +51,7 @@ type Training struct {
 	Ended func(context.Context, *client.Client, *pb.Job)
 	// Supervisor may be nil.
 	Supervisor *Supervisor
-	// OptimizerFile, unless it is empty, gets the optimizer's last state. With a Supervisor, its file has the state instead.
+	// OptimizerFile, unless it is empty, gets the optimizer's last state. If a Supervisor has seen the last epoch, its file has the state instead.
 	OptimizerFile string
 	// Feeder sends the batches of a job with the field feed; it may be nil for others.
 	Feeder *feed.Feeder
@@ -127,7 +127,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	}
 	advice := t.Resume.close(succeeded, t.On.Log)
 	r := &Result{runner.NewResult(j, t.On.Local.Workers, time.Since(t.began)), j}
-	r.ContinuedFrom = t.Resume.from
+	r.ContinuedFrom, r.Replaced = t.Resume.from, j.GetReplaced()
 	switch {
 	case !succeeded && ctx.Err() != nil && t.Resume.kept != nil:
 		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
@@ -183,7 +183,15 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 			kept = rescueModel(model, c.Local, j.GetWeightsSha256())
 		}
 		k.End(running, c.Client, j, model)
-		return err
+		if err != nil {
+			return err
+		}
+
+		if err := t.downloadOptimizer(running, c, j); err != nil {
+			return err
+		}
+		c.Delivered(running, j.GetId())
+		return nil
 	})
 	if kept != "" {
 		return j, usererr.Hint(err, kept)
@@ -208,6 +216,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	request.Supervised = t.Supervisor != nil
 	request.WithOptimizer = t.OptimizerFile != ""
 	request.Feeds = t.Feeder != nil
+	request.WantsLease = request.WithOptimizer && !request.Supervised // the state must wait for this call, even if no other attaches
 	answer, err := c.Queue(ctx, spec, request)
 	if err != nil {
 		return nil, err
@@ -222,7 +231,11 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	defer t.receiveOptimizer(ctx, c, id)()
 	k.Describe(ctx, c.Client, id)
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
-		if t.Resume.kept == nil {
+		switch {
+		case t.Resume.kept != nil:
+		case t.Supervisor != nil || spec.FeedSteps > 0:
+			return c.AwaitDependent(ctx, id, t.Observe, k.Update)
+		default:
 			return c.Await(ctx, id, t.Observe, k.Update)
 		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }

@@ -90,6 +90,9 @@ func (s *loaderScript) exchange(before int64) bool {
 		if line.Feed.From != nil {
 			s.from, s.next = *line.Feed.From, *line.Feed.From
 		}
+		if line.Feed.Replay {
+			s.next = 0
+		}
 	case line.Progress != nil:
 		s.trained = line.Progress.Step
 	case line.Epoch != nil:
@@ -139,7 +142,7 @@ func writeFedJob(t *testing.T, dir string) string {
 	return filepath.Join(dir, "job.yaml")
 }
 
-const otherBatches = "the loader gives other batches"
+const otherBatches, notCompared = "the loader gives other batches", "not compared"
 
 func TestFedJobHasOneHash(t *testing.T) {
 	tier.From(t, tier.CI)
@@ -147,7 +150,7 @@ func TestFedJobHasOneHash(t *testing.T) {
 	want := startLoader(t, job, "train", "--workers=1").finish()
 	continues := func(t *testing.T, s *loaderScript, from int64) {
 		t.Helper()
-		if got := s.finish(); got != want || got.Batches == "" || s.from < from || strings.Contains(s.stderr.String(), otherBatches) {
+		if got := s.finish(); got != want || got.Batches == "" || s.from < from || strings.Contains(s.stderr.String(), notCompared) || strings.Contains(s.stderr.String(), otherBatches) {
 			t.Errorf("from step %d: %+v, want %+v\n%s", s.from, got, want, &s.stderr)
 		}
 	}

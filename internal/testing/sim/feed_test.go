@@ -105,6 +105,11 @@ func (r *fedRun) load(ctx context.Context, to *feed.Feeder, requests <-chan feed
 			step = *request.From
 			r.seeks.Add(1)
 		}
+		if request.Replay {
+			for earlier := range step {
+				to.Put(earlier, fedjob.Batch(earlier))
+			}
+		}
 		for ; step < request.Until && ctxtime.Sleep(ctx, time.Duration(r.delay.Load())) == nil; step++ {
 			if end := r.end.Load(); end == 0 || step < end {
 				to.Put(step, fedjob.Batch(step))

@@ -3,12 +3,14 @@
 package jobjson
 
 import (
+	"encoding/json"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/number"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -56,6 +58,10 @@ type Job struct {
 	Labels []string `json:"labels,omitempty"`
 	// Archived means that History has only the epochs that describe the model.
 	Archived bool `json:"archived,omitempty"`
+	// WaitsForClient means that it cannot go on without a callback or a batch.
+	WaitsForClient bool `json:"waits_for_client,omitempty"`
+	// Replaced means that another client has taken it over from this one.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // Member holds a worker that trains a job, with its lanes.
@@ -126,6 +132,16 @@ type Event struct {
 	At      *time.Time `json:"at"`
 	Node    string     `json:"node"`
 	Message string     `json:"message"`
+	// Routine marks frequent events, such as checkpoints.
+	Routine bool `json:"routine,omitempty"`
+}
+
+// UnmarshalJSON also marks the routine events of runs that older releases have stored.
+func (e *Event) UnmarshalJSON(text []byte) error {
+	type fields Event
+	err := json.Unmarshal(text, (*fields)(e))
+	e.Routine = e.Routine || oldtext.Routine(e.Message)
+	return err
 }
 
 // Number is a float64 whose NaN and infinities, which JSON lacks, become null.
@@ -162,7 +178,7 @@ func JobOf(j *pb.Job) Job {
 		StepsPerEpoch: j.GetStepsPerEpoch(), Records: j.GetRecords(), Parameters: j.GetParameters(),
 		RecordsPerSecond: Number(j.GetRecordsPerSecond()), Lanes: j.GetLanes(), WorkersMin: j.GetWorkersMin(),
 		WorkersMax: j.GetWorkersMax(), Generation: j.GetGeneration(), WeightsSHA256: j.GetWeightsSha256(), Owner: j.GetOwner(), Settings: j.GetSettings(), Naive: MetricsOf(j.GetNaive()),
-		Labels: j.GetLabels(), Archived: j.GetArchived(),
+		Labels: j.GetLabels(), Archived: j.GetArchived(), WaitsForClient: oldtext.ClientWait(j) != nil, Replaced: j.GetReplaced(),
 		RepeatedSteps: j.GetRepeatedSteps(), StepFraction: Number(j.GetStepFraction()), Members: []Member{}, History: []Epoch{}, Checkpoints: []Checkpoint{},
 	}
 	for _, m := range AtWork(j) {
@@ -207,7 +223,7 @@ func PointOf(p *pb.StepPoint) Point {
 
 // EventOf returns the view of an event.
 func EventOf(e *pb.Event) Event {
-	return Event{At: TimeOf(e.GetAt()), Node: e.GetNode(), Message: e.GetMessage()}
+	return Event{At: TimeOf(e.GetAt()), Node: e.GetNode(), Message: e.GetMessage(), Routine: e.GetRoutine() || oldtext.Routine(e.GetMessage())}
 }
 
 // Proto returns the step that p is the view of.
@@ -228,7 +244,7 @@ func State(s pb.JobState) string {
 // AtWork returns the workers that a job has now: the members of its last generation, if it
 // runs, or waits for its client without being suspended.
 func AtWork(j *pb.Job) []*pb.Member {
-	if j.GetState() != pb.JobState_JOB_STATE_RUNNING && !strings.HasPrefix(j.GetReason(), "waiting for its client") {
+	if w := oldtext.ClientWait(j); j.GetState() != pb.JobState_JOB_STATE_RUNNING && (w == nil || w.Suspended) {
 		return nil
 	}
 	return j.GetMembers()

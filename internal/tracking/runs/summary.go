@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 )
 
 // Summary is a run as lists show it.
@@ -29,6 +30,8 @@ type Summary struct {
 	Workers       []string          `json:"workers,omitempty"` // that train it now, in the order of their ring
 	Settings      map[string]string `json:"settings,omitempty"`
 	Trial         *Trial            `json:"trial,omitempty"`
+	// WaitsForClient is as in jobjson.Job.
+	WaitsForClient bool `json:"waits_for_client,omitempty"`
 	// Results holds the results of the model's epoch on each split that was evaluated.
 	Results Results `json:"results,omitempty"`
 	// Data names the split that Loss and Metrics are of: test, validation or training.
@@ -74,7 +77,7 @@ func (r *Run) Summary() Summary {
 	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
 		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: ResultsOf(r.Result)}
 	if j.EndedAt == nil {
-		s.StepFraction = float64(j.StepFraction)
+		s.StepFraction, s.WaitsForClient = float64(j.StepFraction), j.WaitsForClient
 		if n := len(j.History); n > 0 {
 			s.RefitSteps = j.History[n-1].RefitSteps
 		}
@@ -98,7 +101,7 @@ func (r *Run) Summary() Summary {
 		s.Data, loss, s.Metrics = e.Outcome()
 		s.Loss = &loss
 	}
-	if s.Reason == s.State {
+	if s.Reason == s.State || oldtext.UsualStart(s.Reason) {
 		s.Reason = ""
 	}
 	return s

@@ -69,7 +69,7 @@ func TestBrowserHidesEarlierCheckpoints(t *testing.T) {
 	b := open(t, Config{Runs: s})
 	b.run(`location.hash = '#/run/a'; var listed = () => [...document.querySelectorAll('.events td')].map((e) => e.textContent)`)
 	b.wait(`listed().length === 3 && /^submitted.*given up.*epoch 49 step 0 is durable$/.test(listed().join())`)
-	b.wait(`document.querySelector('.events label').textContent === ' Show 99 earlier checkpoint events'`)
+	b.wait(`document.querySelector('.events label').textContent === ' Show 99 earlier routine events'`)
 	b.run(`document.querySelector('.events label').click()`)
 	b.wait(`listed().length === 102`)
 	log("w1 is lost") // a full log drops an event for each new one

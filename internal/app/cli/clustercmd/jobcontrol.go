@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -65,8 +65,8 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 
 // keepsCallback reports whether a job waits for its client even after resume, which frees only a suspended job whose client is gone.
 func keepsCallback(j *pb.Job) bool {
-	suspension, detail, waits := strings.Cut(j.GetReason(), "waiting for its client")
-	return waits && (suspension == "" || !strings.Contains(detail, "not connected"))
+	w := oldtext.ClientWait(j)
+	return w.GetKind() == pb.Wait_KIND_CALLBACK && !(w.Suspended && w.ClientLost)
 }
 
 // eachJob calls do for each job, also after the cluster has refused one, and returns all refusals.

@@ -2,20 +2,29 @@ package clustercmd
 
 import (
 	"testing"
-	"time"
 
-	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestJobsThatResumeLeavesWaiting(t *testing.T) {
-	busy, gone := scheduler.ClientWait{}.Reason(), scheduler.ClientWait{Silent: time.Minute}.Reason()
+	for _, suspended := range []bool{false, true} {
+		j := &pb.Job{Reason: "reworded", Wait: &pb.Wait{Kind: pb.Wait_KIND_CALLBACK, ClientLost: true, Suspended: suspended}}
+		if keepsCallback(j) == suspended {
+			t.Errorf("%v: %t", j.Wait, suspended)
+		}
+	}
+
+	const ( // as release 0.8 says them
+		busy = "waiting for its client: the callback after epoch 1 has not returned"
+		gone = "waiting for its client, which is not connected, after epoch 1: repeat the call that started the job to attach to it, or cancel the job"
+	)
 	for reason, want := range map[string]bool{
 		busy:                 true,
 		gone:                 true,
 		"suspended, " + busy: true,
 		"suspended, " + gone: false,
-		"queued: resumed":    false,
+		"waiting for its client: the loader has not sent the batch of step 3": false,
+		"queued: resumed": false,
 	} {
 		if got := keepsCallback(&pb.Job{Reason: reason}); got != want {
 			t.Errorf("%s: %t", reason, got)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -124,7 +124,7 @@ func reasonOf(j *pb.Job) string {
 		reason = j.GetError()
 	}
 	first, _, _ := strings.Cut(reason, "\n")
-	if first == jobjson.State(j.GetState()) || regexp.MustCompile(`^ready: \d+ free, \d+ needed$`).MatchString(first) {
+	if first == jobjson.State(j.GetState()) || oldtext.UsualStart(first) {
 		return "-"
 	}
 	return display.Dash(first)

@@ -28,10 +28,10 @@ const (
 )
 
 // Watch shows a job until it has ended, and returns it.
-func Watch(ctx context.Context, c *client.Client, r job.Reader, id string, out io.Writer) (*pb.Job, error) {
+func Watch(ctx context.Context, c *client.Client, r job.Reader, id string, out io.Writer, observers ...runner.Observer) (*pb.Job, error) {
 	p := NewProgress(r, out)
 	defer p.Close()
-	return runner.Follow(ctx, c, id, p.Update)
+	return runner.Follow(ctx, c, id, append(slices.Clip(observers), p.Update)...)
 }
 
 // WatchJSON prints each update of a job as JSON, and returns an error unless the job succeeds.

@@ -32,7 +32,8 @@ has is not sent again, also after a broken transfer. With --out, the command
 follows the job and writes its model to a file.
 
 With --watch or --out, it waits for a cluster that stops answering. If the command
-ends before its job, the same command attaches to that job and queues no other.`
+ends before its job, the same command attaches to that job and queues no other,
+even if the job has succeeded meanwhile.`
 
 // NewSubmit returns the command submit.
 func NewSubmit(r job.Reader) *cobra.Command {
@@ -82,10 +83,17 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				if f.Completed {
 					printBaselines(ctx, c.Client, answer.GetJobId(), cmd.ErrOrStderr())
 				}
-				if err := submitted(ctx, cmd, c.Client, r, answer, follow || model != "", asJSON); err != nil || model == "" {
+				if err := submitted(ctx, cmd, c, r, answer, follow || model != "", asJSON); err != nil {
 					return err
 				}
-				return outfile.Download(ctx, c.Client, answer.GetJobId(), model)
+
+				if model != "" {
+					if err := outfile.Download(ctx, c.Client, answer.GetJobId(), model); err != nil {
+						return err
+					}
+				}
+				c.Delivered(ctx, answer.GetJobId())
+				return nil
 			})
 		},
 	}
@@ -95,14 +103,14 @@ func NewSubmit(r job.Reader) *cobra.Command {
 	cliflag.Upload(&on.Send, cmd.Flags())
 	cmd.Flags().StringVarP(&model, "out", "o", "", "follow the job until it ends, and write its model to this file")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "follow the job until it ends")
-	cmd.Flags().BoolVar(&fresh, "fresh", false, "queue a new job even if the same command has left an unfinished one")
+	cmd.Flags().BoolVar(&fresh, "fresh", false, "queue a new job even if the same command has left one")
 	cliflag.JSON(cmd, &asJSON)
 	parent.addFlags(cmd.Flags())
 	return cmd
 }
 
 // submitted prints the id of a queued job, and follows the job if asked to.
-func submitted(ctx context.Context, cmd *cobra.Command, c *client.Client, r job.Reader, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
+func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Reader, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
 	out := cmd.OutOrStdout()
 	for _, note := range answer.GetNotes() {
 		fmt.Fprintln(cmd.ErrOrStderr(), display.OneLine(display.SpellOut(ctx, note)))
@@ -117,13 +125,13 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *client.Client, r job.
 	case err != nil || !follow:
 		return err
 	case asJSON:
-		return jobview.WatchJSON(ctx, c, id, out)
+		return jobview.WatchJSON(ctx, c.Client, id, out)
 	}
-	j, err := jobview.Watch(ctx, c, r, id, out)
+	j, err := jobview.Watch(ctx, c.Client, r, id, out, c.ReportReplaced())
 	if err != nil {
 		return err
 	}
-	return jobview.Conclude(j, out, runner.ScoredAnswers(ctx, c, j))
+	return jobview.Conclude(j, out, runner.ScoredAnswers(ctx, c.Client, j))
 }
 
 // printBaselines prints the metrics of the constant predictions, as the leader has found them. The job

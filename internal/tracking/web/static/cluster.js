@@ -1,7 +1,7 @@
 // The page of the cluster: its jobs that have not ended and what they wait for, and its machines.
 import { ask } from './data.js';
 import { datasets } from './datasets.js';
-import { duration, ended, h, left, progress, reason, withinStep } from './dom.js';
+import { duration, ended, h, left, progress, withinStep } from './dom.js';
 import { state } from './table.js';
 import { WorkerTable, diskFree, health, totals } from './workers.js';
 
@@ -36,7 +36,7 @@ export class ClusterPage {
     const owned = open.some((r) => r.owner);
     this.jobs.replaceChildren(h('h2', {}, 'Jobs'), open.length
       ? table(['Job', 'State', 'Reason', 'Progress', 'Left', 'Workers', ...(owned ? ['Owner'] : [])], open.map((r) => [h('a', { href: `#/run/${encodeURIComponent(r.id)}` }, r.id), state(r),
-        h('div', { className: 'reason' }, reason(r) || '–'), h('div', { className: 'progress' }, h('progress', { value: progress(r), 'aria-label': 'Progress' }), withinStep(r)),
+        h('div', { className: 'reason' }, r.reason || '–'), h('div', { className: 'progress' }, h('progress', { value: progress(r), 'aria-label': 'Progress' }), withinStep(r)),
         duration(left(r)), names(r.workers ?? []), ...(owned ? [r.owner ?? '–'] : [])]))
       : h('p', { className: 'dim' }, 'None. ', h('a', { href: '#/submit' }, 'Submit a job file'), '.'));
   }

@@ -5,12 +5,14 @@ const live = 1000; // milliseconds between two looks while a run goes on
 const idle = 4000;
 const first = 100; // runs that are shown at once, before the others arrive
 
-export const noAnswer = 'lockstep does not answer.';
+export class NoAnswer extends Error {
+  message = 'lockstep does not answer.';
+}
 
 // ask sends a request and returns the answer, or throws an error with the server's words.
 export async function ask(path, body, signal) {
   const options = body === undefined ? {} : { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
-  const answer = await fetch(path, { ...options, signal }).catch(() => { throw new Error(noAnswer); });
+  const answer = await fetch(path, { ...options, signal }).catch(() => { throw new NoAnswer(); });
   return valueOf(answer.status, await answer.text());
 }
 

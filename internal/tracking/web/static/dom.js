@@ -72,9 +72,6 @@ export const begun = (run) => run.submitted_at ?? run.updated_at;
 // ended reports whether a run is over, whatever its outcome.
 export const ended = (run) => Boolean(run.ended_at);
 
-// reason returns why a run is in its state, or ''. How many workers were free when its wait ended is only for its events.
-export const reason = (run) => (run.reason ?? '').replace(/^ready: \d+ free, \d+ needed(; |, |$)/, '');
-
 // progress returns the part of its steps that a run has done, 0 to 1.
 export function progress(run) {
   const all = run.refit_steps ? (run.epoch + 1) * run.steps_per_epoch + run.refit_steps : run.epochs * run.steps_per_epoch;

@@ -1,8 +1,5 @@
-// The events of a run. Of the checkpoints that went well only the newest is listed, until the user asks for all.
+// The events of a run. Of the routine ones, such as checkpoints, only the newest is listed, until the user asks for all.
 import { h } from './dom.js';
-
-// Stored runs have only the text of an event. A checkpoint that was given up is not routine.
-const routine = (e) => /^checkpoint at [^:]* (is durable$|registered, sha256 )/.test(e.message);
 
 export class Events {
   constructor() {
@@ -16,11 +13,11 @@ export class Events {
   // show lists these events, and returns the element.
   show(events) {
     this.events = events;
-    const earlier = new Set(events.filter(routine).slice(0, -1));
+    const earlier = new Set(events.filter((e) => e.routine).slice(0, -1));
     this.choice.hidden = !earlier.size;
-    this.count.textContent = `Show ${earlier.size} earlier checkpoint ${earlier.size === 1 ? 'event' : 'events'}`;
+    this.count.textContent = `Show ${earlier.size} earlier routine ${earlier.size === 1 ? 'event' : 'events'}`;
     this.table.replaceChildren(...events.filter((e) => this.all.checked || !earlier.has(e)).map((e) =>
-      h('tr', { className: routine(e) ? 'dim' : '' }, h('th', { scope: 'row' }, new Date(e.at).toLocaleTimeString()), h('td', {}, e.message))));
+      h('tr', { className: e.routine ? 'dim' : '' }, h('th', { scope: 'row' }, new Date(e.at).toLocaleTimeString()), h('td', {}, e.message))));
     return this.element;
   }
 }

@@ -1,7 +1,7 @@
 // The page of one run.
 import { about } from './about.js';
 import { ask } from './data.js';
-import { ago, duration, ended, h, left, number, progress, reason, took, withinStep, words } from './dom.js';
+import { ago, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
 import { Events } from './events.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
@@ -70,7 +70,7 @@ function replace(element, key, make) {
 }
 
 // resumable reports whether to offer Resume. A job that waits for its client would gain nothing, or lose its callback.
-const resumable = (s) => ['cancelled', 'failed', 'waiting'].includes(s.state) && !reason(s).includes('waiting for its client');
+const resumable = (s) => ['cancelled', 'failed', 'waiting'].includes(s.state) && !s.waits_for_client;
 
 // steering returns the buttons for a run: those for jobs of a cluster, or one that deletes it.
 function steering({ id, summary: s, file, steps }, runs) {
@@ -103,7 +103,7 @@ function heading({ summary: s, run }) {
   const bar = !ended(s) && s.started_at && h('div', { className: 'progress' }, h('progress', { value: progress(s), 'aria-label': 'Progress' }),
     `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${withinStep(s) && `, ${withinStep(s)}`}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
   return [
-    h('div', { className: 'title' }, h('h1', {}, run.id), state(s), reason(s) && !run.job.error ? h('span', { className: 'dim' }, reason(s)) : null),
+    h('div', { className: 'title' }, h('h1', {}, run.id), state(s), s.reason && !run.job.error ? h('span', { className: 'dim' }, s.reason) : null),
     bar || null,
     run.job.error ? h('pre', { className: 'error' }, run.job.error) : null,
     ...(run.job.warnings ?? []).map((w) => h('pre', { className: 'error' }, `Warning: ${w}`)),

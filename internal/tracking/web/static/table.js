@@ -1,7 +1,7 @@
 // A table of runs. Only the rows that are in view have elements, so ten thousand runs are no
 // more work than thirty.
 import { colors } from './chosen.js';
-import { ago, begun, duration, ended, h, number, progress, reason, took } from './dom.js';
+import { ago, begun, duration, ended, h, number, progress, took } from './dom.js';
 import { measures, metricText, trialName, trialText } from './results.js';
 import { ranked } from './trials.js';
 
@@ -43,7 +43,7 @@ const short = (path) => path.split('.').slice(-2).join('.');
 
 export function state(r) {
   const text = ended(r) || r.state !== 'running' ? r.state : `running ${Math.floor(100 * progress(r))} %`;
-  return h('span', { className: `state ${r.state}`, title: reason(r) || r.state }, text);
+  return h('span', { className: `state ${r.state}`, title: r.reason || r.state }, text);
 }
 
 const text = (r) => `${r.id} ${r.name} ${r.state} ${r.owner ?? ''} ${r.trial ? `${r.trial.search} ${trialText(r.trial)}` : ''} ${Object.entries(r.settings ?? {}).map((s) => s.join('=')).join(' ')}`.toLowerCase();

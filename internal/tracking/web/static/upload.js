@@ -1,5 +1,5 @@
 // Uploads files of this machine, as far as the cluster lacks them. upload.go is the other side.
-import { askPatiently, noAnswer, valueOf } from './data.js';
+import { askPatiently, NoAnswer, valueOf } from './data.js';
 import { sha256 } from './sha256.js';
 
 const minRequest = 16 << 10; // bytes
@@ -15,7 +15,7 @@ const digests = new WeakMap(); // File -> its hash
 let maxRequest = 32 << 20; // bytes; it shrinks behind a proxy that refuses so many
 
 // tooLarge reports whether a proxy may have refused a request for its size. Some close the connection instead of answering.
-const tooLarge = (error) => error.status === 413 || error.message === noAnswer;
+const tooLarge = (error) => error.status === 413 || error instanceof NoAnswer;
 
 export const sizeOf = (files) => [...files].reduce((sum, f) => sum + f.size, 0);
 
@@ -158,6 +158,6 @@ async function post(form, sent, patience, signal) {
   clearTimeout(deadline);
   signal.removeEventListener('abort', abort);
 
-  if (!request.status) throw new Error(noAnswer);
+  if (!request.status) throw new NoAnswer();
   valueOf(request.status, request.responseText);
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
@@ -65,7 +66,9 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return status.Errorf(codes.Unavailable, "no leader for %s: a quorum of the coordinators must be running, with the same release", idTimeout)
+			refusal := status.Newf(codes.Unavailable, "no leader for %s: a quorum of the coordinators must be running, with the same release", idTimeout)
+			detailed, _ := refusal.WithDetails(&pb.NotLeader{None: true}) // nil after an error
+			return cmp.Or(detailed, refusal).Err()
 		}
 	}
 	if !s.ids().Admit(secure.ClusterOf(cert)) {

@@ -1,0 +1,92 @@
+package feed
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func TestReplayedBatchesAreCompared(t *testing.T) {
+	const next, none = 10, -1
+	var chain batchfile.Chain
+	for step := range int64(next) {
+		batch, _ := parse(fedjob.Batch(step))
+		chain.Add(batch.Digest())
+	}
+
+	for name, c := range map[string]struct {
+		replayed, changed int64 // the loader repeats this many steps, and the last
+		chain, want       string
+	}{
+		"equal":            {9, none, chain.All.String(), ""},
+		"corrected":        {9, 4, chain.All.String(), "other batches than before, within the first 10 steps"},
+		"unseeded":         {9, 9, chain.All.String(), "other batches than before, at step 10"},
+		"no replay":        {0, 4, chain.All.String(), "not compared"},
+		"a partial replay": {3, 4, chain.All.String(), "not compared"},
+		"an older cluster": {0, none, "", "not compared"},
+	} {
+		var said strings.Builder
+		f := New(nil, &said)
+		wanted := &pb.PollFeedResponse{Next: next, Until: 15, LastSha256: chain.Last.String(), BatchesSha256: c.chain}
+		if r := f.follow(wanted, &job.Spec{Steps: 20, FeedSteps: 10, GlobalBatch: 10}); r.Replay != (c.chain != "") {
+			t.Errorf("%s: the request is %+v", name, r)
+		}
+
+		for step := range int64(next + 1) {
+			switch {
+			case step >= c.replayed && step < next-1:
+			case step == c.changed:
+				f.Put(step, fedjob.Batch(99))
+			default:
+				f.Put(step, fedjob.Batch(step))
+			}
+		}
+		f.Finish()
+
+		got := said.String()
+		if !strings.Contains(got, c.want) || strings.Count(got, startOver) != min(len(c.want), 1) || len(f.queue) != 1 || f.err != nil {
+			t.Errorf("%s: said %q, with %d queued: %v", name, got, len(f.queue), f.err)
+		}
+	}
+}
+
+func TestCollectedJobIsNotCompared(t *testing.T) {
+	var said strings.Builder
+	New(nil, &said).Finish()
+	if !strings.Contains(said.String(), "not compared") {
+		t.Errorf("said %q", &said)
+	}
+}
+
+// fullStore is a leader of release 0.8 without room for batches.
+type fullStore struct{ withoutQuorum }
+
+func (fullStore) AppendFeed(context.Context, string, int64, []batchfile.Batch) error {
+	return &client.Error{Code: codes.ResourceExhausted, Message: "the store is full"}
+}
+
+func TestFeederWaitsForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+
+		var said strings.Builder
+		var f *Feeder
+		f = New(func(Request) { f.Put(0, fedjob.Batch(0)) }, &said)
+		err := f.Run(ctx, fullStore{}, "fed", &job.Spec{Steps: 20, FeedSteps: 10, GlobalBatch: 10})
+		if !errors.Is(err, context.DeadlineExceeded) || strings.Count(said.String(), "the store is full") != 1 {
+			t.Errorf("got %v, and said %q", err, &said)
+		}
+	})
+}

@@ -1,0 +1,66 @@
+package jobfile
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// Expansion records how "machines: all" was replaced, so that a repeated call gets the same job on a changed cluster.
+type Expansion struct {
+	Digest   string // of the job as the user wrote it
+	Override string
+}
+
+// expandMachines adds the override that replaces "machines: all", and decodes the job again.
+func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (*job.Spec, []byte, error) {
+	if f.Survey == nil {
+		return nil, nil, usererr.Usage(resolve.RefuseAllMachines(spec))
+	}
+
+	digest := f.callDigest(spec)
+	override, note, err := f.chooseScale(ctx, spec, digest)
+	if err != nil {
+		return nil, nil, fmt.Errorf("plan for all machines: %w", err)
+	}
+
+	f.Expansion = Expansion{Digest: digest, Override: override}
+	f.Overrides = append(slices.Clip(f.Overrides), override)
+	fmt.Fprintln(f.Warnings(), "lockstep:", note)
+	return f.Decode()
+}
+
+// chooseScale returns the override of the same call's earlier job, or else one for the present workers.
+func (f *File) chooseScale(ctx context.Context, spec *job.Spec, digest string) (override, note string, err error) {
+	if f.EarlierScale != nil {
+		if id, override, err := f.EarlierScale(ctx, digest); err != nil || override != "" {
+			return override, fmt.Sprintf("all machines are those for which the same call has planned %s: %s", id, override), err
+		}
+	}
+
+	if f.Workers, err = f.Survey(ctx, spec); err != nil {
+		return "", "", err
+	}
+	override, note = resolve.ExpandMachines(spec, *f.Workers)
+	return override, note, nil
+}
+
+// callDigest identifies a written job, apart from its number of workers.
+func (f *File) callDigest(spec *job.Spec) string {
+	parts := []string{spec.Workers.Labels}
+	if unbounded, err := spec.With(job.Setting{Path: "workers"}); err == nil {
+		spec = unbounded
+	}
+	parts = append(parts, string(resolve.Respelled(spec).Canonical()))
+
+	if f.finetunes() { // these are not in the job yet
+		parts = append(parts, f.Auto.Model)
+		parts = append(parts, slices.DeleteFunc(slices.Clone(f.Overrides), func(o string) bool { return !setsModelField(o) })...)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
+}

@@ -1,0 +1,98 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// If the context of a call ends before its job, the cause decides what a running cluster does with that job. Any
+// cause but these means that the user has cancelled it.
+var (
+	// ErrDetached leaves the job alone. It is for a closed terminal, SIGTERM, or the death of a parent process.
+	ErrDetached = fmt.Errorf("the client has ended: %w", context.Canceled)
+	// ErrScriptFailed stops the job, with this reason.
+	ErrScriptFailed = errors.New("the script has raised an exception")
+)
+
+// Await follows a job until it ends. If ctx ends first, it cancels the job, unless the cause is ErrDetached.
+func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
+	return c.await(ctx, id, false, observers)
+}
+
+// AwaitDependent is Await for a job that needs the callback or the loader of this call. If no other call can
+// attach to it, ErrDetached stops it too, because it would wait forever.
+func (c *Conn) AwaitDependent(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
+	return c.await(ctx, id, true, observers)
+}
+
+func (c *Conn) await(ctx context.Context, id string, dependent bool, observers []Observer) (*pb.Job, error) {
+	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
+	if ctx.Err() == nil || j.GetReplaced() {
+		return j, err
+	}
+
+	var stopped *pb.Job
+	switch cause := context.Cause(ctx); {
+	case errors.Is(cause, ErrScriptFailed):
+		stopped = c.stop(ctx, id, cause)
+	case !errors.Is(cause, ErrDetached) || c.Local != nil:
+		stopped = c.stop(ctx, id, nil)
+	case c.Attaches():
+		fmt.Fprintf(c.on.Log, "lockstep: %s stays on the cluster; the same call attaches to it, and `lockstep cancel %[1]s` ends it\n", id)
+	case dependent:
+		stopped = c.stop(ctx, id, errors.New("the script has ended, and no other call can attach to a fresh job"))
+	default:
+		fmt.Fprintf(c.on.Log, "lockstep: %s stays on the cluster; `lockstep download %[1]s` fetches its model, and `lockstep cancel %[1]s` ends it\n", id)
+	}
+	return cmp.Or(stopped, j), err
+}
+
+// stop calls Abandon after ctx has ended, and tells the user the outcome. It returns the job, or nil if that goes on.
+func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
+	if c.Local != nil {
+		if alive, _ := c.Local.Alive(); alive <= c.on.Local.Coordinators/2 { // there is no quorum to cancel it
+			return nil
+		}
+	}
+
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerTimeout)
+	defer done()
+	j, err := c.Abandon(late, id, failure)
+	switch {
+	case c.Local != nil:
+	case err == nil && c.Attaches():
+		fmt.Fprintf(c.on.Log, "lockstep: %s is cancelled; the same call continues the job on the cluster\n", id)
+	case errors.Is(err, client.ErrReplaced):
+		fmt.Fprintf(c.on.Log, "lockstep: another client has taken over %s, so it is not cancelled\n", id)
+	case errors.Is(err, client.ErrUnreachable), err != nil && late.Err() != nil:
+		fmt.Fprintf(c.on.Log, "lockstep: could not cancel %s, because the cluster does not answer; `lockstep cancel %[1]s` ends it later\n", id)
+	}
+	return j
+}
+
+// Observer receives the current state of a job, and its steps since the last call.
+type Observer func(j *pb.Job, points []*pb.StepPoint)
+
+// Follow calls the observers that are not nil with each update of a job until it has ended, and returns its last state.
+func Follow(ctx context.Context, c *client.Client, id string, observers ...Observer) (*pb.Job, error) {
+	var last *pb.Job
+	err := c.Watch(ctx, id, func(r *pb.WatchResponse) error {
+		last = cmp.Or(r.GetJob(), last)
+		for _, observe := range observers {
+			if observe != nil {
+				observe(last, r.GetPoints())
+			}
+		}
+		return nil
+	})
+	if err == nil && last == nil {
+		err = fmt.Errorf("job %s: the coordinator sent nothing about it", id)
+	}
+	return last, err
+}

@@ -1,0 +1,38 @@
+// Package oldtext reads facts from the messages of release 0.8 and older, whose coordinators and stored runs have no
+// fields for them. It is frozen: its texts are those of these releases, whatever today's messages say.
+package oldtext
+
+import (
+	"regexp"
+	"strings"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+var (
+	routine = regexp.MustCompile(`^checkpoint at [^:]* (is durable$|registered, sha256 )`)
+	ready   = regexp.MustCompile(`^ready: \d+ free, \d+ needed$`)
+)
+
+// ClientWait returns the wait of a job for its callback or its batches, or nil. From a text, it lacks epoch and step.
+func ClientWait(j *pb.Job) *pb.Wait {
+	if w := j.GetWait(); w != nil && w.Kind != pb.Wait_KIND_MEMORY {
+		return w
+	}
+
+	before, after, waits := strings.Cut(j.GetReason(), "waiting for its client")
+	if !waits || j.GetEndedAt() != nil {
+		return nil
+	}
+	w := &pb.Wait{Kind: pb.Wait_KIND_CALLBACK, Suspended: before != "", ClientLost: strings.HasPrefix(after, ", which is not connected")}
+	if strings.Contains(after, "the batch of step") {
+		w.Kind = pb.Wait_KIND_BATCH
+	}
+	return w
+}
+
+// Routine reports whether an event is about a checkpoint that went well.
+func Routine(message string) bool { return routine.MatchString(message) }
+
+// UsualStart reports whether a reason says only that enough workers were free.
+func UsualStart(reason string) bool { return ready.MatchString(reason) }
