@@ -31,6 +31,17 @@ func ClientWait(j *pb.Job) *pb.Wait {
 	return w
 }
 
+// WarningOf returns the first of a job's warnings that a worker has given, or "".
+func WarningOf(j *pb.Job, worker string) string {
+	workers := j.GetWarningWorkers()
+	for i, warning := range j.GetWarnings() {
+		if i < len(workers) && workers[i] == worker || len(workers) == 0 && strings.HasPrefix(warning, "worker "+worker+": ") {
+			return warning
+		}
+	}
+	return ""
+}
+
 // Routine reports whether an event is about a checkpoint that went well.
 func Routine(message string) bool { return routine.MatchString(message) }
 

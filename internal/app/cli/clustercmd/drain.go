@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -81,10 +82,9 @@ func tellDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, info
 			continue
 		}
 		for _, j := range jobs {
-			for _, warning := range j.GetWarnings() {
-				if j.GetState() != pb.JobState_JOB_STATE_RUNNING && j.GetEndedAt() == nil && strings.HasPrefix(warning, "worker "+w.GetId()+": ") {
-					return fmt.Errorf("%s: %s\n%s gets no jobs, but switching it off would repeat steps of %[1]s; remove the cause, and run this command again", j.GetId(), warning, w.GetId())
-				}
+			warning := oldtext.WarningOf(j, w.GetId())
+			if j.GetState() != pb.JobState_JOB_STATE_RUNNING && j.GetEndedAt() == nil && warning != "" {
+				return fmt.Errorf("%s: %s\n%s gets no jobs, but switching it off would repeat steps of %[1]s; remove the cause, and run this command again", j.GetId(), warning, w.GetId())
 			}
 		}
 		fmt.Fprintf(info, "waiting: %s uploads a checkpoint\n", w.GetId())
