@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // reworded returns a copy of a state in which all jobs have another reason, and no events.
@@ -18,7 +20,7 @@ func reworded(s *State, reason string) *State {
 	for _, old := range s.Recent() {
 		j := *old
 		j.Events, j.Logged = nil, 0
-		j.Reason = reason
+		j.Reason, j.Cause.Fault = reason, "" // the fault is a part of the text
 		if j.Cause.Kind == "" {
 			j.Reason = "reworded" // Job.enter has set it, from a text that is not in the log
 		}
@@ -66,6 +68,7 @@ func (s *script) checkWording(op Op) {
 
 // With typed causes, the scenarios also give the same decisions as with the texts of older logs.
 func TestWordingDecidesNothing(t *testing.T) {
+	tier.From(t, tier.CI)
 	files, _ := filepath.Glob("testdata/plan/*.txt") // TestPlanScenarios checks them
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {

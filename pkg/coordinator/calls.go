@@ -85,9 +85,8 @@ func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op 
 	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
 	op.AttachKey = calls.Key(r.AttachKey)
 	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: truncate(r.ScaleOverride)}
-	if c.canQueue(ctx, op) != nil {
-		c.fsm.read(func(s *cluster.State) { s.Trim(op) })
-	}
+	_ = c.canQueue(ctx, op) // raises the log version if it can
+	c.fsm.read(func(s *cluster.State) { s.Trim(op) })
 
 	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
 		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3 // the two moments of Adam
