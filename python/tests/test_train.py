@@ -240,7 +240,7 @@ def has_writer(pid: int) -> bool:
 
 @linux
 def test_an_older_program_is_named(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    Path("old").write_text('#!/bin/sh\nfor a; do case $a in --attached|--repeat) echo "lockstep: unknown flag: $a" >&2;; esac; done\nexit 2\n')
+    Path("old").write_text('#!/bin/sh\nfor a; do case $a in --pipe) echo "lockstep: unknown flag: $a" >&2;; esac; done\nexit 2\n')
     Path("old").chmod(0o700)
     monkeypatch.setenv("LOCKSTEP_PROGRAM", os.path.abspath("old"))
     for call in (lambda: lockstep.train(houses(50), "price"), lambda: lockstep.Model(saved).predict(houses(1))):
@@ -261,3 +261,17 @@ def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:
             os.killpg(process.pid, signal.SIGINT)
             process.communicate(timeout=TIMEOUT)
         assert len(client.jobs()) == jobs
+
+
+@linux
+@pytest.mark.parametrize("name", ["SIGKILL", "SIGHUP"])
+def test_a_killed_script_does_not_cancel(name: str, plain_cluster: Cluster) -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:
+        os.killpg(process.pid, signal.Signals[name])
+        wait_until(lambda: not programs())
+
+    with plain_cluster.client() as client:
+        last = client.jobs()[-1]
+        client.job(last.id).cancel()
+    assert last.state == "running"

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/verify"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -50,13 +51,25 @@ func (p Program) Main() int {
 		defer flush()
 	}
 
-	err := execute(ctx, root, os.Args[1:])
+	args := os.Args[1:]
+	var parent *pipe.Pipe
+	if len(args) > 0 && args[0] == pipe.Flag {
+		args, parent = args[1:], pipe.Open(os.Stdout)
+		root.SetOut(parent.Stdout())
+		root.SetErr(parent.Stderr())
+	}
+
+	err := execute(ctx, root, args)
 	interrupted := ctx.Err() != nil
 	stop()
-	if err != nil {
-		return report(root.ErrOrStderr(), err, interrupted)
+	if err == nil {
+		return 0
 	}
-	return 0
+
+	if parent != nil {
+		parent.Fail(err)
+	}
+	return report(root.ErrOrStderr(), err, interrupted)
 }
 
 // runsDaemon reports whether args name a command that serves others until it is stopped.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
@@ -17,7 +18,8 @@ import (
 func wayOf(cmd *cobra.Command) remedy.Way {
 	set := cmd.Flags().Lookup("set")
 	extension := strings.ToLower(filepath.Ext(cmd.Flags().Arg(0)))
-	if set == nil || !slices.Contains([]string{".yaml", ".yml"}, extension) || os.Getenv("LOCKSTEP_CALLER") == "python" {
+	python := pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" // the latter up to release 0.8
+	if set == nil || !slices.Contains([]string{".yaml", ".yml"}, extension) || python {
 		return remedy.Flag
 	}
 	if overrides, ok := set.Value.(pflag.SliceValue); !ok || len(overrides.GetSlice()) > 0 {

@@ -9,21 +9,22 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// reportOutage implements client.Config.OnOutage. The Python package passes these lines on by their first words.
+// reportOutage implements client.Config.OnOutage. Release 0.8 of the Python package passes these lines on by their first words.
 func (s *Session) reportOutage(cause error) {
 	if cause == nil {
-		fmt.Fprintln(s.log(), "lockstep: the cluster answers again")
+		pipe.Notify(s.log(), "the cluster answers again")
 		return
 	}
 
 	if display.IsTerminal(s.log()) {
 		fmt.Fprintln(s.log()) // after the progress bar
 	}
-	fmt.Fprintln(s.log(), "lockstep: waiting for the cluster to return:", display.OneLine(cause.Error()))
+	pipe.Notify(s.log(), "waiting for the cluster to return: %s", display.OneLine(cause.Error()))
 }
 
 // isOutage reports whether waiting may cure an error.
@@ -61,13 +62,13 @@ type followedError interface {
 }
 
 // lostHint says how to get back to what a client has followed until an outage, or returns "".
-func lostHint(err error) string {
+func (s *Session) lostHint(err error) string {
 	lost, ok := errors.AsType[followedError](err)
 	if !ok || !isOutage(err) {
 		return ""
 	}
 
-	limit := "--reconnect-timeout sets how long to wait"
+	limit := pipe.Phrase(s.log(), "--reconnect-timeout", "reconnect_timeout") + " sets how long to wait"
 	if usererr.HasHint(err) { // the caller knows the way back
 		return limit
 	}

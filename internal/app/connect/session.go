@@ -110,7 +110,7 @@ func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ct
 	unreachable := errors.Is(err, client.ErrUnreachable)
 	finish(unreachable)
 
-	if hint := lostHint(err); hint != "" {
+	if hint := s.lostHint(err); hint != "" {
 		return usererr.Hint(err, hint)
 	}
 	if unreachable && to.identity != nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -180,7 +181,7 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 			continue
 		case connect.LacksRoom(err): // from a leader of release 0.8; others put it into the job's reason
 			if !full {
-				fmt.Fprintf(f.warn, "lockstep: waiting for the cluster to have room for the batches of %s: %v\n", id, err)
+				pipe.Notify(f.warn, "waiting for the cluster to have room for the batches of %s: %v", id, err)
 			}
 			full = true
 		case failures == maxFailures:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -46,7 +47,7 @@ func TestLoaderFollowsTheJob(t *testing.T) {
 	} {
 		last, _ := parse(fedjob.Batch(c.next - 1))
 		got := f.follow(&pb.PollFeedResponse{Next: c.next, Until: c.next + 5, LastSha256: last.Digest().String()}, &job.Spec{Steps: 20, FeedSteps: 10, GlobalBatch: 10})
-		f.ReadFrames(strings.NewReader(frames(c.sent...)), nil)
+		pipe.Read(strings.NewReader(frames(c.sent...)), f, nil)
 
 		if diff := cmp.Diff(c.request, got); diff != "" || len(f.queue) != c.queued || f.err != nil || warnings.Len() > 0 {
 			t.Fatalf("at step %d, %d are queued: %v %s\n%s", c.next, len(f.queue), f.err, &warnings, diff)
@@ -88,7 +89,7 @@ func TestBadFrames(t *testing.T) {
 		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "has no arrays",
 	} {
 		f := New(nil, io.Discard)
-		f.ReadFrames(strings.NewReader(input), nil)
+		pipe.Read(strings.NewReader(input), f, nil)
 		if err := f.Run(t.Context(), nil, "fed", nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
@@ -100,7 +101,7 @@ func FuzzReadFrames(f *testing.F) {
 	f.Add(frames(0) + "continue\n")
 	f.Fuzz(func(t *testing.T, input string) {
 		feeder := New(nil, io.Discard)
-		feeder.ReadFrames(strings.NewReader(input), func(string) {})
+		pipe.Read(strings.NewReader(input), feeder, nil)
 
 		for _, b := range feeder.queue {
 			var out bytes.Buffer

@@ -1,9 +1,9 @@
 package feed
 
 import (
-	"fmt"
 	"io"
 
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -45,14 +45,14 @@ func (r *replay) add(step int64, batch batchfile.Batch) {
 func (r *replay) compare(out io.Writer, steps int64, sameLast bool) {
 	switch {
 	case !sameLast:
-		fmt.Fprintf(out, "lockstep: warning: the loader gives other batches than before, at step %d. Training continues with them, "+
-			"so the model will differ from an uninterrupted run; seed the loader, or %s\n", steps, startOver)
+		pipe.Notify(out, "warning: the loader gives other batches than before, at step %d. Training continues with them, "+
+			"so the model will differ from an uninterrupted run; seed the loader, or %s", steps, startOver)
 	case r.done:
 	case r.want == "" || r.steps != steps:
-		fmt.Fprintf(out, "lockstep: the first batches and that of step %d are those of the earlier call; the others were not compared, so %s\n", steps, startOver)
+		pipe.Notify(out, "the first batches and that of step %d are those of the earlier call; the others were not compared, so %s", steps, startOver)
 	case r.want != r.chain.All.String():
-		fmt.Fprintf(out, "lockstep: warning: the loader gives other batches than before, within the first %d steps. Training continues, "+
-			"and the model keeps what it has learned from the old ones; %s\n", steps, startOver)
+		pipe.Notify(out, "warning: the loader gives other batches than before, within the first %d steps. Training continues, "+
+			"and the model keeps what it has learned from the old ones; %s", steps, startOver)
 	}
 	r.done = true
 }
@@ -60,6 +60,6 @@ func (r *replay) compare(out io.Writer, steps int64, sameLast bool) {
 // finish warns if the job has succeeded before any comparison.
 func (r *replay) finish(out io.Writer) {
 	if !r.done {
-		fmt.Fprintf(out, "lockstep: warning: the model was trained on the batches of an earlier call. The first ones are equal; the others were not compared, so %s\n", startOver)
+		pipe.Notify(out, "warning: the model was trained on the batches of an earlier call. The first ones are equal; the others were not compared, so %s", startOver)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -31,7 +32,7 @@ func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (*job.Spec, [
 
 	f.Expansion = Expansion{Digest: digest, Override: override}
 	f.Overrides = append(slices.Clip(f.Overrides), override)
-	fmt.Fprintln(f.Warnings(), "lockstep:", note)
+	pipe.Notify(f.Warnings(), "%s", note)
 	return f.Decode()
 }
 

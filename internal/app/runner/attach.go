@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/user"
 
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -83,9 +84,9 @@ func (c *Conn) submitThroughOutages(ctx context.Context, spec *job.Spec, request
 func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
 	switch {
 	case answer.GetFinished():
-		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the finished job of the same call, to collect its result\n", answer.JobId)
+		pipe.Notify(c.on.Log, "attached to %s, the finished job of the same call, to collect its result", answer.JobId)
 	case answer.GetAttached():
-		fmt.Fprintf(c.on.Log, "lockstep: attached to %s, the unfinished job of the same call\n", answer.JobId)
+		pipe.Notify(c.on.Log, "attached to %s, the unfinished job of the same call", answer.JobId)
 	}
 }
 
@@ -95,7 +96,7 @@ func (c *Conn) ReportReplaced() Observer {
 	return func(j *pb.Job, _ []*pb.StepPoint) {
 		if j.GetReplaced() && !reported {
 			reported = true
-			fmt.Fprintf(c.on.Log, "lockstep: another client has taken over %s; this one only watches now, and Ctrl-C here cancels nothing\n", j.Id)
+			pipe.Notify(c.on.Log, "another client has taken over %s; this one only watches now, and Ctrl-C here cancels nothing", j.Id)
 		}
 	}
 }
@@ -106,6 +107,6 @@ func (c *Conn) Delivered(ctx context.Context, id string) {
 		return
 	}
 	if err := c.Collect(ctx, id); err != nil && !errors.Is(err, client.ErrReplaced) {
-		fmt.Fprintf(c.on.Log, "lockstep: warning: the same call may get the result of %s again, because it could not be marked as collected: %v\n", id, err)
+		pipe.Notify(c.on.Log, "warning: the same call may get the result of %s again, because it could not be marked as collected: %v", id, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -44,11 +45,11 @@ func (c *Conn) await(ctx context.Context, id string, dependent bool, observers [
 	case !errors.Is(cause, ErrDetached) || c.Local != nil:
 		stopped = c.stop(ctx, id, nil)
 	case c.Attaches():
-		fmt.Fprintf(c.on.Log, "lockstep: %s stays on the cluster; the same call attaches to it, and `lockstep cancel %[1]s` ends it\n", id)
+		pipe.Notify(c.on.Log, "%s stays on the cluster; the same call attaches to it, and `lockstep cancel %[1]s` ends it", id)
 	case dependent:
 		stopped = c.stop(ctx, id, errors.New("the script has ended, and no other call can attach to a fresh job"))
 	default:
-		fmt.Fprintf(c.on.Log, "lockstep: %s stays on the cluster; `lockstep download %[1]s` fetches its model, and `lockstep cancel %[1]s` ends it\n", id)
+		pipe.Notify(c.on.Log, "%s stays on the cluster; `lockstep download %[1]s` fetches its model, and `lockstep cancel %[1]s` ends it", id)
 	}
 	return cmp.Or(stopped, j), err
 }
@@ -67,11 +68,11 @@ func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 	switch {
 	case c.Local != nil:
 	case err == nil && c.Attaches():
-		fmt.Fprintf(c.on.Log, "lockstep: %s is cancelled; the same call continues the job on the cluster\n", id)
+		pipe.Notify(c.on.Log, "%s is cancelled; the same call continues the job on the cluster", id)
 	case errors.Is(err, client.ErrReplaced):
-		fmt.Fprintf(c.on.Log, "lockstep: another client has taken over %s, so it is not cancelled\n", id)
+		pipe.Notify(c.on.Log, "another client has taken over %s, so it is not cancelled", id)
 	case errors.Is(err, client.ErrUnreachable), err != nil && late.Err() != nil:
-		fmt.Fprintf(c.on.Log, "lockstep: could not cancel %s, because the cluster does not answer; `lockstep cancel %[1]s` ends it later\n", id)
+		pipe.Notify(c.on.Log, "could not cancel %s, because the cluster does not answer; `lockstep cancel %[1]s` ends it later", id)
 	}
 	return j
 }

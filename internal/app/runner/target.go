@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -102,7 +103,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	}
 	if j != nil {
 		if advice := estimate.Precision(j, t.Local.Workers); advice != "" {
-			fmt.Fprintln(t.Log, "lockstep:", advice)
+			pipe.Notify(t.Log, "%s", advice)
 		}
 	}
 	return resolved, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -43,7 +44,7 @@ type Resumption struct {
 
 // identify returns the store of interrupted trainings, and the job as it is known there.
 func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
-	s.Say = func(text string) { fmt.Fprintln(warn, "lockstep:", text) }
+	s.Say = func(text string) { pipe.Notify(warn, "%s", text) }
 	if r.Dir == "" {
 		s.Dir, err = resume.DefaultDir()
 	} else {
@@ -99,7 +100,8 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 	}
 	if r.kept != nil {
 		r.from = r.kept.Step()
-		store.Say(fmt.Sprintf("continuing the interrupted training from step %d of %d; --fresh starts from the beginning", r.from, r.kept.Steps))
+		store.Say(fmt.Sprintf("continuing the interrupted training from step %d of %d; %s starts from the beginning",
+			r.from, r.kept.Steps, pipe.Phrase(warn, "--fresh", "fresh=True")))
 		return nil
 	}
 	if err == nil {
@@ -208,8 +210,13 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	if r.kept.Checkpoint() == "" {
 		return ""
 	}
-	return fmt.Sprintf("step %d of %d is saved in %s\n  the same command continues from there; add --unfinished to write the model so far, or --fresh to start from the beginning",
-		r.kept.Step(), r.kept.Steps, r.kept.Dir())
+
+	next := pipe.Phrase(warn, "the same command continues from there; add --unfinished to write the model so far, or --fresh to start from the beginning",
+		"the same call continues from there; add unfinished=True for the weights so far, or fresh=True to start over")
+	if r.Fresh {
+		next = pipe.Phrase(warn, "without --fresh, ", "without fresh=True, ") + next
+	}
+	return fmt.Sprintf("step %d of %d is saved in %s\n  %s", r.kept.Step(), r.kept.Steps, r.kept.Dir(), next)
 }
 
 // drainOnInterrupt calls follow. If interrupt ends or the callback fails meanwhile, the workers finish their step and save it, and then

@@ -16,8 +16,8 @@ from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._metadata import base_files
 from lockstep._outfile import check_output
+from lockstep._pipe import Child, Reply
 from lockstep._predict import F, apply, command, kept_columns
-from lockstep._program import USAGE, Child
 from lockstep._snapshot import Snapshot
 
 
@@ -47,6 +47,7 @@ class Model:
         self.notes = ""
         """From lockstep.train: what the command said about the job and its data, such as the types of the columns."""
         self._steps = 0  # from lockstep.train
+        self._replaced = False  # another call took its job over
         self._lock = threading.Lock()  # guards the following
         self._child: Child | None = None
         self._command: list[str] = []
@@ -86,25 +87,27 @@ class Model:
         """
         args, kept = command(self._path, "-", overrides, {**flags, "repeat": True}), kept_columns(keep)
 
-        def run(file: Path) -> tuple[int, str, str]:
+        def run(file: Path) -> Reply:
             request = json.dumps({"records": str(file), "top": "" if top is None else str(top), "keep": kept})
             with self._lock:
-                return self._ask(args, request)
+                return self._ask(args, request, file.parent).check()
 
         return apply(run, self._snapshot.metadata if self._snapshot else {}, records, overrides, kept)
 
     def _readable(self) -> AbstractContextManager[StrPath]:
         return self._snapshot.readable() if self._snapshot else nullcontext(self._path)
 
-    def _ask(self, args: list[str], request: str) -> tuple[int, str, str]:
+    def _ask(self, args: list[str], request: str, folder: Path) -> Reply:
         try:
             if self._child and self._command == args and self._child.usable():
-                return _reply(self._child, request)
+                self._child.send(request)
+                return self._child.reply(folder)
             self._stop()
             with self._readable() as path:
                 self._child, self._command = Child([*args[:-1], str(path)]), args
-                self._stop = weakref.finalize(self, self._child.stop, kill=True)
-                return _reply(self._child, request)  # by then it has read the file
+                self._stop = weakref.finalize(self, self._child.kill)
+                self._child.send(request)
+                return self._child.reply(folder)  # by then it has read the file
         except BaseException:  # after Ctrl-C, the reply would pass for that to the next request
             self._stop()
             raise
@@ -129,18 +132,6 @@ class Model:
         """End the process, which frees its memory. Another prediction starts a new one."""
         with self._lock:
             self._stop()
-
-
-def _reply(child: Child, request: str) -> tuple[int, str, str]:
-    child.send(request)
-    line = next(filter(None, child.output()), b"")
-    if not line.endswith(b"\n"):
-        return child.wait() or 1, "", "".join(child.stderr)
-    reply = json.loads(line)
-    if "error" in reply:
-        return USAGE if reply.get("usage") else 1, "", reply["error"]
-    loading = [child.stderr.pop(0) for _ in range(len(child.stderr))]
-    return 0, reply["stdout"], "".join(loading) + reply["stderr"]
 
 
 def temporary_model(write: Callable[[Path], object]) -> Model:

@@ -1,7 +1,6 @@
 """Applies a model to a DataFrame, by means of `lockstep predict`."""
 
 import os
-import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
@@ -12,16 +11,17 @@ from lockstep._frames import DataFrame, collected, is_frame, write_csv
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._members import with_members
 from lockstep._metadata import classes_of, column_types, forecasts, read_metadata
+from lockstep._pipe import Reply, call
 from lockstep._predictions import frame_of
-from lockstep._program import as_flags, failure, find_program, warnings_in
+from lockstep._program import as_flags
 from lockstep._scratch import scratch
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
 F = TypeVar("F", bound=DataFrame)
 
-# Applies the model to a file of records, and returns the exit code, the output and the messages of the command.
-Run = Callable[[Path], tuple[int, str, str]]
+# Applies the model to a file of records.
+Run = Callable[[Path], Reply]
 
 
 def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
@@ -36,10 +36,8 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
         flags: those of the command, such as top=3 or keep=["id"].
     """
 
-    def run(file: Path) -> tuple[int, str, str]:
-        args = [find_program(), *command(model, file, overrides, flags)]
-        done = subprocess.run(args, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-        return done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
+    def run(file: Path) -> Reply:
+        return call(command(model, file, overrides, flags), file.parent)
 
     return apply(run, read_metadata(model), records, overrides, kept_columns(flags.get("keep")))
 
@@ -64,13 +62,10 @@ def apply(run: Run, metadata: Mapping[str, str], records: F, overrides: Mapping[
         file = Path(folder, "records.csv")
         write_csv(stored_durations(with_absolute_paths(given, images), metadata, overrides or {}), plain := Path(folder, "frame.csv"))
         rows = _copy_rows(plain, file, numbered=not forecasts(metadata))
-        code, output, said = run(file)
-        said = said.replace(folder + os.sep, "")
-        if code != 0:
-            raise failure(code, said)
-    for message in warnings_in(said):
+        reply = run(file)
+    for message in reply.warnings:
         warn(message)
-    return frame_of(output, given, rows, keep, classes_of(metadata))  # type: ignore[no-any-return]
+    return frame_of(reply.output.decode(errors="replace"), given, rows, keep, classes_of(metadata))  # type: ignore[no-any-return]
 
 
 def _copy_rows(source: Path, file: Path, *, numbered: bool) -> dict[int, int]:

@@ -1,12 +1,13 @@
-"""Asks the program about itself and about a cluster, with the flags of a training."""
+"""Asks the program about a cluster, with the flags of a training."""
 
 import json
-import re
 from collections.abc import Mapping
 from typing import Any
 
 from lockstep._client import Client
-from lockstep._program import Child, as_flags
+from lockstep._errors import Error
+from lockstep._pipe import call
+from lockstep._program import as_flags
 
 _CONNECTION = ("tls_ca", "tls_cert", "tls_key", "proxy", "config")
 
@@ -17,33 +18,13 @@ def address_flags(cluster: Client | str) -> list[str]:
     return list(as_flags(cluster._flags if isinstance(cluster, Client) else {"coordinators": cluster}))
 
 
-def releases(cluster: Client | str | None, flags: Mapping[str, Any]) -> list[tuple[int, int]]:
-    """Return the releases of the program and of the cluster's machines, as far as they are known."""
-    versions = [_output(["version"]).removeprefix("lockstep ")]
-    if cluster is not None and (nodes := _ask("nodes", cluster, flags)):
-        workers = [worker for worker in nodes["workers"] or () if worker["alive"]]
-        versions += [node.get("version", "") for node in (*nodes["coordinators"], *workers)]
-
-    numbers = [re.match(r"v?(\d+)\.(\d+)", version) for version in versions]
-    return [(int(number[1]), int(number[2])) for number in numbers if number]
-
-
 def interrupted_job(name: str, cluster: Client | str, flags: Mapping[str, Any]) -> str | None:
     """Return the id of the last job with a name, if that has neither succeeded nor failed."""
-    named = [job for job in _ask("jobs", cluster, flags) or () if job["name"] == name]
-    return named[-1]["id"] if named and named[-1]["state"] not in ("succeeded", "failed") else None
-
-
-def _ask(command: str, cluster: Client | str, flags: Mapping[str, Any]) -> Any:
-    connection = as_flags({name: flags.get(name) for name in _CONNECTION})
-    return json.loads(_output([command, "--json", *address_flags(cluster), *connection]) or "null")
-
-
-def _output(args: list[str]) -> str:
-    """Return nothing after an error, which the training itself reports better."""
-    child = Child(args)
+    connection = as_flags({flag: flags.get(flag) for flag in _CONNECTION})
     try:
-        output = b"".join(child.output())
-        return output.decode() if child.wait() == 0 else ""
-    finally:
-        child.stop(kill=True)
+        jobs = json.loads(call(["jobs", "--json", *address_flags(cluster), *connection]).output)
+    except Error:  # the training itself reports it better
+        return None
+
+    named = [job for job in jobs or () if job["name"] == name]
+    return named[-1]["id"] if named and named[-1]["state"] not in ("succeeded", "failed") else None

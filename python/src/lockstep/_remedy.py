@@ -7,13 +7,11 @@ _SETTING = re.compile(r"`--set (?:'([^`=\n]+=[^`\n]*)'|([^`=' \n]+=[^`' \n]*))`"
 _SCALAR = re.compile(r'"(?:[^"\\]|\\.)*"|[^\s"\[\]{},:]+')  # of YAML in flow style
 _SAME = re.compile(r'".*|-?[\d.]+(e[-+]?\d+)?|[A-Z]+')  # a string in quotes, a number or a placeholder
 _KEYWORDS = {"true": "True", "false": "False", "null": "None"}
-_CONTINUE = "the same command continues from there; add --unfinished to write the model so far, or --fresh to start from the beginning"
-CONTINUE_CALL = "the same call continues from there; add unfinished=True for the weights so far, or fresh=True to start over"
 
 
 def spell(message: str) -> str:
     """Return the message with `overrides={"data.header": False}` for each `--set data.header=false`."""
-    return _SETTING.sub(_override, message).replace(_CONTINUE, CONTINUE_CALL)
+    return _SETTING.sub(_override, message)
 
 
 def _override(flag: re.Match[str]) -> str:

@@ -1,46 +1,42 @@
 """Trains a model with `lockstep train`, or on a cluster with `lockstep submit`. Both derive the same job from a table."""
 
-import json
 import math
 import os
-import re
-import sys
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
 from lockstep import _scratch
 from lockstep._client import Client
 from lockstep._connection import StrPath
-from lockstep._errors import Error, JobCancelled, JobFailed
 from lockstep._frames import DataFrame, collected, is_frame, write_table
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
-from lockstep._program import Child, as_flags, failure, warnings_in
+from lockstep._pipe import Child, Ending, Event, Reply
+from lockstep._program import as_flags
 from lockstep._progress import bar, say, set_status
 from lockstep._queries import address_flags
-from lockstep._remedy import CONTINUE_CALL, spell
+from lockstep._remedy import spell
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
 # The flags that name a file or a folder, and the last parts of such fields of a job.
 _PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "image_encoder", "weights", "vocabulary"}
 
-# The last message of the program, with the lines that follow it.
-_LAST_MESSAGE = re.compile(r".*^lockstep: (.*)", re.MULTILINE | re.DOTALL)
-
-_SAVED = re.compile(r"step \d+ of \d+ is saved")
-
 # Gets the number of an epoch, its last step, its metrics and the file of its weights, and returns whether to stop.
 Supervisor = Callable[[int, int, dict[str, float], Path], bool]
 _EPOCH_FILE = "epoch.safetensors"
+
+# Gets the last step and the metrics of an epoch. The job does not wait for it.
+Logger = Callable[[int, dict[str, float]], None]
 
 
 class Feeder(Protocol):
     """Gives a job with the field feed its batches. It works between the messages of the program, in the caller's thread."""
 
     def request(self, message: Mapping[str, int]) -> None:
-        """Take the steps that the program asks for: up to "until", and from "from" if it has that."""
+        """Take the steps that the program asks for: up to "until", and from "from" if it has that. "replay" invites the earlier ones too."""
 
     def passed(self, step: int) -> None:
         """Note that the supervisor has let the job go on after a step."""
@@ -49,6 +45,15 @@ class Feeder(Protocol):
 
     def work(self, send: Callable[..., None]) -> None:
         """Read at most one step, and send it with Child.send if the program needs it."""
+
+
+@dataclass
+class Hooks:
+    """What the script does while its job trains. After an exception in a hook, the same call continues the job."""
+
+    supervisor: Supervisor | None = None
+    feeder: Feeder | None = None
+    logger: Logger | None = None
 
 
 def train(
@@ -64,7 +69,8 @@ def train(
     """Train a model as the command `lockstep train` does, and return it. It needs no running cluster.
 
     Ctrl-C saves a checkpoint and stops all processes, and the same call continues from there. On a cluster it cancels the job,
-    which the same call resumes. The call waits for a cluster that stops answering, at most for reconnect_timeout seconds if that is given.
+    which the same call resumes. If Python ends in another way, that job goes on, and the same call collects its model.
+    The call waits for a cluster that stops answering, at most for reconnect_timeout seconds if that is given.
 
     Args:
         data: a DataFrame of pandas or polars; or the path of a table, a folder of images or a job file.
@@ -75,11 +81,11 @@ def train(
         progress: shows a progress bar; by default in a terminal or a notebook.
         flags: those of the command, such as model="hf://owner/name", horizon=14 or anomalies=True. test may be a DataFrame.
     """
-    return supervised(None, data, target, cluster, overrides, out, progress, flags)
+    return train_with(Hooks(), data, target, cluster, overrides, out, progress, flags)
 
 
-def supervised(
-    supervisor: Supervisor | None,
+def train_with(
+    hooks: Hooks,
     data: DataFrame | StrPath,
     target: str | Sequence[str] | None,
     cluster: Client | str | None,
@@ -89,12 +95,8 @@ def supervised(
     flags: Mapping[str, Any],
     *,
     temporary: bool = False,
-    feeder: Feeder | None = None,
 ) -> Model:
-    """Do what train does, and let the job wait for a supervisor after each epoch. Its exceptions act like Ctrl-C.
-
-    temporary means that the files of the job are removed after the call.
-    """
+    """Do what train does, with hooks. temporary means that the files of the job are removed after the call."""
     if not is_frame(data) and not isinstance(data, str | os.PathLike):
         raise TypeError(f"data: expected a DataFrame of pandas or polars, or a path, got {type(data).__name__}")
     for name, value in {"target": target, **flags}.items():
@@ -107,8 +109,8 @@ def supervised(
     def write(model: StrPath) -> None:
         with _scratch.scratch() as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
-            own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": supervisor and Path(scratch, _EPOCH_FILE)})
-            result.update(_run([*_command(cluster), *own, *job], scratch, progress, supervisor, feeder))
+            own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": hooks.supervisor and Path(scratch, _EPOCH_FILE)})
+            result.update(_run([*_command(cluster), *own, *job], scratch, progress, hooks))
 
     if out is None:
         model = temporary_model(write)
@@ -116,7 +118,7 @@ def supervised(
         write(out)
         model = Model(out)
     model.metrics, model.weights_sha256, model.notes = _metrics(result), result["weights_sha256"], result["notes"]
-    model._steps = result["steps"]
+    model._steps, model._replaced = result["steps"], result.get("replaced", False)
     for warning in result["warnings"]:
         warn(warning)
     return model
@@ -187,74 +189,84 @@ def _joined(value: Any) -> Any:
     return ",".join(map(str, value)) if isinstance(value, list | tuple) else value
 
 
-def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Supervisor | None, feeder: Feeder | None) -> dict[str, Any]:
+def _run(args: list[str], scratch: str, progress: bool | None, hooks: Hooks) -> dict[str, Any]:
     """Run the program to its end, and return its result with the notes and all warnings."""
-    child, code = Child(args), None
+    child, reply, process = Child(args), Reply(scratch), os.getpid()
     try:
-        result, warnings = _follow(child, progress, supervisor, Path(scratch, _EPOCH_FILE), feeder)
-        code = child.wait()
-    except KeyboardInterrupt:
-        if args[0] == "train":
-            print("lockstep: finishing the current step and saving a checkpoint; another Ctrl-C stops at once", file=sys.stderr)
+        _follow(child, reply, progress, hooks, Path(scratch, _EPOCH_FILE))
+    except BaseException as cause:
+        if os.getpid() == process:  # a hook may have forked
+            _interrupt(child, reply, _ending(cause, hooks), local=args[0] == "train")
         raise
     finally:
-        child.stop()
-        _pass_notices(child)
-        if code is None:
-            _say_how_to_continue(child, args[0])
-    notes = "".join(child.stderr).replace(scratch + os.sep, "")
-    if code != 0:
-        message = last[1].strip() if (last := _LAST_MESSAGE.match(notes)) else notes
-        kinds: dict[str, type[Error]] = {"failed": JobFailed, "cancelled": JobCancelled}
-        raise kinds[result["state"]](message) if result.get("state") in kinds else failure(code, message)
-    return result | {"notes": spell(notes), "warnings": list(dict.fromkeys([*warnings_in(notes), *warnings, *result.get("warnings", [])]))}
+        child.kill()
+    return reply.check().result | {"notes": spell("".join(reply.log)), "warnings": list(reply.warnings)}
 
 
-def _pass_notices(child: Child) -> None:
-    for notice in child.notices():
-        say(spell(notice))
+def _ending(cause: BaseException, hooks: Hooks) -> Ending:
+    """An exception stops only a job that needs the script. sys.exit, as in a handler of SIGTERM, stops none."""
+    if isinstance(cause, KeyboardInterrupt):
+        return "cancel"
+    return "fail" if isinstance(cause, Exception) and (hooks.supervisor or hooks.feeder) else "leave"
 
 
-def _say_how_to_continue(child: Child, command: str) -> None:
-    if command == "submit":
-        say("lockstep: the same call continues the job on the cluster; fresh=True starts from the beginning")
-    elif saved := _SAVED.search("".join(child.stderr)):
-        say(f"lockstep: {saved[0]}, and {CONTINUE_CALL}")
+def _interrupt(child: Child, reply: Reply, ending: Ending, *, local: bool) -> None:
+    """Stop the program, which says what becomes of the training."""
+    try:
+        if local and ending == "cancel":
+            say("lockstep: finishing the current step and saving a checkpoint; another Ctrl-C stops at once")
+    finally:  # standard error may be closed
+        child.stop(ending)
+
+    for event in child.events():
+        _note(event, reply)
+    if reply.error_kind == "interrupted":
+        _announce(reply.error)
 
 
-def _follow(
-    child: Child, progress: bool | None, supervisor: Supervisor | None, weights: Path, feeder: Feeder | None
-) -> tuple[dict[str, Any], list[str]]:
-    """Show the progress, and return the result and the warnings of the job."""
-    result: dict[str, Any] = {}
-    warnings: dict[str, None] = {}  # an ordered set
+def _note(event: Event, reply: Reply) -> None:
+    reply.add(event)
+    if "notice" in event:
+        _announce(event["notice"])
+
+
+def _announce(message: str) -> None:
+    for line in f"lockstep: {spell(message)}".split("\n"):
+        say(line)
+
+
+def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, weights: Path) -> None:
+    """Show the progress, and answer the requests."""
+    feeder = hooks.feeder
     if feeder:
         child.widen_input()
 
     with bar(progress, "training", unit="step", miniters=0) as shown:
-        for line in child.output(feeder.has_work) if feeder else child.output():
-            _pass_notices(child)
-            message = json.loads(line) if line.endswith(b"\n") else {}
-            if state := message.get("progress"):
-                warnings |= dict.fromkeys(state.get("warnings", []))
-                shown.total, shown.n = state["steps"], round(state["step"], 2)
-                set_status(shown, state["doing"])
-            elif supervisor and (epoch := message.get("epoch")):
-                shown.clear()  # the callback may print
-                stop = supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights)
-                child.send("stop" if stop else "continue")
-                if feeder and not stop:
-                    feeder.passed(epoch["global_step"])
-            elif feeder and "feed" in message:
-                feeder.request(message["feed"])
-            elif message:
-                result = message
-            elif feeder and feeder.has_work():
-                feeder.work(child.send)
-            elif shown.total is None and child.stderr:  # before the job starts, the program may read or download for long
-                set_status(shown, child.stderr[-1].strip()[:60])
+        for event in child.events(feeder.has_work) if feeder else child.events():
+            _note(event, reply)
+            match event:
+                case {"progress": state}:
+                    shown.total, shown.n = state["steps"], round(state["step"], 2)
+                    set_status(shown, state["doing"])
+                    if hooks.logger and "epochs" in state:
+                        shown.clear()  # the hook may print
+                        for epoch in state["epochs"]:
+                            hooks.logger(epoch["global_step"], _metrics(epoch))
+                case {"epoch": epoch} if hooks.supervisor:
+                    shown.clear()
+                    stop = hooks.supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights)
+                    child.send("stop" if stop else "continue")
+                    if feeder and not stop:
+                        feeder.passed(epoch["global_step"])
+                case {"feed": request} if feeder:
+                    feeder.request(request)
+                case _ if event:  # all events come before the next batch
+                    pass
+                case _ if feeder and feeder.has_work():
+                    feeder.work(child.send)
+                case _ if shown.total is None and reply.log:  # before the job starts, the program may read or download for long
+                    set_status(shown, reply.log[-1].strip().rpartition("\n")[2][:60])
             shown.update(0)
-    return result, list(warnings)
 
 
 def _metrics(result: Mapping[str, Any]) -> dict[str, float]:

@@ -17,7 +17,6 @@ from torch.optim import lr_scheduler as lr
 
 import lockstep
 import lockstep.torch
-from lockstep.torch import _upgrade
 from lockstep.torch._recipe._schedule import Schedule
 
 OPTIMIZERS: dict[str, Callable[..., optim.Optimizer]] = {
@@ -156,13 +155,13 @@ def test_on_a_cluster(tmp_path: Path) -> None:
     there.assert_equals(Script().loop(3))
 
 
-def test_a_cluster_with_an_old_machine(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_upgrade, "releases", lambda *_: [(0, 8), (0, 7)])
+def test_a_job_that_release_07_began(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockstep.torch._info.Info.continues_old_job", lambda *_: True)
     script, want = Script().loop(1), Script().loop(1)
     want.optimizer.state.clear()
 
-    with pytest.warns(UserWarning, match="0.7, so the job starts without"), pytest.warns(UserWarning, match="0.7, so outlier channels"):
-        script.fit(1, precision="mixed", cluster=plain_cluster.addresses["c1"], out="model.safetensors")
+    with pytest.warns(UserWarning, match="training, so the job starts without"), pytest.warns(UserWarning, match="training, so outlier channels"):
+        script.fit(1, precision="mixed", workers=1, out="model.safetensors")
     script.assert_equals(want.loop(1))
     assert b"precision: mixed" in Path("model.safetensors").read_bytes()
     assert b"edition: 10" not in Path("model.safetensors").read_bytes()

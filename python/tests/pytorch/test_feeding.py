@@ -16,7 +16,6 @@ from torch import Tensor, nn
 from torch.utils import data as D
 
 import lockstep
-from lockstep.torch import _upgrade
 from lockstep.torch._feed import _feeding, _reading
 from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._fitting import Fitting
@@ -58,7 +57,7 @@ class Program:
         fitting = Fitting(data, (), lambda: self.rechecks.append(data.preview.stream.position))
         self.feeder = Feeder(data.preview, fitting.arrays, supervised=supervised, by_passes=by_passes)
 
-    def ask(self, until: int, start: int | None = None) -> list[Any]:
+    def ask(self, until: int, start: int | None = None, replay: bool = False) -> list[Any]:
         """Return the first array of each batch that arrives."""
 
         def receive(line: str, *parts: Any) -> None:
@@ -70,7 +69,7 @@ class Program:
             got.append(np.frombuffer(parts[1], {"F32": "f4", "I64": "i8"}[entry["dtype"]]).reshape(entry["shape"]).tolist())
 
         got: list[Any] = []
-        self.feeder.request({"until": until} | ({} if start is None else {"from": start}))
+        self.feeder.request({"until": until} | ({} if start is None else {"from": start, "replay": replay}))
         while self.feeder.has_work():
             self.feeder.work(receive)
         return got
@@ -279,6 +278,11 @@ def test_the_next_job_corrects_the_length_of_an_epoch(kind: type, length: dict[s
         assert (preview.job_steps(), preview.steps_per_epoch(), preview.total_steps()) == (300 - end, 300, total)
 
 
+def test_a_replay_ends_at_a_batch_that_no_longer_fits() -> None:
+    with fed((torch.full((2, 9 if step == 40 else 3), step) for step in range(60)), steps=60) as program:
+        assert [batch[0][0] for batch in program.ask(52, 50, replay=True)] == [*range(40), 50, 51]
+
+
 def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
     def order(data: Any = None, **given: Any) -> dict[str, Any]:
         with ExitStack() as exits:
@@ -293,8 +297,6 @@ def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
     assert order(Passes(3, 3), overrides={"schedule": "cosine"})["draws"] == 2
     for given in ({"draws": 2}, {"flags": {"machines": 2}}, {"overrides": {"local_steps": 4}}, {"flags": {"set": "data.test=0.1"}}):
         assert order(**given)["draws"] == 2
-    monkeypatch.setattr(_upgrade, "releases", lambda *_: [(0, 8), (0, 7)])
-    assert order()["draws"] == 2
 
     monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1)
     with pytest.warns(UserWarning, match="only 1 of the 2 epochs are drawn.*Without machines"):

@@ -83,7 +83,7 @@ def test_fused_job_follows_pytorch() -> None:
 @pytest.mark.parametrize("fused", [True, False])
 def test_onnx_export_computes_the_logits(monkeypatch: pytest.MonkeyPatch, fused: bool) -> None:
     reference = pytest.importorskip("onnx.reference")
-    monkeypatch.setattr(_job, "continues_old_job", lambda *_: not fused)
+    monkeypatch.setattr(_job.Info, "continues_old_job", lambda *_: not fused)
     module, batch = Decoder(), next(iter(texts()))
     lockstep.torch.fit(module, texts(), optimizer=torch.optim.SGD(module.parameters(), 0.1), epochs=1, workers=1, out="model.safetensors")
     assert (b"rms_norm" in Path("model.safetensors").read_bytes()) == fused
@@ -144,7 +144,7 @@ def test_call_of_release_07_continues_with_its_layers(monkeypatch: pytest.Monkey
             raise KeyboardInterrupt
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(_job, "continues_old_job", lambda *_: True)
+        patch.setattr(_job.Info, "continues_old_job", lambda *_: True)
         fit(on_epoch=interrupt)
 
     (file,) = Path().rglob("training.json")

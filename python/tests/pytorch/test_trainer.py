@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import torch
+from test_calls import asleep
 from torch.nn import functional as F
 
 import lockstep.torch
@@ -123,6 +124,30 @@ def test_an_interrupted_call_keeps_its_evaluations() -> None:
     assert [epoch.number for epoch in epochs] == [2, 3]
     assert_same(ours, theirs)
     assert os.listdir("ours") == ["checkpoint-3"]
+
+
+def test_with_nothing_to_evaluate_or_save_the_job_does_not_wait(tmp_path: Path) -> None:
+    ours, theirs = (classifier(folder, eval_strategy="no", save_strategy="steps") for folder in ("ours", "theirs"))
+    theirs.train()
+    with asleep(tmp_path) as client:
+        lockstep.torch.fit(ours, cluster=client)
+
+    assert_same(ours, theirs)
+    assert logged(ours, "learning_rate") == logged(theirs, "learning_rate")
+    torch.testing.assert_close(type(ours.model).from_pretrained("ours/checkpoint-9").state_dict(), ours.model.state_dict())
+
+
+@pytest.mark.parametrize("new_head", [True, False])
+def test_a_head_from_before_the_seed_is_named(new_head: bool, recwarn: pytest.WarningsRecorder, capsys: pytest.CaptureFixture[str]) -> None:
+    first = classifier()
+    (first.model.base_model if new_head else first.model).save_pretrained("base")
+    torch.seed()
+    trainer = transformers.Trainer(type(first.model).from_pretrained("base"), first.args, first.data_collator, first.train_dataset, first.eval_dataset)
+
+    with pytest.raises(KeyboardInterrupt):
+        lockstep.torch.fit(trainer, on_epoch=interrupt, workers=1)
+    assert any(re.search("classifier.weight.*set_seed", str(w.message)) for w in recwarn) == new_head
+    assert "set_seed" in capsys.readouterr().err
 
 
 def test_the_checkpoints_of_another_training_are_neither_used_nor_deleted() -> None:

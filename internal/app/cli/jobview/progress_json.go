@@ -3,29 +3,22 @@ package jobview
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// barState is the progress of a job, as JSON for the progress bar of another program.
-type barState struct {
-	Step     float64  `json:"step"`  // with the finished part of the current one
-	Steps    int64    `json:"steps"` // 0 if not known yet
-	Doing    string   `json:"doing"`
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-// ProgressJSON returns an observer that prints lines of {"progress": barState}: while the job runs at most as
+// ProgressEvents returns an observer that sends the progress to a parent program: while the job runs at most as
 // often as a bar is drawn, and otherwise for every update.
-func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
+func ProgressEvents(r job.Reader, parent *pipe.Pipe) runner.Observer {
 	var point *pb.StepPoint
 	var printed time.Time
+	var logged int64 // the last step of the epochs that were sent
 	specs := runner.SpecCache{Reader: r}
 	return func(j *pb.Job, points []*pb.StepPoint) {
 		if n := len(points); n > 0 {
@@ -35,7 +28,7 @@ func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
 			return
 		}
 		printed = time.Now()
-		s := barState{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
+		s := pipe.Progress{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
 		s.Step = max(float64(point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
 		if s.Steps > 0 { // the cursor passes the end of a last epoch that is cut short
 			s.Step = min(s.Step, float64(s.Steps))
@@ -50,6 +43,13 @@ func ProgressJSON(r job.Reader, out io.Writer) runner.Observer {
 				s.Doing += ", " + limit
 			}
 		}
-		_ = display.JSONLine(out, map[string]barState{"progress": s}) // if the reader is gone, standard input ends too
+
+		for _, e := range j.GetHistory() {
+			if e.GetGlobalStep() > logged {
+				s.Epochs = append(s.Epochs, jobjson.EpochOf(e))
+				logged = e.GetGlobalStep()
+			}
+		}
+		_ = parent.Send(pipe.Event{Progress: &s})
 	}
 }

@@ -125,13 +125,14 @@ func NewPredict(r job.Reader) *cobra.Command {
 				return usererr.Usage(fmt.Errorf("--length %d: expected a number of tokens, at least 1", u.maxTokens))
 			}
 			u.input, u.outputs = cmd.InOrStdin(), outfile.Named("--out", p.out)
+			u.job.Log = cmd.ErrOrStderr()
 			m, err := u.open(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer m.Close()
 			if p.repeat {
-				return p.answerRequests(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), m)
+				return p.answerRequests(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m)
 			}
 			return u.explainColumns(p.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m), m.Embeds())
 		},

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
@@ -21,7 +22,7 @@ type predictRequest struct {
 	Keep    []string `json:"keep"`
 }
 
-// predictReply is the line that answers a predictRequest, with what the command would have printed.
+// predictReply answers a predictRequest of a package up to release 0.8, with what the command would have printed.
 type predictReply struct {
 	Stdout string `json:"stdout"`
 	Stderr string `json:"stderr"`
@@ -31,7 +32,7 @@ type predictReply struct {
 
 // answerRequests answers requests until in ends. That also stops the current one, because its sender has died.
 // The goroutine that reads lives until then.
-func (p *predicting) answerRequests(ctx context.Context, in io.Reader, out io.Writer, m *opened) error {
+func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, stderr io.Writer, m *opened) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	requests := make(chan predictRequest)
@@ -51,7 +52,7 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, out io.Wr
 	for {
 		select {
 		case r := <-requests:
-			if err := display.JSONLine(out, p.reply(ctx, r, m)); err != nil {
+			if err := p.reply(ctx, r, stdout, stderr, m); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -63,18 +64,30 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, out io.Wr
 	}
 }
 
-func (p *predicting) reply(ctx context.Context, r predictRequest, m *opened) predictReply {
+// reply answers a request. It fails only if the parent is gone.
+func (p *predicting) reply(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {
+	if parent := pipe.Of(stderr); parent != nil {
+		if err := p.runRequest(ctx, r, stdout, stderr, m); err != nil {
+			parent.Fail(err)
+		}
+		return parent.Send(pipe.Event{Result: struct{}{}})
+	}
+
+	var output, log strings.Builder
+	if err := p.runRequest(ctx, r, &output, &log, m); err != nil {
+		return display.JSONLine(stdout, predictReply{Error: err.Error(), Usage: usererr.IsUsage(err)})
+	}
+	return display.JSONLine(stdout, predictReply{Stdout: output.String(), Stderr: log.String()})
+}
+
+func (p *predicting) runRequest(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {
 	if r.Records == "" || r.Records == "-" {
-		return predictReply{Error: "records: expected a file", Usage: true}
+		return usererr.Usage(errors.New("records: expected a file"))
 	}
+
 	m.use.records, p.top, p.keep = r.Records, r.Top, r.Keep
-	var stdout, stderr strings.Builder
-	err := cmp.Or(p.check(), m.guard(ctx))
-	if err == nil {
-		err = m.use.explainColumns(p.run(ctx, &stdout, &stderr, m), m.Embeds())
+	if err := cmp.Or(p.check(), m.guard(ctx)); err != nil {
+		return err
 	}
-	if err != nil {
-		return predictReply{Error: err.Error(), Usage: usererr.IsUsage(err)}
-	}
-	return predictReply{Stdout: stdout.String(), Stderr: stderr.String()}
+	return m.use.explainColumns(p.run(ctx, stdout, stderr, m), m.Embeds())
 }

@@ -2,16 +2,15 @@ package traincmd
 
 import (
 	"context"
-	"io"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
@@ -21,16 +20,14 @@ import (
 )
 
 // attachment holds the hidden flags with which lockstep.train of the Python package runs train and submit.
-// Both then print lines of jobview.ProgressJSON and the result of train --json. They serve no web UI, and stop
-// the job when standard input ends, as it does if the parent process dies.
-//
-// With epochFile they print {"epoch": …} after each epoch, and the job waits for the line "continue" or "stop".
-// For a job with the field feed they print {"feed": feed.Request}, and read batches as feed.Feeder.ReadFrames does.
+// Both then serve no web UI, and talk to their parent process as the package pipe describes.
 type attachment struct {
 	attached    bool
 	categorical []string
 	epochFile   string
 	stateFile   string
+
+	pipe *pipe.Pipe // nil unless attached
 }
 
 func (a *attachment) addFlags(f *pflag.FlagSet) {
@@ -50,24 +47,26 @@ func (a attachment) submit(cmd *cobra.Command, f jobfile.File, on runner.Target,
 
 func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	signal.Ignore(syscall.SIGPIPE) // there is a checkpoint to save after the parent has died
-	ctx, cancel := context.WithCancel(cmd.Context())
-	defer cancel()
-	t.Feeder = feed.New(func(r feed.Request) {
-		_ = display.JSONLine(cmd.OutOrStdout(), map[string]feed.Request{"feed": r}) // if the reader is gone, standard input ends too
-	}, cmd.ErrOrStderr())
-	lines := make(chan string, 1)
+	t.File.Log, t.On.Session.Log = cmd.ErrOrStderr(), cmd.ErrOrStderr()
+	ctx, end := t.parent.open(cmd)
+	defer end(nil)
+
+	t.Feeder = feed.New(func(r feed.Request) { _ = t.parent.pipe.Send(pipe.Event{Feed: r}) }, cmd.ErrOrStderr())
+	stops := make(chan bool, 1)
 	go func() { // a read cannot be interrupted, so this may end only with the process
-		defer cancel()
-		t.Feeder.ReadFrames(cmd.InOrStdin(), func(line string) {
-			select {
-			case lines <- line:
-			default: // it answers nothing
-			}
-		})
+		switch pipe.Read(cmd.InOrStdin(), t.Feeder, stops) {
+		case pipe.Cancelled:
+			end(nil)
+		case pipe.Failed:
+			end(runner.ErrScriptFailed)
+		case pipe.Left:
+			end(runner.ErrDetached)
+		}
 	}()
 	if t.parent.epochFile != "" {
-		t.Supervisor = &training.Supervisor{File: t.parent.epochFile, Decide: askParent(cmd.OutOrStdout(), lines)}
+		t.Supervisor = &training.Supervisor{File: t.parent.epochFile, Decide: askParent(t.parent.pipe, stops)}
 	}
+
 	if spec, _, err := t.File.Decode(); err == nil { // execute reports the error
 		if types := intake.AsCategories(spec, t.parent.categorical); types != "" {
 			t.File.Overrides = append(t.File.Overrides, types)
@@ -78,13 +77,37 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	return t.File.WithoutPlaces(t.execute(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 }
 
+// open sets the pipe, and returns the context of the training.
+func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCauseFunc) {
+	if a.pipe = pipe.Of(cmd.ErrOrStderr()); a.pipe != nil {
+		return context.WithCancelCause(cmd.Context())
+	}
+
+	// For Ctrl-C, a package up to release 0.8 closes the input and sends SIGTERM. So every end cancels, whatever its cause.
+	a.pipe = pipe.Legacy(cmd.OutOrStdout())
+	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
+	context.AfterFunc(cmd.Context(), cancel)
+	return ctx, func(error) { cancel() }
+}
+
+// withOutcome marks the error of a job that has ended without a model.
+func withOutcome(err error, j *pb.Job) error {
+	switch j.GetState() {
+	case pb.JobState_JOB_STATE_FAILED:
+		return pipe.WithKind(err, pipe.JobFailed)
+	case pb.JobState_JOB_STATE_CANCELLED:
+		return pipe.WithKind(err, pipe.JobCancelled)
+	}
+	return err
+}
+
 // askParent returns Supervisor.Decide for the parent process.
-func askParent(out io.Writer, answers <-chan string) func(context.Context, *pb.EpochResult) (bool, error) {
+func askParent(parent *pipe.Pipe, stops <-chan bool) func(context.Context, *pb.EpochResult) (bool, error) {
 	return func(ctx context.Context, e *pb.EpochResult) (bool, error) {
-		_ = display.JSONLine(out, map[string]jobjson.Epoch{"epoch": jobjson.EpochOf(e)}) // if the reader is gone, standard input ends too
+		_ = parent.Send(pipe.Event{Epoch: new(jobjson.EpochOf(e))})
 		select {
-		case answer := <-answers:
-			return answer == "stop", nil
+		case stop := <-stops:
+			return stop, nil
 		case <-ctx.Done():
 			return false, ctx.Err()
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -154,12 +155,13 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	p := jobview.NewProgress(t.File.Reader, show)
 	t.Observe, t.Resume.Draining = p.Update, t.awaitSecondInterrupt
 	if t.parent.attached { // the parent shows the progress
-		t.Observe, t.On.Started = jobview.ProgressJSON(t.File.Reader, stdout), nil
+		t.Observe, t.On.Started = jobview.ProgressEvents(t.File.Reader, t.parent.pipe), nil
 	}
 	r, err := t.Run(ctx, spec, request)
 	if p.Close(); err != nil {
 		if r != nil && t.asJSON {
-			_ = display.JSONLine(stdout, r) // Ctrl-C may have ended the reader
+			_ = t.printJSON(stdout, r) // Ctrl-C may have ended the reader
+			return withOutcome(err, r.Last)
 		}
 		return err
 	}
@@ -171,13 +173,20 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	r.Series = t.measureSeries(ctx, spec, request.GetDataRoot())
 	r.Retrieval = t.measureRetrieval(ctx, spec, request.GetDataRoot())
 	if t.asJSON {
-		return display.JSONLine(stdout, r)
+		return t.printJSON(stdout, r)
 	}
 	if err := errors.Join(r.Series.Print(stdout), r.Retrieval.Print(stdout), jobview.Conclude(r.Last, stdout, r.HeldOut, r.Baselines...)); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "model", t.Out)
 	return nil
+}
+
+func (t *trainCommand) printJSON(stdout io.Writer, result any) error {
+	if t.parent.attached {
+		return t.parent.pipe.Send(pipe.Event{Result: result})
+	}
+	return display.JSONLine(stdout, result)
 }
 
 func (t *trainCommand) writeTrace(ctx context.Context, c *client.Client, j *pb.Job) {
@@ -203,7 +212,7 @@ func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root
 		return err
 	}
 	if t.asJSON {
-		return display.JSONLine(out, r)
+		return t.printJSON(out, r)
 	}
 	_, err = fmt.Fprintf(out, "unfinished: %d of %d steps; without --unfinished, training continues\nweights sha256:%s\nmodel %s\n", r.Steps, r.Total, r.WeightsSHA256, r.Model)
 	return err

@@ -11,7 +11,7 @@ import numpy as np
 from torch import Tensor, nn, strided
 
 from lockstep._errors import Error
-from lockstep._train import Supervisor
+from lockstep._train import Logger, Supervisor
 from lockstep._warnings import warn
 from lockstep.torch._capture._modes import in_modes, modes_of
 from lockstep.torch._feed._layout import checksum
@@ -45,6 +45,17 @@ class Epoch:
 
 
 Callback = Callable[[Epoch], object]
+
+
+@dataclass
+class LoggingCallback:
+    """A callback that needs no weights. Unless the job needs the script for its batches, it does not wait, and logger runs instead."""
+
+    callback: Callback
+    logger: Logger
+
+    def __call__(self, epoch: Epoch) -> object:
+        return self.callback(epoch)
 
 
 class Epochs:

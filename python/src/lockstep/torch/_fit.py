@@ -14,11 +14,11 @@ from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._model import Model
 from lockstep._scratch import scratch
-from lockstep._train import supervised
+from lockstep._train import Hooks, train_with
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
-from lockstep.torch._epochs import Callback, Epochs
+from lockstep.torch._epochs import Callback, Epochs, LoggingCallback
 from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._loader import Data
@@ -109,7 +109,7 @@ def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callbac
     cluster = feeding.cluster
 
     def prepare(job: Job) -> Feeder | None:
-        job.write(local=cluster is None, cluster=cluster)
+        job.write(local=cluster is None)
         return job.feeder(supervised=on_epoch is not None)
 
     first = Job(folder, copy.copy(training), feeding)  # the job adds its precision
@@ -140,13 +140,19 @@ def _run(
 ) -> tuple[Model, bool]:
     """Train one job, and report whether the training ends with it."""
     flags = {**training.flags, **job.state.flags()}
-    data = training.splits["train"]
+    data, logger = training.splits["train"], None
+    if isinstance(on_epoch, LoggingCallback) and not feeder:
+        logger, on_epoch = on_epoch.logger, None
+
     with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, data, job.data.preview) as lent:
-        model = supervised(lent.supervisor, file, None, cluster, training.overrides, out, training.progress, flags, temporary=True, feeder=feeder)
+        hooks = Hooks(lent.supervisor, feeder, logger)
+        model = train_with(hooks, file, None, cluster, training.overrides, out, training.progress, flags, temporary=True)
         job.state.finish(model._steps)
 
         if feeder and not flags.get("unfinished"):
             if not lent.stopped and feeder.goes_on(model._steps):
+                if model._replaced:
+                    raise Error("another call has taken over this training, and continues it in a further job; take the model from that call")
                 return model, False
             feeder.finish(model._steps)
     return model, True

@@ -12,7 +12,6 @@ import torch
 from torch import nn
 from torch.export import ExportedProgram
 
-from lockstep._client import Client
 from lockstep._errors import Error, InvalidJob
 from lockstep._scratch import scratch
 from lockstep._spec import portable_json
@@ -33,6 +32,7 @@ from lockstep.torch._feed._fitting import Fitting
 from lockstep.torch._feed._lengths import Lengths
 from lockstep.torch._feed._reading import Splits
 from lockstep.torch._feed._seeds import job_seed
+from lockstep.torch._info import Info
 from lockstep.torch._lower._model import lower
 from lockstep.torch._lower._network import Network
 from lockstep.torch._lower._operators import name_of
@@ -40,7 +40,6 @@ from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._recipe._state import State
 from lockstep.torch._training import Training
-from lockstep.torch._upgrade import continues_old_job, has_old_job, old_release
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
@@ -62,7 +61,8 @@ class Job:
         self._tensors = _weights.named_tensors(self.step.module, self.step.loss)
         _inspection.check_tensors(self._tensors)
         check_optimizer(optimizer, self._tensors)
-        if feeding and feeding.cluster is None and has_old_job(self.name(), self._tensors.values(), training):
+        self.info = Info(self.name(), training)
+        if feeding and feeding.cluster is None and self.info.has_old_job(self._tensors.values()):
             feeding = None  # its epochs were written ahead
         with noticing_feedback(training.module, optimizer):
             self._data: Splits = data or Splits(folder, training, feeding)
@@ -85,22 +85,23 @@ class Job:
     def data(self) -> Splits:
         return self._data
 
-    def write(self, *, local: bool = False, cluster: Client | str | None = None) -> None:
-        """local means that the job may continue a checkpoint on this machine. cluster must be able to train it."""
+    def write(self, *, local: bool = False) -> None:
+        """local means that the job may continue a checkpoint on this machine."""
         training, data = self._training, self._data
         with self.step.plainly(), in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             program = self._capture()
             self.seed = job_seed(self._tensors[name] for name in self._trained)
-            self._fused = not (local and continues_old_job(self.name(), self.seed, training))
+            self._fused = not (local and self.info.continues_old_job(self.seed))
             network = self._written = self._compared_network(program)
             self._only_sizes = data.sizes() if has_one_size(program) else network.batch_sizes
             self._compare_last_batch(network)
             if network.mixes_records:
                 data.permute()
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
-            if obstacle := self._obstacle(cluster):
+            obstacle = None if self._fused else "an earlier release began this training"
+            if obstacle:
                 self.state.start_empty(obstacle)
-            precision = training.choose_precision(self.step.autocasts, obstacle)
+            precision = training.choose_precision(self.step.autocasts, self.info.precisions, obstacle)
             self._write(self._folder, data.arrays, network, {"seed": self.seed} | length | precision | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
                 with self._sample_job(network, self._sample, data.batch_size) as job:
@@ -109,14 +110,6 @@ class Job:
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
-
-    def _obstacle(self, cluster: Client | str | None) -> str | None:
-        """Say why the job must do without what release 0.7 lacks, if it must."""
-        if not self._fused:
-            return "an earlier release began this training"
-
-        release = None if cluster is None else old_release(cluster, self._training.flags)
-        return release and f"a machine still runs {release}"
 
     def sample_loss(self) -> float:
         """Return what the user's code now gives for the sample, after write; NaN if it fails, as on another device."""

@@ -25,7 +25,6 @@ from lockstep._warnings import warn
 from lockstep.torch._feed import _handover
 from lockstep.torch._job import JOB_FILE, Job
 from lockstep.torch._training import Training
-from lockstep.torch._upgrade import checkpoint_store
 from lockstep.torch._weights import named_tensors
 
 _CHUNK_BYTES = 1 << 20
@@ -39,7 +38,7 @@ class Relay:
     def __init__(self, folder: Path, training: Training, job: Job, out: StrPath | None) -> None:
         self.training, self.job = training, job
         self._folder, self._first_job = folder, job
-        self._store = checkpoint_store(training.flags)
+        self._store = job.info.store
         self._lengths: list[int] = []  # the steps of the jobs that have ended
         self._start: dict[str, Tensor] = {}
 

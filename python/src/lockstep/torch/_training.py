@@ -21,7 +21,6 @@ StepFunction = Callable[[Any], Any]
 SchedulerStep = Literal["batch", "epoch"]
 Precision = Literal["float32", "mixed", "int8"]
 
-_OUTLIER_CHANNELS = 10  # the edition that keeps them in float32
 _STATEFUL = re.compile(r"(schedule|early_stop|groups)\b|optimizer(\.\w+)?$|optimizer\..*\bema$")
 _OF_FIRST_JOB = re.compile(r"(epochs|steps|start|seed)\b")
 
@@ -75,19 +74,19 @@ class Training:
         if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
             warn("each process that calls fit trains a whole job of its own; start one process, and add cluster= for more machines")
 
-    def choose_precision(self, autocasts: bool, obstacle: str | None) -> dict[str, Any]:
-        """Return the fields precision and edition, where the job needs them. From now on they count as overrides.
+    def choose_precision(self, autocasts: bool, precisions: Mapping[str, Mapping[str, Any]], obstacle: str | None) -> dict[str, Any]:
+        """Return the field precision and those that go with it, where the job needs them. From now on they count as overrides.
 
-        The program takes a complete job for a resolved one, and chooses no edition. obstacle says why the job cannot have one.
+        precisions is as in Info. obstacle says why the job cannot have those further fields.
         """
         changed = self.changed()
         precision = changed.get("precision") or self.precision or ("mixed" if autocasts else None)
-        edition = _OUTLIER_CHANNELS if precision in ("mixed", "int8") and "edition" not in changed else None
-        if edition and obstacle:
-            edition = None
+        further = {name: x for name, x in precisions.get(str(precision), {}).items() if name not in changed}
+        if further and obstacle:
+            further = {}
             warn(f'{obstacle}, so outlier channels are rounded to int8 too, which can harm a pretrained model; precision="float32" avoids that')
 
-        fields = {name: x for name, x in {"precision": precision, "edition": edition}.items() if x and name not in changed}
+        fields = {name: x for name, x in {"precision": precision, **further}.items() if x and name not in changed}
         self.overrides = {**fields, **self.overrides}
         return fields
 

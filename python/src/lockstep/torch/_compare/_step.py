@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from lockstep._errors import InvalidJob
-from lockstep._program import Child, failure
+from lockstep._pipe import call
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Step
 from lockstep.torch._capture._modes import in_modes, modes_of
@@ -43,14 +43,7 @@ def revealed(tensors: Mapping[str, Tensor]) -> Iterator[None]:
 
 def validate(job: Path, *flags: str) -> str:
     """Return the output of the command validate."""
-    child = Child(["validate", *flags, str(job)])
-    try:
-        output, code = b"".join(child.output()), child.wait()
-    finally:
-        child.stop(kill=True)
-    if code != 0:
-        raise failure(code, "".join(child.stderr).replace(f"{job.parent}/", ""))
-    return output.decode()
+    return call(["validate", *flags, str(job)], job.parent).output.decode()
 
 
 def gradients(job: Path, *flags: str) -> File:

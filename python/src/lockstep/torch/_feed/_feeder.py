@@ -31,6 +31,7 @@ class Feeder:
         self._first_state = self._stream.state
         self._per_epoch = preview.steps_per_epoch()
         self._next, self._credit = 0, 0
+        self._needed = 0  # the program only compares the steps before this one with those of an earlier call
         self._supervised = supervised
         self._pause = 0  # the first step that needs a further callback, if supervised
         self._start = preview.job_start
@@ -43,9 +44,11 @@ class Feeder:
         self.on_request()
         self._credit = self._start + message["until"]
         if "from" in message:
-            self._next = self._start + message["from"]
+            self._next = self._needed = self._start + message["from"]
             self.passed(message["from"] + 1)  # the program asks for one step that it has already
             self._seek(max(self._next, len(self._preview)))
+            if message.get("replay") and self._stream.position == len(self._preview):  # no bookmark has skipped a step
+                self._next = self._start
 
     def passed(self, step: int) -> None:
         self._pause = max(self._pause, ((self._start + step) // self._per_epoch + 1) * self._per_epoch)
@@ -99,6 +102,10 @@ class Feeder:
                     raise Misfit(f"data: a pass does not take {self._per_epoch} steps")
             return self._arrays([list(map(stored, piece)) for piece in pieces])
         except Misfit as misfit:
+            if self._next < self._needed:  # it did fit, so the data have changed; the program warns of the incomplete replay
+                self._next = self._needed
+                return None
+
             say(f"lockstep: {misfit}, so another job continues the training after step {self._next}")
             self._stream.unread(pieces)
             self._end = self._next

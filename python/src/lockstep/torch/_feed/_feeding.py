@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from lockstep._client import Client
 from lockstep.torch._feed._loader import Source
 from lockstep.torch._training import Training
-from lockstep.torch._upgrade import old_release
 
 _NEEDS_ALL_RECORDS = re.compile(r"(draws|(pre)?shuffle|drop_last|augment|local_steps|scale|calibrate|data\.(train|refit))\b|data$")
 
@@ -33,4 +32,4 @@ class Feeding:
         may_grow = not source.records or source.collation.padding  # and then needs a further job
         if may_grow and (stateful := training.stateful_override()):
             return f"the override {stateful}"
-        return old_release(self.cluster, training.flags)
+        return None

@@ -112,7 +112,7 @@ class State:
         self._optimizer.state.clear()
         warn(
             "the optimizer's state, such as momentum, did not come back from the job, so further training starts without it; "
-            "it is lost with unfinished=True, with local steps that restart it, on a cluster older than 0.8, and if its download fails"
+            "it is lost with unfinished=True, with local steps that restart it, and if a machine of release 0.8 could not reach the script"
         )
 
     def finish(self, steps: int) -> None:

@@ -12,7 +12,8 @@ from lockstep._errors import InvalidJob
 from lockstep._model import Model
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._epochs import Callback, Epoch, check_callback
+from lockstep.torch._epochs import Callback, Epoch, LoggingCallback, check_callback
+from lockstep.torch._interruption import qualified
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._trainer import _batches, _review
 from lockstep.torch._trainer._history import History
@@ -86,13 +87,13 @@ class _Loop:
             train_dataloader.set_epoch(epoch)
         if steps > 0:
             self._history = History(trainer)
-            with replaced(trainer, "_save_checkpoint", self._history.save):
+            caveat = "" if trainer.model_init or more.get("resume_from_checkpoint") else _review.late_seed(trainer)
+            with qualified(caveat), replaced(trainer, "_save_checkpoint", self._history.save):
                 self._train(train_dataloader, steps)
         trainer.control.should_training_stop = True
 
     def _train(self, loader: Any, steps: int) -> None:
         trainer, args = self._trainer, self._trainer.args
-        waits = self._on_epoch is not None or self._is_stream or steps > self._per_epoch  # a single epoch needs no client
         schedule = Schedule(trainer.optimizer, trainer.lr_scheduler, "batch", steps=steps)
         self.model = self._fit(
             trainer.model.train(),
@@ -104,13 +105,28 @@ class _Loop:
             steps=steps,
             batch_size=_batches.update_size(trainer, loader),
             clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
-            on_epoch=self._after_epoch if waits else None,
+            on_epoch=self._callback(schedule),
             **self._options,
         )
         if not self._passes and self.model._steps > self._per_epoch:
             self._catch_up(self.model._steps)
         self._passes += 1
         self._report(self.model._steps, self.model.metrics, schedule.rates(self.model._steps)[0])
+
+    def _callback(self, schedule: Schedule) -> Callback | None:
+        """Return on_epoch for the job, which waits for the script only if it must."""
+        if self._on_epoch is not None or self._is_stream:
+            return self._after_epoch
+        if schedule.steps <= self._per_epoch:
+            return None
+        if _review.needs_weights(self._trainer):
+            return self._after_epoch
+        return LoggingCallback(self._after_epoch, partial(self._log, schedule))
+
+    def _log(self, schedule: Schedule, steps: int, metrics: Mapping[str, float]) -> None:
+        if steps < schedule.steps:  # the last epoch is reported with its weights
+            self._passes += 1
+            self._report(steps, metrics, schedule.rates(steps)[0])
 
     def _after_epoch(self, epoch: Epoch) -> object:
         trainer = self._trainer

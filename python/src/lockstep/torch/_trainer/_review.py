@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
 from lockstep.torch._private import BatchNorm
 
 # Arguments for the speed or the memory of PyTorch's own loop. They are off while fit runs.
@@ -126,6 +127,32 @@ def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
         yield f"batch norm covers the {batches} batches of gradient_accumulation_steps at once, and needs the memory for them"
     if trainer.args.dataloader_drop_last and (length(loader) or 0) % batches:
         yield "dataloader_drop_last also drops the short last update of fixed, shuffled records, so their epochs end a step earlier"
+
+
+def needs_weights(trainer: Any) -> bool:
+    """Report whether a trainer may evaluate, save or run the user's code before its last step. It has begun to train."""
+    state = trainer.state
+    for kind in ("eval", "save"):
+        every = interval(trainer, kind)
+        if getattr(trainer.args, f"{kind}_strategy") == "epoch" or (every and (state.max_steps - 1) // every > state.global_step // every):
+            return True
+
+    has_callbacks = any(_package(callback) != "transformers" for callback in trainer.callback_handler.callbacks)
+    return has_callbacks or overrides(trainer, "log") or overrides(trainer, "_maybe_log_save_evaluate")
+
+
+def late_seed(trainer: Any) -> str:
+    """Return the caveat for an interrupted call, and warn now if it is likely to matter. The Trainer's seed hides the script's own."""
+    caveat = (
+        "a new process continues this training only if it calls transformers.set_seed before it creates the model; "
+        "the Trainer sets its own seed too late for that"
+    )
+    for name, x in trainer.model.named_parameters():
+        loaded = getattr(x, "_is_hf_initialized", False)  # by from_pretrained; resized embeddings keep this mark
+        if not loaded and x.numel() and x.min() != x.max():
+            warn(f"if {name} is random, {caveat}")
+            break
+    return f"if any start weights are random, {caveat}"
 
 
 def length(loader: Any) -> int | None:

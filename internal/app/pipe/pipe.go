@@ -1,0 +1,76 @@
+package pipe
+
+import (
+	"io"
+	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+)
+
+// Flag asks for a pipe. It must be the first argument, so that mistakes in the others are events too.
+const Flag = "--pipe"
+
+// Event is a line to the parent. Exactly one field is set.
+type Event struct {
+	// Hello is the first event, and has the program's version.
+	Hello string `json:"hello,omitempty"`
+
+	// Output and Log are what the command writes to standard output and standard error.
+	Output []byte `json:"output,omitempty"`
+	Log    string `json:"log,omitempty"`
+	// Notice and Warning repeat a message of the log. The user must see a notice at once.
+	Notice  string `json:"notice,omitempty"`
+	Warning string `json:"warning,omitempty"`
+
+	Progress *Progress `json:"progress,omitempty"`
+
+	// Epoch and Feed are requests: the job waits for a decision after an epoch, or for the batches of a feed.Request.
+	Epoch *jobjson.Epoch `json:"epoch,omitempty"`
+	Feed  any            `json:"feed,omitempty"`
+
+	// Result is the object that the command prints with --json. It also ends each reply of predict --repeat.
+	Result any    `json:"result,omitempty"`
+	Error  *Error `json:"error,omitempty"`
+}
+
+// Progress is the state of a job, for a progress bar and a log.
+type Progress struct {
+	Step     float64  `json:"step"`  // with the finished part of the current one
+	Steps    int64    `json:"steps"` // 0 if not known yet
+	Doing    string   `json:"doing"`
+	Warnings []string `json:"warnings,omitempty"`
+	// Epochs are those that have ended since the last Progress.
+	Epochs []jobjson.Epoch `json:"epochs,omitempty"`
+}
+
+// Pipe sends events. It is safe for concurrent use.
+type Pipe struct {
+	legacy bool
+
+	mu  sync.Mutex // guards out
+	out io.Writer
+}
+
+// Open greets the parent that reads out.
+func Open(out io.Writer) *Pipe {
+	p := &Pipe{out: out}
+	_ = p.Send(Event{Hello: buildinfo.Version()}) // the command's own output reports a lost parent
+	return p
+}
+
+// Legacy returns the pipe to a Python package up to release 0.8. That knows only Progress, Epoch and Feed, takes any
+// other object for the result, and searches standard error for the rest.
+func Legacy(out io.Writer) *Pipe { return &Pipe{out: out, legacy: true} }
+
+// Send writes an event. A command that calls [Read] may ignore the error, since its input ends with the parent too.
+func (p *Pipe) Send(e Event) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.legacy && e.Result != nil {
+		return display.JSONLine(p.out, e.Result)
+	}
+	return display.JSONLine(p.out, e)
+}

@@ -1,0 +1,126 @@
+"""The same call continues: after a sleep, a kill or an upgrade, but never on other data in silence."""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+from cluster import TIMEOUT, Cluster
+from test_checkpoints import Script
+from test_fed_jobs import LOCAL, fit
+from test_feeding import Noisy
+from torch.utils import data as D
+
+import lockstep
+from lockstep import _train
+
+PREVIOUS = os.getenv("LOCKSTEP_PREVIOUS", "")  # the program of the last release, at the root of its source
+previous = pytest.mark.skipif(not PREVIOUS, reason="needs LOCKSTEP_PREVIOUS: .ci/run all upgrade")
+
+
+def interrupt(epoch: lockstep.torch.Epoch) -> None:
+    if epoch.number == 5:
+        raise KeyboardInterrupt
+
+
+@pytest.mark.parametrize("corrected", [False, True])
+@pytest.mark.parametrize("local", [True, False])
+def test_corrected_labels_are_noticed(local: bool, corrected: bool, plain_cluster: Cluster, recwarn: pytest.WarningsRecorder) -> None:
+    x = torch.randn(120, 4, 3, generator=torch.Generator().manual_seed(0))
+    y = (x.sum(2) > 0).long()
+    options = {"steps": 120, "steps_per_epoch": 20} | (LOCAL if local else {"cluster": plain_cluster.addresses["c1"]})
+    with pytest.raises(KeyboardInterrupt):
+        fit(zip(x, y, strict=True), on_epoch=interrupt, **options)
+
+    y[50, 0] ^= corrected  # after the preview, and before the last batch
+    recwarn.clear()
+    fit(zip(x, y, strict=True), on_epoch=lambda _: None, **options)
+    said = [str(w.message) for w in recwarn if "batches" in str(w.message)]
+    assert ["other batches" in text and "fresh=True" in text for text in said] == [True] * corrected
+
+
+@contextmanager
+def asleep(folder: Path, wake: int = signal.SIGCONT) -> Iterator[lockstep.Client]:
+    """Yield a cluster whose first job trains while script and program stand still. Then the program gets the signal wake."""
+
+    class Sleeper(_train.Child):
+        def events(self, *args: Any) -> Iterator[dict[str, Any]]:
+            for event in super().events(*args):
+                if "progress" in event and "w1" not in cluster.processes:
+                    self._process.send_signal(signal.SIGSTOP)
+                    try:
+                        cluster.start("w1")
+                        client.job(client.jobs()[0].id).wait(timeout=TIMEOUT)
+                    finally:
+                        self._process.send_signal(wake)
+                yield event
+
+    with closing(Cluster(folder, coordinators=1, tls=False)) as cluster, cluster.client() as client, pytest.MonkeyPatch.context() as patch:
+        cluster.kill("w1")
+        cluster.leader()
+        patch.setattr(_train, "Child", Sleeper)
+        yield client
+
+
+def test_the_optimizers_state_arrives_after_a_sleep(tmp_path: Path) -> None:
+    script = Script()
+    with asleep(tmp_path) as client:
+        script.fit(2, cluster=client)
+    script.assert_equals(Script().loop(2))
+
+
+def test_a_late_call_collects_the_model_and_the_optimizers_state(tmp_path: Path) -> None:
+    script = Script()
+    with asleep(tmp_path, signal.SIGKILL) as client:
+        with pytest.raises(lockstep.Error, match="ended with code -9"):
+            Script().fit(2, cluster=client)
+        script.fit(2, cluster=client)
+        assert len(client.jobs()) == 1
+    script.assert_equals(Script().loop(2))
+
+
+def noisy(**options: Any) -> lockstep.Model:
+    return fit(D.DataLoader(Noisy(), 4, shuffle=True), epochs=6, precision="mixed", **options)[1]
+
+
+def assert_continues(**options: Any) -> None:
+    epochs: list[lockstep.torch.Epoch] = []
+    assert noisy(on_epoch=epochs.append, **options).weights_sha256 == noisy(**LOCAL).weights_sha256
+    assert epochs[0].number > 1
+
+
+@previous
+def test_upgrade_of_a_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster, cluster.client() as client:
+        cluster.kill("w1")
+        with monkeypatch.context() as patch:
+            patch.setenv("LOCKSTEP_PROGRAM", PREVIOUS)
+            cluster.start("w2")
+        cluster.leader()
+        with pytest.raises(KeyboardInterrupt):
+            noisy(on_epoch=interrupt, cluster=client)
+
+        cluster.kill("w2")
+        cluster.start("w2")
+        assert_continues(cluster=client, overrides={"workers.max": 3})
+        assert len(client.jobs()) == 1
+
+
+@previous
+@pytest.mark.parametrize("local", [True, False])
+def test_upgrade_of_the_package(local: bool, plain_cluster: Cluster) -> None:
+    """On this machine the old package has its own program; on the cluster it has the new one."""
+    where = LOCAL if local else {"cluster": plain_cluster.addresses["c1"]}
+    env = os.environ | {"PYTHONPATH": os.pathsep.join([str(Path(PREVIOUS).parent / "python/src"), *sys.path])}
+    env |= {"LOCKSTEP_PROGRAM": PREVIOUS} if local else {}
+    code = f"import test_calls as t; t.noisy(on_epoch=t.interrupt, **{where})"
+    done = subprocess.run([sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=5 * TIMEOUT, check=False)
+    assert "the same call continues" in done.stderr
+
+    assert_continues(**where)
