@@ -22,9 +22,7 @@ func sameSettingsStep() step[bool] {
 			if err != nil {
 				return false, err
 			}
-			// The default of lanes depends on the workers.
-			spec, err = spec.With(job.Setting{Path: "lanes", Value: spec.Lanes}, job.Setting{Path: "workers.min", Value: 1},
-				job.Setting{Path: "workers.max", Value: spec.Lanes}, job.Setting{Path: "workers.prefer", Value: 1})
+			spec, err = resolve.OnAnyWorkers(spec)
 			if err != nil {
 				return false, err
 			}

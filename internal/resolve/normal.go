@@ -184,3 +184,13 @@ func Respelled(spec *job.Spec) *job.Spec {
 	normal, _ := spec.Normalized(func(string) bool { return true })
 	return cmp.Or(normal, spec)
 }
+
+// OnAnyWorkers returns a resolved job without its bounds on the number of workers, which change no result. It is for comparisons.
+func OnAnyWorkers(spec *job.Spec) (*job.Spec, error) {
+	return spec.With(
+		job.Setting{Path: "lanes", Value: spec.Lanes}, // its default depends on the bounds
+		job.Setting{Path: "workers.min", Value: 1},
+		job.Setting{Path: "workers.max", Value: spec.Lanes},
+		job.Setting{Path: "workers.prefer", Value: 1},
+	)
+}
