@@ -64,7 +64,7 @@ func reference() string {
 		fmt.Fprintf(&index, "\n| %s | |\n| --- | --- |\n", title)
 		fmt.Fprintf(&sections, "\n## %s\n", title)
 		for _, cmd := range root.Commands() {
-			if cmd.GroupID == group.ID {
+			if cmd.GroupID == group.ID && cmd.Name() != "fit-info" { // that is only for the Python package
 				fmt.Fprintf(&index, "| [`%s`](#lockstep-%[1]s) | %s |\n", cmd.Name(), markdown(cmd.Short))
 				describe(&sections, cmd, common)
 			}
