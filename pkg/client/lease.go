@@ -4,10 +4,20 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// watchTerm is how long one stream of Watch holds a lease.
+	watchTerm = 25 * time.Second
+	// maxEmptyTerms bounds the streams in a row that expire without a message. Each doubles the term, for slow links.
+	maxEmptyTerms = 8
 )
 
 // ErrReplaced means that another client has attached to a job. The caller can still watch it, and download its model.
@@ -17,6 +27,27 @@ var ErrReplaced = errors.New("another client has taken the job over")
 type ownership struct {
 	attends bool
 	lease   uint64 // 0 if it has none
+	renews  bool   // Watch must show that the client is awake, because it may never poll
+}
+
+// inTerms calls watch with a deadline, and again whenever that passes. The leader enforces the deadline too, so
+// the stream of a machine that sleeps ends long before its connection times out.
+func inTerms(ctx context.Context, watch func(context.Context) (worked bool, err error)) (bool, error) {
+	for worked, empty := false, 0; ; {
+		term, cancel := context.WithTimeout(ctx, watchTerm<<empty)
+		received, err := watch(term)
+		code := status.Code(err) // the leader's clock runs while this machine sleeps
+		expired := term.Err() != nil || code == codes.DeadlineExceeded || code == codes.Canceled
+		cancel()
+
+		empty++
+		if received {
+			worked, empty = true, 0
+		}
+		if _, own := err.(callerError); own || err == nil || !expired || ctx.Err() != nil || empty == maxEmptyTerms {
+			return worked, err
+		}
+	}
 }
 
 func (c *Client) lease(id string) uint64 { return c.owned.get(id).lease }

@@ -51,7 +51,7 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 	var step int64
 	var rollbacks int
 	reference, own := c.known.of(id), c.owned.get(id)
-	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+	watch := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks), Attends: own.attends, Lease: own.lease})
@@ -71,6 +71,12 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 			}
 			return f(m)
 		})
+	}
+	if !own.renews {
+		return c.follow(ctx, id, watch)
+	}
+	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		return inTerms(ctx, func(ctx context.Context) (bool, error) { return watch(ctx, conn) })
 	})
 }
 

@@ -54,7 +54,8 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 	})
 	c.known.put(answer.GetJobId(), answer.GetReference())
 	if err == nil && (r.AttachKey != "" || r.WantsLease) {
-		c.owned.set(answer.JobId, ownership{attends: true, lease: answer.Lease})
+		renews := r.WantsLease && r.AttachKey != "" && !r.Supervised
+		c.owned.set(answer.JobId, ownership{attends: true, lease: answer.Lease, renews: renews})
 	}
 	return answer, err
 }

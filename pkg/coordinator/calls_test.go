@@ -5,9 +5,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -78,6 +80,32 @@ func TestCallsWorkWithoutLeasesDuringAnUpgrade(t *testing.T) {
 		g.eventually("upgrade", func() bool { return g.nodes["c3"].c.fsm.logVersion() == buildinfo.LogVersion })
 		if _, err := p.Abandon(t.Context(), first.JobId, nil); err != nil {
 			t.Errorf("after the upgrade: %v", err)
+		}
+	})
+}
+
+func TestClientThatNeverPollsHoldsItsLeaseOnlyWhileAwake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		noCallback := func(r *pb.SubmitRequest) { r.Supervised = false }
+		awake, asleep := g.program(client.Config{}), g.program(client.Config{})
+		awake.watch(awake.submit(leased, noCallback).JobId)
+		time.Sleep(2 * calls.TTL)
+
+		beside := asleep.submit(leased, noCallback)
+		if beside.Attached {
+			t.Fatalf("beside a client that is awake: %v", beside)
+		}
+		go func() {
+			_ = asleep.Watch(t.Context(), beside.JobId, func(*pb.WatchResponse) error { // until the test ends
+				<-t.Context().Done()
+				return t.Context().Err()
+			})
+		}()
+		time.Sleep(calls.TTL)
+
+		if answer := g.program(client.Config{}).submit(leased, noCallback); answer.JobId != beside.JobId {
+			t.Errorf("beside a client that stands still: %v", answer)
 		}
 	})
 }
