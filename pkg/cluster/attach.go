@@ -30,11 +30,15 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 	if err := s.AllowsPriority(o.Owner, o.Priority); err != nil {
 		return "", err
 	}
-	if _, err := o.Resumes.apply(s, c); err != nil {
-		return "", err
-	}
 
 	return s.change(o.Resumes.Job, func(j *Job) error {
+		if s.Writes(callsVersion) {
+			j.MinWorkers = o.MinWorkers // the user's limit applies to this one
+		}
+		if err := o.Resumes.resume(s, j, c); err != nil {
+			return err
+		}
+
 		j.RequestID, j.Supervised = o.RequestID, o.Supervised
 		j.WithOptimizer = o.WithOptimizer
 		j.DataRoot, j.Shards = o.DataRoot, o.Shards // the files of an ended job may be gone

@@ -91,6 +91,9 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 		if o.MinWorkers < 1 || o.MinWorkers > min(o.MaxWorkers, j.Lanes) {
 			return fmt.Errorf("%w: %d to %d workers with %d lanes", ErrInvalid, o.MinWorkers, o.MaxWorkers, j.Lanes)
 		}
+		if err := s.admitsWorkers(j.Owner, o.MinWorkers); err != nil && o.MinWorkers > j.MinWorkers && !j.Phase.Ended() {
+			return err
+		}
 
 		o.takeOver(j, c)
 		return nil

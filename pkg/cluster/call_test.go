@@ -85,3 +85,25 @@ func TestOptimizerIsKeptWithTheResult(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitAppliesToTheWorkersOfARepeatedCall(t *testing.T) {
+	s := newScript(t)
+	call := func(workers int, resumes *Resume) *Submit {
+		return &Submit{Name: "a", Owner: "sue", Lanes: 8, MinWorkers: workers, MaxWorkers: 8, Resumes: resumes}
+	}
+	refuses := func(op Op) {
+		t.Helper()
+		if _, err := s.state.Apply(Command{At: s.now, Op: op}); !errors.Is(err, ErrLimit) {
+			t.Errorf("%T: %v", op, err)
+		}
+	}
+	must(t, s.state, &Upgrade{LogVersion: callsVersion})
+	must(t, s.state, call(4, nil))
+	must(t, s.state, &Restrict{User: "sue", Limit: Limit{Workers: new(2)}})
+	must(t, s.state, &Cancel{Job: "a-1"})
+
+	must(t, s.state, call(2, &Resume{Job: "a-1"}))
+	refuses(call(3, nil).AttachTo("a-1"))
+	must(t, s.state, &Cancel{Job: "a-1"})
+	refuses(call(3, &Resume{Job: "a-1"}))
+}

@@ -138,10 +138,10 @@ func (s *State) admits(user string, workers int) error {
 	if len(s.jobs)+len(s.archive) >= MaxJobs {
 		return fmt.Errorf("%w: the cluster keeps %d jobs, and deletes no model unasked: `lockstep delete` some, or ask the operator to set --keep-for", ErrLimit, MaxJobs)
 	}
-	limit := s.limitOf(user)
-	if n := limit.Workers; n != nil && workers > *n {
-		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, instead(*n, "lower workers.min"))
+	if err := s.admitsWorkers(user, workers); err != nil {
+		return err
 	}
+	limit := s.limitOf(user)
 	if limit.Jobs == nil {
 		return nil
 	}
@@ -156,6 +156,14 @@ func (s *State) admits(user string, workers int) error {
 	}
 	return fmt.Errorf("%w: %s has %s queued, waiting or running, and may have %d: %s",
 		ErrLimit, user, count(jobs, "job"), *limit.Jobs, instead(*limit.Jobs, "cancel one or wait for its end"))
+}
+
+// admitsWorkers returns ErrLimit if no job of a user may need this many workers.
+func (s *State) admitsWorkers(user string, workers int) error {
+	if n := s.limitOf(user).Workers; n != nil && workers > *n {
+		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, instead(*n, "lower workers.min"))
+	}
+	return nil
 }
 
 // AllowsPriority returns ErrLimit if a user may not submit a job with this priority.

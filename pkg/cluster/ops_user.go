@@ -237,36 +237,38 @@ func (v View) Resume(j *Job) *Resume {
 func (*Resume) kind() string { return "resume" }
 
 func (o *Resume) apply(s *State, c Command) (string, error) {
-	return s.change(o.Job, func(j *Job) error {
-		switch j.Phase {
-		case Succeeded:
-			return fmt.Errorf("%w: it has already succeeded", ErrPhase)
-		case Running:
-			return nil
-		case Queued, Waiting:
-			j.forget(c, o)
-			if s.Writes(5) {
-				j.dropLostClient(c)
-			}
-		default:
-			if err := s.admits(j.Owner, j.MinWorkers); err != nil {
-				return err
-			}
-			if err := s.hasData(j.Data); err != nil {
-				return fmt.Errorf("%w: it was removed; add it again and submit the job anew", err)
-			}
-			j.enter(Queued, "queued: resumed")
-			j.Error, j.EndedAt = "", time.Time{}
-			j.dropOptimizer()
-			if !j.Fed { // a fed job needs its client again
-				j.Supervised, j.WithOptimizer = false, false
-			}
-			j.log(c.At, c.Node, "resumed")
-		}
-		j.Attempts, j.Suspended, j.Suspensions, j.Crashes, j.GuestDeaths = 0, nil, nil, nil, nil
-		j.Excluded, j.ExcludedFor = nil, Blame{}
+	return s.change(o.Job, func(j *Job) error { return o.resume(s, j, c) })
+}
+
+func (o *Resume) resume(s *State, j *Job, c Command) error {
+	switch j.Phase {
+	case Succeeded:
+		return fmt.Errorf("%w: it has already succeeded", ErrPhase)
+	case Running:
 		return nil
-	})
+	case Queued, Waiting:
+		j.forget(c, o)
+		if s.Writes(5) {
+			j.dropLostClient(c)
+		}
+	default:
+		if err := s.admits(j.Owner, j.MinWorkers); err != nil {
+			return err
+		}
+		if err := s.hasData(j.Data); err != nil {
+			return fmt.Errorf("%w: it was removed; add it again and submit the job anew", err)
+		}
+		j.enter(Queued, "queued: resumed")
+		j.Error, j.EndedAt = "", time.Time{}
+		j.dropOptimizer()
+		if !j.Fed { // a fed job needs its client again
+			j.Supervised, j.WithOptimizer = false, false
+		}
+		j.log(c.At, c.Node, "resumed")
+	}
+	j.Attempts, j.Suspended, j.Suspensions, j.Crashes, j.GuestDeaths = 0, nil, nil, nil, nil
+	j.Excluded, j.ExcludedFor = nil, Blame{}
+	return nil
 }
 
 // forget drops the checkpoints that no present worker has, and of which there is no copy. If the job
