@@ -47,3 +47,14 @@ func Routine(message string) bool { return routine.MatchString(message) }
 
 // UsualStart reports whether a reason says only that enough workers were free.
 func UsualStart(reason string) bool { return ready.MatchString(reason) }
+
+// Outcome reports whether the job of a release has ended or is unknown, and whether it has succeeded.
+func Outcome(r *pb.Release) (ended, succeeded bool) {
+	switch r.GetReason() {
+	case "the job is succeeded":
+		return true, true
+	case "the job is failed", "the job is cancelled", "no such job":
+		return true, false
+	}
+	return r.GetEnded(), r.GetSucceeded()
+}

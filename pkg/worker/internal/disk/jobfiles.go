@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -99,7 +100,7 @@ func (d *outputs) Released(r *pb.Release) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[r.JobId]; j != nil {
-		j.ended, j.succeeded = r.Ended, r.Succeeded
+		j.ended, j.succeeded = oldtext.Outcome(r)
 	}
 }
 
