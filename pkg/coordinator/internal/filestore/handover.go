@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -22,7 +24,10 @@ func (s *Store) HasModel(j *cluster.Job) bool {
 func (s *Store) SendModel(ctx context.Context, to *grpc.ClientConn, id string, j *cluster.Job) error {
 	err := s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: blobstore.File(j.Model).Part(), Parts: toParts(j.ModelParts)}, j.ModelBlobs()...)
 	if state := blobstore.File(j.Optimizer); err == nil && j.HasOptimizer() && s.Blobs.HasFile(state) {
-		return s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: state.Part(), Optimizer: true}, j.Optimizer)
+		err = s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: state.Part(), Optimizer: true}, j.Optimizer)
+		if status.Code(err) == codes.FailedPrecondition { // that group's record of the job names no such state
+			return nil
+		}
 	}
 	return err
 }
