@@ -2,12 +2,16 @@ package coordinator
 
 import (
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -106,6 +110,21 @@ func TestClientThatNeverPollsHoldsItsLeaseOnlyWhileAwake(t *testing.T) {
 
 		if answer := g.program(client.Config{}).submit(leased, noCallback); answer.JobId != beside.JobId {
 			t.Errorf("beside a client that stands still: %v", answer)
+		}
+	})
+}
+
+func TestOptimizerStateIsPrivate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "sam": secure.Submit, "ada": secure.Admin})
+		id := g.program(client.Config{Security: secure.Files(dir, "sue")}).submit(leased).JobId
+
+		const notYet = codes.FailedPrecondition
+		for user, want := range map[string]codes.Code{"sue": notYet, "ada": notYet, "sam": codes.PermissionDenied} {
+			err := g.program(client.Config{Security: secure.Files(dir, user)}).DownloadOptimizer(t.Context(), id, io.Discard)
+			if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != want {
+				t.Errorf("%s: %v, want %s", user, err, want)
+			}
 		}
 	})
 }

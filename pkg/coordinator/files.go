@@ -95,6 +95,9 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err := userOf(stream.Context()).checkModel(j); err != nil {
 		return err
 	}
+	if r.Optimizer && !userOf(stream.Context()).seesRecordsOf(j.Owner) { // it holds the gradients of the last batches
+		return status.Errorf(codes.PermissionDenied, "the optimizer's state of %s is as private as its data; ask its owner or an administrator for the file", j.ID)
+	}
 	if j.Phase != cluster.Succeeded {
 		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
 	}
