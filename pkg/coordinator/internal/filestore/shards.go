@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
@@ -21,12 +22,21 @@ import (
 // blob stores of a quorum, and then Raft names their list. They stay until no job names them, or until no
 // unfinished job does and the space is needed. Shards can be made again from the data files, so a job runs without them too.
 
-// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs.
+// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs. It spares what a running preparation may use.
 func (s *Store) clearPrepared() {
+	s.clearing.Lock()
+	defer s.clearing.Unlock()
 	if s.conf.KeepPrepared {
 		return
 	}
-	if err := datacache.Dir(s.conf.Prepared).Clear(); err != nil {
+
+	var err error
+	if cache := datacache.Dir(s.conf.Prepared); s.preparing.Load() == 0 {
+		err = cache.Clear()
+	} else {
+		err = cache.ClearUnusedSince(time.Unix(s.busySince.Load(), 0))
+	}
+	if err != nil {
 		s.log.Warn("cannot empty the cache of prepared datasets", zap.Error(err))
 	}
 }
@@ -39,6 +49,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	if s.conf.SharedCache || len(names) == 0 {
 		return s.reserve(ctx, op, "")
 	}
+	defer s.Preparing()()
 	progress.Report(ctx, "storing shards", 0, 0)
 	defer s.Blobs.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
 	id, releaseShards, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)

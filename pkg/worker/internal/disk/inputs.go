@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
@@ -26,7 +28,7 @@ func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string)
 	if err != nil {
 		return nil, err
 	}
-	return d.sent.Open(id)
+	return d.sent.Open(ctx, id)
 }
 
 // DataCache returns the folder for datasets that the worker prepares itself, after making room for some bytes.
@@ -80,6 +82,9 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, rebuild func(co
 	return &Shards{shardcache.New(ctx, shardcache.Config{
 		List: a.Shards, Store: d.shards, From: func() []blobstore.Source { return m.sources(firstPeers) }, Online: d.conf.Cluster.Online, Rebuild: rebuild,
 		Local: []datacache.Dir{datacache.Dir(d.conf.ImageCache), datacache.Dir(d.path("cache"))},
+		Warn: func(advice string) {
+			d.conf.Log.Warn("the shard cache does not hold the next windows, so a later step may fail; "+advice, zap.String("job", a.JobId))
+		},
 	}), m, d.shards.Limit()}
 }
 
