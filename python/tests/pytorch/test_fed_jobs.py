@@ -150,7 +150,9 @@ class Scheduled:
 
 @pytest.mark.filterwarnings("error:scheduler")
 @pytest.mark.parametrize("interval", ["batch", "epoch"])
-def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(interval: str, plain_cluster: Cluster) -> None:
+def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(
+    interval: str, plain_cluster: Cluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     def interrupt(epoch: lockstep.torch.Epoch) -> None:
         seen.append((epoch.number, epoch.step))
         if len(seen) == 4:
@@ -168,6 +170,7 @@ def test_several_jobs_follow_the_loop_to_one_hash_through_an_interruption(interv
 
     digest = got.fit(on_epoch=interrupt, **where)
     assert seen == [(1, 15), (2, 30), (3, 45), (4, 60), (4, 60)]
+    assert "only its first batches were compared" in capsys.readouterr().err
     torch.testing.assert_close(got.state(), want.state(), atol=1e-4, rtol=0)
     assert not list(Path("home").rglob("*.pt"))
     assert Scheduled(interval).fit(workers=3, threads=1) == digest

@@ -103,7 +103,10 @@ class Relay:
         self._next_job(steps)
 
     def _skip(self, saved: _handover.Handover) -> None:
-        say(f"lockstep: an earlier call has finished the first {sum(saved['lengths'])} steps; fresh=True starts from the beginning")
+        say(
+            f"lockstep: an earlier call has finished the first {sum(saved['lengths'])} steps; only its first batches were compared, "
+            "so if the data have changed, start over with fresh=True"
+        )
         self.keep_start()
         self._set(saved["module"])
         self._states.update({self._tensors[name]: state for name, state in saved["optimizer"].items()})
