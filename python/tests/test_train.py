@@ -189,6 +189,15 @@ def test_the_process_of_a_model_survives_ctrl_c_and_ends_with_python(saved: Path
     wait_until(lambda: not programs())
 
 
+@linux
+def test_predict_stays_in_the_process_group_of_python(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("group").write_text("#!/bin/sh\ncut -d' ' -f5 /proc/self/stat >&2\nexit 1\n")
+    Path("group").chmod(0o700)
+    monkeypatch.setenv("LOCKSTEP_PROGRAM", os.path.abspath("group"))
+    with pytest.raises(lockstep.Error, match=f"\n{os.getpgrp()}$"):
+        lockstep.predict(saved, houses(1))
+
+
 ENDLESS = "lockstep.train(pd.read_csv('houses.csv'), 'price', overrides={'epochs': 100000, 'early_stop.patience': 100000}, progress=True%s)"
 
 

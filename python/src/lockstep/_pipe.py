@@ -69,9 +69,9 @@ class Reply:
         return text.replace(f"{self.folder}{os.sep}", "") if self.folder else text
 
 
-def call(args: Sequence[str], folder: StrPath | None = None) -> Reply:
-    """Run a command that has no requests, and raise its error."""
-    child = Child(args)
+def call(args: Sequence[str], folder: StrPath | None = None, *, apart: bool = True) -> Reply:
+    """Run a command that has no requests, and raise its error. apart is as for Child."""
+    child = Child(args, apart=apart)
     try:
         return child.reply(folder).check()
     finally:
@@ -81,15 +81,15 @@ def call(args: Sequence[str], folder: StrPath | None = None) -> Reply:
 class Child:
     """A process of the program. One that trains or answers requests stops when its input ends, so also if this process is killed.
 
-    It is in a process group of its own: Ctrl-C in a terminal or a notebook reaches only Python, which decides what to stop.
+    If apart, it is in a process group of its own: Ctrl-C in a terminal or a notebook reaches only Python, which decides what to stop.
     """
 
-    def __init__(self, args: Sequence[str]) -> None:
-        apart: dict[str, Any] = {"start_new_session": True}
+    def __init__(self, args: Sequence[str], *, apart: bool = True) -> None:
+        group: dict[str, Any] = {"start_new_session": apart}
         if sys.platform == "win32":
-            apart = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP | subprocess.CREATE_NO_WINDOW}
+            group = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP | subprocess.CREATE_NO_WINDOW} if apart else {}
         self._program, pipe = find_program(), subprocess.PIPE
-        self._process = subprocess.Popen([self._program, "--pipe", *args], stdin=pipe, stdout=pipe, stderr=pipe, **apart)
+        self._process = subprocess.Popen([self._program, "--pipe", *args], stdin=pipe, stdout=pipe, stderr=pipe, **group)
         self._parent = os.getpid()
 
         self._events: queue.SimpleQueue[Event | None] = queue.SimpleQueue()

@@ -37,7 +37,7 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
     """
 
     def run(file: Path) -> Reply:
-        return call(command(model, file, overrides, flags), file.parent)
+        return call(command(model, file, overrides, flags), file.parent, apart=False)  # so that it ends with the terminal
 
     return apply(run, read_metadata(model), records, overrides, kept_columns(flags.get("keep")))
 
