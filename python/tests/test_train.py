@@ -284,3 +284,16 @@ def test_a_killed_script_does_not_cancel(name: str, plain_cluster: Cluster) -> N
         last = client.jobs()[-1]
         client.job(last.id).cancel()
     assert last.state == "running"
+
+
+@linux
+def test_a_signal_to_the_program_is_named(plain_cluster: Cluster) -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:
+        (child,) = (pid for pid in programs() if b"--pipe" in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0"))
+        os.kill(child, signal.SIGTERM)
+        output = process.communicate(timeout=TIMEOUT)[0]
+
+    with plain_cluster.client() as client:
+        client.job(client.jobs()[-1].id).cancel()
+    assert b"Error: interrupted" in output

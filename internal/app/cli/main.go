@@ -66,7 +66,9 @@ func (p Program) Main() int {
 		return 0
 	}
 
-	if parent != nil {
+	if parent != nil && interrupted {
+		parent.Fail(pipe.WithKind(errors.New(interruptionText(err)), pipe.Interrupted))
+	} else if parent != nil {
 		parent.Fail(err)
 	}
 	return report(root.ErrOrStderr(), err, interrupted)
@@ -100,14 +102,18 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	return spelledError{err, display.WayOf(cmd.ErrOrStderr())}
 }
 
+// interruptionText replaces the error of a command that a signal has stopped.
+func interruptionText(err error) string {
+	if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
+		return "interrupted; " + stopped.Error()
+	}
+	return "interrupted"
+}
+
 // report prints the error for the user and returns the exit code.
 func report(out io.Writer, err error, interrupted bool) int {
 	if interrupted {
-		text := "lockstep: interrupted"
-		if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
-			text += "; " + stopped.Error()
-		}
-		fmt.Fprintln(display.Escaping(out), text)
+		fmt.Fprintln(display.Escaping(out), "lockstep:", interruptionText(err))
 		return exitInterrupted
 	}
 	fmt.Fprintln(display.Escaping(out), "lockstep:", join.Redact(err.Error()))
