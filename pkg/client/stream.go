@@ -50,11 +50,11 @@ func unmark(err error) error {
 func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse) error) error {
 	var step int64
 	var rollbacks int
-	reference := c.known.of(id)
-	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+	reference, own := c.known.of(id), c.owned.get(id)
+	watch := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks), Attends: c.attended.has(id)})
+		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks), Attends: own.attends, Lease: own.lease})
 		if err != nil {
 			return false, err
 		}
@@ -71,6 +71,12 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 			}
 			return f(m)
 		})
+	}
+	if !own.renews {
+		return c.follow(ctx, id, watch)
+	}
+	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		return inTerms(ctx, func(ctx context.Context) (bool, error) { return watch(ctx, conn) })
 	})
 }
 

@@ -189,6 +189,15 @@ def test_the_process_of_a_model_survives_ctrl_c_and_ends_with_python(saved: Path
     wait_until(lambda: not programs())
 
 
+@linux
+def test_predict_stays_in_the_process_group_of_python(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("group").write_text("#!/bin/sh\ncut -d' ' -f5 /proc/self/stat >&2\nexit 1\n")
+    Path("group").chmod(0o700)
+    monkeypatch.setenv("LOCKSTEP_PROGRAM", os.path.abspath("group"))
+    with pytest.raises(lockstep.Error, match=f"\n{os.getpgrp()}$"):
+        lockstep.predict(saved, houses(1))
+
+
 ENDLESS = "lockstep.train(pd.read_csv('houses.csv'), 'price', overrides={'epochs': 100000, 'early_stop.patience': 100000}, progress=True%s)"
 
 
@@ -240,7 +249,7 @@ def has_writer(pid: int) -> bool:
 
 @linux
 def test_an_older_program_is_named(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    Path("old").write_text('#!/bin/sh\nfor a; do case $a in --attached|--repeat) echo "lockstep: unknown flag: $a" >&2;; esac; done\nexit 2\n')
+    Path("old").write_text('#!/bin/sh\nfor a; do case $a in --pipe) echo "lockstep: unknown flag: $a" >&2;; esac; done\nexit 2\n')
     Path("old").chmod(0o700)
     monkeypatch.setenv("LOCKSTEP_PROGRAM", os.path.abspath("old"))
     for call in (lambda: lockstep.train(houses(50), "price"), lambda: lockstep.Model(saved).predict(houses(1))):
@@ -261,3 +270,30 @@ def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:
             os.killpg(process.pid, signal.SIGINT)
             process.communicate(timeout=TIMEOUT)
         assert len(client.jobs()) == jobs
+
+
+@linux
+@pytest.mark.parametrize("name", ["SIGKILL", "SIGHUP"])
+def test_a_killed_script_does_not_cancel(name: str, plain_cluster: Cluster) -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:
+        os.killpg(process.pid, signal.Signals[name])
+        wait_until(lambda: not programs())
+
+    with plain_cluster.client() as client:
+        last = client.jobs()[-1]
+        client.job(last.id).cancel()
+    assert last.state == "running"
+
+
+@linux
+def test_a_signal_to_the_program_is_named(plain_cluster: Cluster) -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:
+        (child,) = (pid for pid in programs() if b"--pipe" in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0"))
+        os.kill(child, signal.SIGTERM)
+        output = process.communicate(timeout=TIMEOUT)[0]
+
+    with plain_cluster.client() as client:
+        client.job(client.jobs()[-1].id).cancel()
+    assert b"Error: interrupted" in output

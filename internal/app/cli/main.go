@@ -10,14 +10,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/verify"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -45,36 +44,40 @@ type Program struct {
 // and the closing of the terminal stop the command.
 func (p Program) Main() int {
 	machine.LimitThreads()
-	ctx, stop := signal.NotifyContext(daemon.Begin(p.Kinds), stopSignals()...)
+	ctx, stop := untilSignal(daemon.Begin(p.Kinds))
 	root := p.root()
 	if runsDaemon(root, os.Args[1:]) {
 		flush := daemon.QueueOutput(root)
 		defer flush()
 	}
 
-	err := execute(ctx, root, os.Args[1:])
+	args := os.Args[1:]
+	var parent *pipe.Pipe
+	if len(args) > 0 && args[0] == pipe.Flag {
+		args, parent = args[1:], pipe.Open(os.Stdout)
+		root.SetOut(parent.Stdout())
+		root.SetErr(parent.Stderr())
+	}
+
+	err := execute(ctx, root, args)
 	interrupted := ctx.Err() != nil
 	stop()
-	if err != nil {
-		return report(root.ErrOrStderr(), err, interrupted)
+	if err == nil {
+		return 0
 	}
-	return 0
+
+	if parent != nil && interrupted {
+		parent.Fail(pipe.WithKind(errors.New(interruptionText(err)), pipe.Interrupted))
+	} else if parent != nil {
+		parent.Fail(err)
+	}
+	return report(root.ErrOrStderr(), err, interrupted)
 }
 
 // runsDaemon reports whether args name a command that serves others until it is stopped.
 func runsDaemon(root *cobra.Command, args []string) bool {
 	cmd, _, err := root.Find(args)
 	return err == nil && cmd.Parent() == root && slices.Contains([]string{"coordinator", "worker", "up", "join", "serve", "ui"}, cmd.Name())
-}
-
-// stopSignals returns the signals that stop a command. SIGHUP is not among them if nohup has
-// made the process ignore it.
-func stopSignals() []os.Signal {
-	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) {
-		all = append(all, syscall.SIGHUP)
-	}
-	return all
 }
 
 // reader returns a reader for job files that knows the program's kinds.
@@ -99,14 +102,18 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	return spelledError{err, display.WayOf(cmd.ErrOrStderr())}
 }
 
+// interruptionText replaces the error of a command that a signal has stopped.
+func interruptionText(err error) string {
+	if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
+		return "interrupted; " + stopped.Error()
+	}
+	return "interrupted"
+}
+
 // report prints the error for the user and returns the exit code.
 func report(out io.Writer, err error, interrupted bool) int {
 	if interrupted {
-		text := "lockstep: interrupted"
-		if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
-			text += "; " + stopped.Error()
-		}
-		fmt.Fprintln(display.Escaping(out), text)
+		fmt.Fprintln(display.Escaping(out), "lockstep:", interruptionText(err))
 		return exitInterrupted
 	}
 	fmt.Fprintln(display.Escaping(out), "lockstep:", join.Redact(err.Error()))

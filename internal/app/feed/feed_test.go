@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -30,22 +31,23 @@ func frames(steps ...int64) (text string) {
 func TestLoaderFollowsTheJob(t *testing.T) {
 	var warnings strings.Builder
 	f := New(nil, &warnings)
+	f.replay.done = true
 	for _, c := range []struct {
 		next    int64
 		request *Request
 		sent    []int64
 		queued  int
 	}{
-		{10, &Request{new(int64(9)), 12}, nil, 0},
+		{10, &Request{From: new(int64(9)), Until: 12}, nil, 0},
 		{10, nil, []int64{8, 9, 10, 11}, 2},
-		{11, &Request{nil, 16}, []int64{12}, 2},
-		{3, &Request{new(int64(2)), 8}, []int64{13, 14, 2, 3}, 1},
-		{18, &Request{new(int64(17)), 20}, []int64{4, 17, 18, 19}, 2},
+		{11, &Request{Until: 16}, []int64{12}, 2},
+		{3, &Request{From: new(int64(2)), Until: 8}, []int64{13, 14, 2, 3}, 1},
+		{18, &Request{From: new(int64(17)), Until: 20}, []int64{4, 17, 18, 19}, 2},
 		{20, nil, nil, 0},
 	} {
 		last, _ := parse(fedjob.Batch(c.next - 1))
 		got := f.follow(&pb.PollFeedResponse{Next: c.next, Until: c.next + 5, LastSha256: last.Digest().String()}, &job.Spec{Steps: 20, FeedSteps: 10, GlobalBatch: 10})
-		f.ReadFrames(strings.NewReader(frames(c.sent...)), nil)
+		pipe.Read(strings.NewReader(frames(c.sent...)), f, nil)
 
 		if diff := cmp.Diff(c.request, got); diff != "" || len(f.queue) != c.queued || f.err != nil || warnings.Len() > 0 {
 			t.Fatalf("at step %d, %d are queued: %v %s\n%s", c.next, len(f.queue), f.err, &warnings, diff)
@@ -87,7 +89,7 @@ func TestBadFrames(t *testing.T) {
 		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "has no arrays",
 	} {
 		f := New(nil, io.Discard)
-		f.ReadFrames(strings.NewReader(input), nil)
+		pipe.Read(strings.NewReader(input), f, nil)
 		if err := f.Run(t.Context(), nil, "fed", nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
@@ -99,7 +101,7 @@ func FuzzReadFrames(f *testing.F) {
 	f.Add(frames(0) + "continue\n")
 	f.Fuzz(func(t *testing.T, input string) {
 		feeder := New(nil, io.Discard)
-		feeder.ReadFrames(strings.NewReader(input), func(string) {})
+		pipe.Read(strings.NewReader(input), feeder, nil)
 
 		for _, b := range feeder.queue {
 			var out bytes.Buffer

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -92,16 +93,14 @@ func (d *outputs) Train(job string) (done func()) {
 	return d.Use(job)
 }
 
-// Released records the phase of a job, which a release gives as its reason. Not knowing it only delays eviction.
+// Released records whether a job has ended. Not knowing it only delays eviction.
 func (d *outputs) Released(r *pb.Release) {
 	defer d.TrimSoon()
 	d.keepReceipt(r)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[r.JobId]; j != nil {
-		phase := strings.TrimPrefix(r.Reason, "the job is ")
-		j.succeeded = phase == "succeeded"
-		j.ended = j.succeeded || phase == "failed" || phase == "cancelled" || phase == "no such job"
+		j.ended, j.succeeded = oldtext.Outcome(r)
 	}
 }
 
