@@ -60,8 +60,9 @@ def wait_until(condition: Callable[[], object]) -> None:
 @contextmanager
 def python(code: str, until: bytes) -> Iterator[subprocess.Popen[bytes]]:
     """Run code in a process group of its own, as in a terminal, and wait for a text in its output."""
-    # The signal is ignored if the tests run in the background.
+    # These signals are ignored if the tests run in the background, or under nohup.
     start = "import signal, lockstep, pandas as pd\nsignal.signal(signal.SIGINT, signal.default_int_handler)\n"
+    start += "if hasattr(signal, 'SIGHUP'): signal.signal(signal.SIGHUP, signal.SIG_DFL)\n"
     pipe = subprocess.PIPE
     with subprocess.Popen([sys.executable, "-uc", start + code], stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, start_new_session=True) as process:
         try:
