@@ -3,7 +3,7 @@
 // Command datasets measures what a large dataset costs a cluster, from `lockstep submit` to the 50th step of a small
 // network. It generates JPEGs or text, starts coordinators and four workers that may not read those files and whose
 // caches are smaller, and prints a Markdown table with the CPU time, peak memory and peak disk use of each role.
-// It works with every release from 0.8 on, which needs --layout one for JPEGs.
+// It works with every release from 0.8 on, which needs --version "", and --layout one for JPEGs.
 //
 //	go run ./bench/datasets --lockstep dist/lockstep --gigabytes 1
 //	go run ./bench/datasets --lockstep dist/lockstep --tiny-images 1000000 --layout loose
@@ -32,7 +32,7 @@ type settings struct {
 	tiny                int
 	kill                time.Duration
 	deleteSent, header  bool
-	only                string
+	only, version       string
 }
 
 // dataset is a generated dataset.
@@ -56,6 +56,7 @@ func main() {
 	flag.Float64Var(&s.millions, "million-tokens", 0, "generate a text of this many million tokens; downloads the tokenizer of GPT-2")
 	flag.IntVar(&s.tiny, "tiny-images", 0, "generate this many JPEGs of 8 x 8 pixels, which are not resized")
 	flag.StringVar(&s.layout, "layout", "parts", "parts: tar or JSON Lines files of 100 MB; one: one tar or plain text file; loose: a file for each JPEG")
+	flag.StringVar(&s.version, "version", "0.9", "the version of the job; without one, its data are not preshuffled")
 	flag.IntVar(&s.size, "size", 224, "the side to which images are resized")
 	flag.IntVar(&s.coordinators, "coordinators", 1, "the number of coordinators")
 	flag.DurationVar(&s.kill, "kill", 0, "kill and restart a worker when workers have prepared data for this long, and the leader after twice as long")
@@ -121,6 +122,9 @@ func (s settings) generate(ctx context.Context, dir string) (d dataset, err erro
 	}
 	if d, err = write(ctx, dir); err != nil {
 		return d, fmt.Errorf("generate the data: %w", err)
+	}
+	if s.version != "" {
+		d.job += fmt.Sprintf("version: %q\n", s.version)
 	}
 	return d, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(training+d.job), 0o644)
 }
