@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// fitInfo is what lockstep.torch must know before it writes the job of a module. Nothing in it depends on a cluster,
+// fitInfo holds the facts that lockstep.torch needs before it writes the job of a module. Nothing in it depends on a cluster,
 // so a call stays the same job while machines are upgraded.
 type fitInfo struct {
 	// CheckpointDir is empty if no checkpoints are kept.

@@ -31,7 +31,7 @@ type leases struct {
 	jobs map[string]*lease // by the job's id
 }
 
-// lease is what the leader knows about the client of one job. Its times begin when the leader first sees the job.
+// lease tracks the client of one job on the leader. Its times begin when the leader first sees the job.
 type lease struct {
 	streams map[uint64]int // of Watch, by the number of the lease; those of replaced clients hold nothing
 	changed time.Time      // when a stream last began or ended
