@@ -3,7 +3,7 @@
 // Command datasets measures what a large dataset costs a cluster, from `lockstep submit` to the 50th step of a small
 // network. It generates JPEGs or text, starts coordinators and four workers that may not read those files and whose
 // caches are smaller, and prints a Markdown table with the CPU time, peak memory and peak disk use of each role.
-// It works with every release from 0.8 on, which needs --version "", and --layout one for JPEGs.
+// It works with every release from 0.8 on, which needs --version "", and for JPEGs --layout one and a larger --cache.
 //
 //	go run ./bench/datasets --lockstep dist/lockstep --gigabytes 1
 //	go run ./bench/datasets --lockstep dist/lockstep --tiny-images 1000000 --layout loose
@@ -28,6 +28,7 @@ import (
 type settings struct {
 	program, layout     string
 	gigabytes, millions float64
+	cacheShare          float64
 	size, coordinators  int
 	tiny                int
 	kill                time.Duration
@@ -57,6 +58,7 @@ func main() {
 	flag.IntVar(&s.tiny, "tiny-images", 0, "generate this many JPEGs of 8 x 8 pixels, which are not resized")
 	flag.StringVar(&s.layout, "layout", "parts", "parts: tar or JSON Lines files of 100 MB; one: one tar or plain text file; loose: a file for each JPEG")
 	flag.StringVar(&s.version, "version", "0.9", "the version of the job; without one, its data are not preshuffled")
+	flag.Float64Var(&s.cacheShare, "cache", 0.5, "the size of a worker's cache as a fraction of the files; it gets at most 1 GiB")
 	flag.IntVar(&s.size, "size", 224, "the side to which images are resized")
 	flag.IntVar(&s.coordinators, "coordinators", 1, "the number of coordinators")
 	flag.DurationVar(&s.kill, "kill", 0, "kill and restart a worker when workers have prepared data for this long, and the leader after twice as long")
@@ -97,7 +99,7 @@ func (s settings) run(ctx context.Context) error {
 	}
 	c := &cluster{settings: s, dir: dir}
 	defer c.stop()
-	cache := min(d.bytes/2, 1<<30) // a worker of 0.8 needs room for all images of its lane
+	cache := min(int64(s.cacheShare*float64(d.bytes)), 1<<30)
 	if s.gigabytes > 0 {
 		cache = max(cache, 160<<20) // a step may read two shuffle windows
 	}
