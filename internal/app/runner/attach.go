@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/user"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -23,6 +25,8 @@ const (
 	AttachUnfinished
 	// AttachCancelled also resumes a cancelled job. It is for calls that cancel theirs when they are interrupted.
 	AttachCancelled
+	// AttachFresh ends the jobs that AttachUnfinished would take over, and queues a new one in their place.
+	AttachFresh
 )
 
 // mark sets the fields of a request that identify the call.
@@ -35,7 +39,7 @@ func (t *Target) mark(r *pb.SubmitRequest) {
 
 // earlierScale implements jobfile.File.EarlierScale.
 func (t *Target) earlierScale(ctx context.Context, digest string) (id, override string, err error) {
-	if t.Attach == AttachNever {
+	if t.Attach == AttachNever || t.Attach == AttachFresh {
 		return "", "", nil
 	}
 
@@ -61,6 +65,47 @@ func account() string {
 
 // Attaches reports whether a later call may take over the jobs of this connection.
 func (c *Conn) Attaches() bool { return c.Local == nil && c.on.Attach != AttachNever }
+
+// SameCall names, for messages, the call that would take over a job of this target.
+func (t *Target) SameCall() string {
+	if t.Attach == AttachFresh {
+		return "the same call without fresh=True"
+	}
+	return "the same call"
+}
+
+// submitFresh submits a job until it gets a new one, and ends those of earlier calls that it gets instead.
+// So the leader decides which jobs belong to the call, and spares those whose clients are still there.
+func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	for {
+		answer, err := c.submitThroughOutages(ctx, spec, proto.CloneOf(request)) // each copy gets a request id
+		if err != nil || !answer.Attached {
+			return answer, err
+		}
+
+		if err := c.endEarlier(ctx, answer.JobId); err != nil && !errors.Is(err, client.ErrReplaced) {
+			return nil, fmt.Errorf("end %s, the earlier job of the same call: %w", answer.JobId, err)
+		}
+	}
+}
+
+// endEarlier cancels a job, or marks its result as collected. It deletes nothing.
+func (c *Conn) endEarlier(ctx context.Context, id string) error {
+	_, err := c.Abandon(ctx, id, errors.New("the same call has started over with fresh=True"))
+	if err == nil {
+		pipe.Notify(c.on.Log, "cancelled %s, the unfinished job of the same call, to start over", id)
+		return nil
+	}
+
+	j, _ := c.Job(ctx, id) // if this fails too, the first error says why
+	switch j.GetState() {
+	case pb.JobState_JOB_STATE_SUCCEEDED:
+		return c.Collect(ctx, id)
+	case pb.JobState_JOB_STATE_FAILED:
+		return nil
+	}
+	return err
+}
 
 // submitThroughOutages uploads and submits a job. A call that attaches starts over after an outage, and so gets
 // the job that the cluster may have queued just before.

@@ -23,16 +23,6 @@ var (
 
 // Await follows a job until it ends. If ctx ends first, it cancels the job, unless the cause is ErrDetached.
 func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
-	return c.await(ctx, id, false, observers)
-}
-
-// AwaitDependent is Await for a job that needs the callback or the loader of this call. If no other call can
-// attach to it, ErrDetached stops it too, because it would wait forever.
-func (c *Conn) AwaitDependent(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
-	return c.await(ctx, id, true, observers)
-}
-
-func (c *Conn) await(ctx context.Context, id string, dependent bool, observers []Observer) (*pb.Job, error) {
 	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
 	if ctx.Err() == nil || j.GetReplaced() {
 		return j, err
@@ -45,9 +35,7 @@ func (c *Conn) await(ctx context.Context, id string, dependent bool, observers [
 	case !errors.Is(cause, ErrDetached) || c.Local != nil:
 		stopped = c.stop(ctx, id, nil)
 	case c.Attaches():
-		pipe.Notify(c.on.Log, "%s stays on the cluster; the same call attaches to it, and `lockstep cancel %[1]s` ends it", id)
-	case dependent:
-		stopped = c.stop(ctx, id, errors.New("the script has ended, and no other call can attach to a fresh job"))
+		pipe.Notify(c.on.Log, "%s stays on the cluster; %s attaches to it, and `lockstep cancel %[1]s` ends it", id, c.on.SameCall())
 	default:
 		pipe.Notify(c.on.Log, "%s stays on the cluster; `lockstep download %[1]s` fetches its model, and `lockstep cancel %[1]s` ends it", id)
 	}
@@ -68,7 +56,7 @@ func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 	switch {
 	case c.Local != nil:
 	case err == nil && c.Attaches():
-		pipe.Notify(c.on.Log, "%s is cancelled; the same call continues the job on the cluster", id)
+		pipe.Notify(c.on.Log, "%s is cancelled; %s continues the job on the cluster", id, c.on.SameCall())
 	case errors.Is(err, client.ErrReplaced):
 		pipe.Notify(c.on.Log, "another client has taken over %s, so it is not cancelled", id)
 	case errors.Is(err, client.ErrUnreachable), err != nil && late.Err() != nil:

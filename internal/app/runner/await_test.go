@@ -47,18 +47,18 @@ func (e *endlessJob) Cancel(_ context.Context, r *pb.CancelRequest) (*pb.CancelR
 func TestOnlyAUserCancels(t *testing.T) {
 	const byUser, byClient = pb.CancelRequest_CAUSE_INTERRUPTED, pb.CancelRequest_CAUSE_CLIENT_FAILED
 	for name, c := range map[string]struct {
-		cause               error
-		attach              Attach
-		dependent, replaced bool
-		want                pb.CancelRequest_Cause // 0 if the job goes on
-		says                string
+		cause    error
+		attach   Attach
+		replaced bool
+		want     pb.CancelRequest_Cause // 0 if the job goes on
+		says     string
 	}{
 		"Ctrl-C":               {attach: AttachCancelled, want: byUser, says: "the same call continues"},
 		"Ctrl-C when replaced": {attach: AttachCancelled, replaced: true, says: "not cancelled"},
 		"an exception":         {cause: ErrScriptFailed, attach: AttachCancelled, want: byClient},
-		"a closed terminal":    {cause: ErrDetached, attach: AttachCancelled, dependent: true, says: "the same call attaches"},
-		"a fresh job":          {cause: ErrDetached, says: "lockstep download a-1"},
-		"a fresh, fed job":     {cause: ErrDetached, dependent: true, want: byClient},
+		"a closed terminal":    {cause: ErrDetached, attach: AttachCancelled, says: "the same call attaches"},
+		"no attach key":        {cause: ErrDetached, says: "lockstep download a-1"},
+		"a fresh job":          {cause: ErrDetached, attach: AttachFresh, says: "without fresh=True attaches"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -78,7 +78,7 @@ func TestOnlyAUserCancels(t *testing.T) {
 				if _, err := conn.Submit(ctx, &pb.SubmitRequest{WantsLease: true}); err != nil {
 					return err
 				}
-				_, err := conn.await(ctx, "a-1", c.dependent, []Observer{func(*pb.Job, []*pb.StepPoint) { end(c.cause) }})
+				_, err := conn.Await(ctx, "a-1", func(*pb.Job, []*pb.StepPoint) { end(c.cause) })
 				return err
 			})
 

@@ -180,6 +180,9 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 		return nil, err
 	}
 	c.on.mark(request)
+	if c.on.Attach == AttachFresh {
+		return c.submitFresh(ctx, spec, request)
+	}
 	answer, err := c.submitThroughOutages(ctx, spec, request)
 	c.reportAttached(answer)
 	return answer, err

@@ -24,7 +24,7 @@ func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awai
 	return func(ctx context.Context) (*pb.Job, error) {
 		j, err := await.with(ctx, "the loader of job "+id, func(ctx context.Context) error { return t.Feeder.Run(ctx, c, id, spec) })
 		if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor == nil {
-			return j, usererr.Hint(err, "once the cluster is back, the same call attaches to "+id+", with its loader")
+			return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its loader")
 		}
 		if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !j.GetReplaced() {
 			t.Feeder.Finish()

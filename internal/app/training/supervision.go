@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
-	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -35,9 +33,6 @@ func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.Subm
 			return s.Decide(ctx, e)
 		})
 	})
-	if errors.Is(err, client.ErrUnreachable) && c.Attaches() {
-		return j, usererr.Hint(err, "once the cluster is back, the same call attaches to "+id+", with its callback")
-	}
 
 	called := s.seen != nil || queued.GetAttached() || j.GetReplaced() // another client may have seen the epochs
 	if !called && c.Local == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {

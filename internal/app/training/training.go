@@ -71,8 +71,9 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 	if err := t.guard(ctx, t.Out, nil, ""); err != nil {
 		return nil, nil, err
 	}
-	if !t.Resume.Fresh {
-		t.On.Attach = runner.AttachCancelled
+	t.On.Attach = runner.AttachCancelled
+	if t.Resume.Fresh {
+		t.On.Attach = runner.AttachFresh
 	}
 	return t.On.ReadToTrain(ctx, &t.File)
 }
@@ -136,10 +137,10 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		r = nil
 	case t.On.Remote:
 		r.Baselines, err = baselines, runner.ClusterOutcome(j)
-		if t.Supervisor != nil && !t.Resume.Fresh && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
-			advice = "to continue it with its callback, repeat the call instead"
-		} else if spec.FeedSteps > 0 && !t.Resume.Fresh && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
-			advice = "to continue it with its loader, repeat the call instead"
+		if t.Supervisor != nil && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
+			advice = "to continue it with its callback, repeat " + t.On.SameCall() + " instead"
+		} else if spec.FeedSteps > 0 && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
+			advice = "to continue it with its loader, repeat " + t.On.SameCall() + " instead"
 		}
 	default:
 		r.Baselines, err = baselines, runner.Outcome(j)
@@ -231,11 +232,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	defer t.receiveOptimizer(ctx, c, id)()
 	k.Describe(ctx, c.Client, id)
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
-		switch {
-		case t.Resume.kept != nil:
-		case t.Supervisor != nil || spec.FeedSteps > 0:
-			return c.AwaitDependent(ctx, id, t.Observe, k.Update)
-		default:
+		if t.Resume.kept == nil {
 			return c.Await(ctx, id, t.Observe, k.Update)
 		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
@@ -245,6 +242,9 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return j, err
 	})
 	j, err = t.Supervisor.beside(ctx, c, answer, await)
+	if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor != nil {
+		return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its callback")
+	}
 	if err == nil && t.Ended != nil && ctx.Err() == nil {
 		t.Ended(ctx, c.Client, j)
 	}

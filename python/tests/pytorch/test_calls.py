@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import torch
@@ -83,6 +84,29 @@ def test_a_late_call_collects_the_model_and_the_optimizers_state(tmp_path: Path)
         script.fit(2, cluster=client)
         assert len(client.jobs()) == 1
     script.assert_equals(Script().loop(2))
+
+
+@pytest.mark.parametrize("ending", [KeyboardInterrupt, SystemExit])  # the earlier job is cancelled, or waits
+def test_fresh_takes_the_place_of_the_earlier_job(ending: type[BaseException], plain_cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+    with plain_cluster.client() as client:
+        before = len(client.jobs())
+        with pytest.raises(ending):
+            Script().fit(6, cluster=client, on_epoch=Mock(side_effect=ending))
+        with pytest.raises(KeyboardInterrupt):
+            Script().fit(6, cluster=client, on_epoch=interrupt, fresh=True)
+        assert "without fresh=True continues" in capsys.readouterr().err
+
+        Script().fit(6, cluster=client, on_epoch=lambda _: None)
+        assert [job.state for job in client.jobs()[before:]] == ["cancelled", "succeeded"]
+
+
+def test_fresh_gives_up_a_result_that_waits(tmp_path: Path) -> None:
+    with asleep(tmp_path, signal.SIGKILL) as client:
+        with pytest.raises(lockstep.Error, match="ended with code -9"):
+            Script().fit(2, cluster=client)
+        Script().fit(2, cluster=client, fresh=True)
+        Script().fit(2, cluster=client)
+        assert len(client.jobs()) == 3
 
 
 def noisy(**options: Any) -> lockstep.Model:
