@@ -258,6 +258,12 @@ def test_an_older_program_is_named(saved: Path, monkeypatch: pytest.MonkeyPatch)
             call()
 
 
+def test_an_uploaded_series_is_measured_on_the_local_files(plain_cluster: Cluster) -> None:
+    sales = pd.DataFrame({"day": pd.date_range("2020-01-01", periods=200), "sales": [i % 7 + i / 9 for i in range(200)]})
+    model = lockstep.train(sales, "sales", horizon=2, overrides={"epochs": 1}, cluster=plain_cluster.addresses["c1"])
+    assert "no errors by series" not in model.notes
+
+
 def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:
     houses(200).to_csv("houses.csv", index=False)
     with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:

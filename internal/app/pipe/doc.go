@@ -9,6 +9,7 @@
 //	continue, stop     answers the request Epoch
 //	batch STEP BYTES   answers the request Feed; a safetensors file of that size follows
 //	end STEP           ends the job before that step
+//	loaded             answers the request Load, and ends the call
 //	cancel             the user has pressed Ctrl-C
 //	fail               the callback or the loader has failed
 //	leave              the same as the end of the input, which a fork of the parent may delay

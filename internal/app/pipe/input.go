@@ -25,6 +25,7 @@ const (
 	Left      Ending = iota // or died; a job on a cluster goes on
 	Cancelled               // by the user
 	Failed                  // in a callback or a loader that the job needs
+	Loaded                  // it has the result
 )
 
 // Read passes on what the parent of a training sends, until that ends it.
@@ -45,6 +46,8 @@ func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 			return Cancelled
 		case "fail":
 			return Failed
+		case "loaded":
+			return Loaded
 		case "continue", "stop":
 			select {
 			case stops <- word == "stop":

@@ -29,6 +29,8 @@ type Event struct {
 	// Epoch and Feed are requests: the job waits for a decision after an epoch, or for the batches of a feed.Request.
 	Epoch *jobjson.Epoch `json:"epoch,omitempty"`
 	Feed  any            `json:"feed,omitempty"`
+	// Load is a request after Result: until the parent has loaded the files, a cluster keeps the result for the same call.
+	Load bool `json:"load,omitempty"`
 
 	// Result is the object that the command prints with --json. It also ends each reply of predict --repeat.
 	Result any    `json:"result,omitempty"`

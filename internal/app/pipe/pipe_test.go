@@ -71,7 +71,7 @@ func TestOnlyTheLineCancelCancels(t *testing.T) {
 			t.Errorf("%q: the ending is %v", input[:n], got)
 		}
 	}
-	for input, want := range map[string]Ending{"": Left, "leave\ncancel\n": Left, "fail\n": Failed} {
+	for input, want := range map[string]Ending{"": Left, "leave\ncancel\n": Left, "fail\n": Failed, "loaded\n": Loaded, "loaded": Left} {
 		if got := Read(strings.NewReader(input), nil, nil); got != want {
 			t.Errorf("%q: the ending is %v, want %v", input, got, want)
 		}

@@ -12,17 +12,35 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// deliver ends the call of a job whose model is written. Without the optimizer's state, the model is still
+// delivered, and the call stays open. interrupt and ctx are as in follow.
+func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb.Job) error {
+	if err := t.downloadOptimizer(ctx, c, j); err != nil {
+		if interrupt.Err() != nil {
+			return err
+		}
+		if c.Attaches() {
+			err = fmt.Errorf("%w; %s, from the same start weights, tries again without training", err, t.On.SameCall())
+		}
+		fmt.Fprintln(t.On.Log, "lockstep: warning: could not download the optimizer's state:", err)
+		return nil
+	}
+
+	if t.Confirm != nil && c.Attaches() {
+		if err := t.Confirm(ctx, t.result(j)); err != nil {
+			return err
+		}
+	}
+	c.Delivered(ctx, j.GetId())
+	return nil
+}
+
 // downloadOptimizer writes the state that the coordinators keep for a succeeded job to OptimizerFile.
 func (t *Training) downloadOptimizer(ctx context.Context, c *runner.Conn, j *pb.Job) error {
 	if t.OptimizerFile == "" || j.GetOptimizerSha256() == "" || t.Supervisor.sawEnd(j) {
 		return nil
 	}
-
-	err := atomicfile.WriteUnsynced(t.OptimizerFile, func(w io.Writer) error { return c.DownloadOptimizer(ctx, j.Id, w) })
-	if err != nil {
-		return fmt.Errorf("download the optimizer's state: %w", err)
-	}
-	return nil
+	return atomicfile.WriteUnsynced(t.OptimizerFile, func(w io.Writer) error { return c.DownloadOptimizer(ctx, j.Id, w) })
 }
 
 // receiveOptimizer is for clusters with a machine of release 0.8, which keep no such state.

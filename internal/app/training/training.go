@@ -49,6 +49,8 @@ type Training struct {
 	Observe runner.Observer // may be nil
 	// Ended, if not nil, is called when the job has ended and its cluster still runs.
 	Ended func(context.Context, *client.Client, *pb.Job)
+	// Confirm, if not nil, gets the result before a running cluster marks it as collected. After an error, the result goes on waiting.
+	Confirm func(context.Context, *Result) error
 	// Supervisor may be nil.
 	Supervisor *Supervisor
 	// OptimizerFile, unless it is empty, gets the optimizer's last state. If a Supervisor has seen the last epoch, its file has the state instead.
@@ -127,8 +129,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		outfile.NoteBase(t.Out, t.On.Log)
 	}
 	advice := t.Resume.close(succeeded, t.On.Log)
-	r := &Result{runner.NewResult(j, t.On.Local.Workers, time.Since(t.began)), j}
-	r.ContinuedFrom, r.Replaced = t.Resume.from, j.GetReplaced()
+	r := t.result(j)
 	switch {
 	case !succeeded && ctx.Err() != nil && t.Resume.kept != nil:
 		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
@@ -149,6 +150,12 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		return r, usererr.Hint(err, advice)
 	}
 	return r, err
+}
+
+func (t *Training) result(j *pb.Job) *Result {
+	r := &Result{runner.NewResult(j, t.On.Local.Workers, time.Since(t.began)), j}
+	r.ContinuedFrom, r.Replaced = t.Resume.from, j.GetReplaced()
+	return r
 }
 
 // checkOut says early that the model file cannot be written. resolved may be nil.
@@ -187,12 +194,7 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 		if err != nil {
 			return err
 		}
-
-		if err := t.downloadOptimizer(running, c, j); err != nil {
-			return err
-		}
-		c.Delivered(running, j.GetId())
-		return nil
+		return t.deliver(ctx, running, c, j)
 	})
 	if kept != "" {
 		return j, usererr.Hint(err, kept)

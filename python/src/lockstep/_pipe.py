@@ -21,7 +21,7 @@ from lockstep._errors import Error, InvalidJob, JobCancelled, JobFailed, Unreach
 from lockstep._program import find_program
 
 Event = dict[str, Any]  # with one key
-Ending = Literal["cancel", "fail", "leave"]  # after leave, a job on a cluster goes on
+Ending = Literal["cancel", "fail", "leave", "loaded"]  # after leave, a job on a cluster goes on
 
 _EXCEPTIONS: dict[str, type[Error]] = {"invalid": InvalidJob, "unreachable": Unreachable, "job_failed": JobFailed, "job_cancelled": JobCancelled}
 _USAGE = 2  # the exit code of a program that does not know --pipe

@@ -2,7 +2,8 @@
 
 import math
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
@@ -95,8 +96,12 @@ def train_with(
     flags: Mapping[str, Any],
     *,
     temporary: bool = False,
+    loading: ExitStack | None = None,
 ) -> Model:
-    """Do what train does, with hooks. temporary means that the files of the job are removed after the call."""
+    """Do what train does, with hooks. temporary means that the files of the job are removed after the call.
+
+    A cluster keeps the result for the same call until this function returns or, with loading, until that ends without an exception.
+    """
     if not is_frame(data) and not isinstance(data, str | os.PathLike):
         raise TypeError(f"data: expected a DataFrame of pandas or polars, or a path, got {type(data).__name__}")
     for name, value in {"target": target, **flags}.items():
@@ -110,17 +115,18 @@ def train_with(
         with _scratch.scratch() as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
             own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": hooks.supervisor and Path(scratch, _EPOCH_FILE)})
-            result.update(_run([*_command(cluster), *own, *job], scratch, progress, hooks))
+            result.update((loading or opening).enter_context(_run([*_command(cluster), *own, *job], scratch, progress, hooks)))
 
-    if out is None:
-        model = temporary_model(write)
-    else:
-        write(out)
-        model = Model(out)
-    model.metrics, model.weights_sha256, model.notes = _metrics(result), result["weights_sha256"], result["notes"]
-    model._steps, model._replaced = result["steps"], result.get("replaced", False)
-    for warning in result["warnings"]:
-        warn(warning)
+    with ExitStack() as opening:
+        if out is None:
+            model = temporary_model(write)
+        else:
+            write(out)
+            model = Model(out)
+        model.metrics, model.weights_sha256, model.notes = _metrics(result), result["weights_sha256"], result["notes"]
+        model._steps, model._replaced = result["steps"], result.get("replaced", False)
+        for warning in result["warnings"]:
+            warn(warning)
     return model
 
 
@@ -189,18 +195,22 @@ def _joined(value: Any) -> Any:
     return ",".join(map(str, value)) if isinstance(value, list | tuple) else value
 
 
-def _run(args: list[str], scratch: str, progress: bool | None, hooks: Hooks) -> dict[str, Any]:
-    """Run the program to its end, and return its result with the notes and all warnings."""
+@contextmanager
+def _run(args: list[str], scratch: str, progress: bool | None, hooks: Hooks) -> Iterator[dict[str, Any]]:
+    """Yield the result of the program, with the notes and all warnings. It counts as collected if the with block succeeds."""
     child, reply, process = Child(args), Reply(scratch), os.getpid()
     try:
         _follow(child, reply, progress, hooks, Path(scratch, _EPOCH_FILE))
     except BaseException as cause:
         if os.getpid() == process:  # a hook may have forked
-            _interrupt(child, reply, _ending(cause, hooks), local=args[0] == "train")
+            _stop(child, reply, _ending(cause, hooks), local=args[0] == "train")
         raise
+    else:
+        yield reply.check().result | {"notes": spell("".join(reply.log)), "warnings": list(reply.warnings)}
+        if child.usable():
+            _stop(child, reply, "loaded", local=False)
     finally:
         child.kill()
-    return reply.check().result | {"notes": spell("".join(reply.log)), "warnings": list(reply.warnings)}
 
 
 def _ending(cause: BaseException, hooks: Hooks) -> Ending:
@@ -210,7 +220,7 @@ def _ending(cause: BaseException, hooks: Hooks) -> Ending:
     return "fail" if isinstance(cause, Exception) and (hooks.supervisor or hooks.feeder) else "leave"
 
 
-def _interrupt(child: Child, reply: Reply, ending: Ending, *, local: bool) -> None:
+def _stop(child: Child, reply: Reply, ending: Ending, *, local: bool) -> None:
     """Stop the program, which says what becomes of the training."""
     try:
         if local and ending == "cancel":
@@ -236,7 +246,7 @@ def _announce(message: str) -> None:
 
 
 def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, weights: Path) -> None:
-    """Show the progress, and answer the requests."""
+    """Show the progress, and answer the requests, until the program ends or asks to load its result."""
     feeder = hooks.feeder
     if feeder:
         child.widen_input()
@@ -260,6 +270,8 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                         feeder.passed(epoch["global_step"])
                 case {"feed": request} if feeder:
                     feeder.request(request)
+                case {"load": True}:
+                    return
                 case _ if event:  # all events come before the next batch
                     pass
                 case _ if feeder and feeder.has_work():

@@ -86,6 +86,41 @@ def test_a_late_call_collects_the_model_and_the_optimizers_state(tmp_path: Path)
     script.assert_equals(Script().loop(2))
 
 
+def test_a_script_that_is_killed_while_it_loads_gets_its_result_again(plain_cluster: Cluster) -> None:
+    kill = "t.lockstep.torch._fit._load = lambda *_: t.signal.raise_signal(t.signal.SIGKILL)"
+    code = f"import test_calls as t; {kill}; t.Script().fit(3, cluster={plain_cluster.addresses['c1']!r})"
+    env = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    assert subprocess.run([sys.executable, "-c", code], env=env, timeout=5 * TIMEOUT, check=False).returncode == -signal.SIGKILL
+
+    with plain_cluster.client() as client:
+        jobs, script = len(client.jobs()), Script()
+        script.fit(3, cluster=client)
+        script.assert_equals(Script().loop(3))
+        assert len(client.jobs()) == jobs
+
+        Script().fit(3, cluster=client)
+        assert len(client.jobs()) == jobs + 1
+
+
+@pytest.mark.parametrize("local", [True, False])
+def test_the_weights_arrive_without_the_optimizers_state(local: bool, plain_cluster: Cluster, recwarn: pytest.WarningsRecorder) -> None:
+    where = LOCAL if local else {"cluster": plain_cluster.addresses["c1"]}
+    script, want = Script().loop(1), Script().loop(3)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("lockstep.torch._recipe._state._FILE", "job.yaml/unwritable")
+        script.fit(2, **where)
+
+    said = " ".join(str(w.message) for w in recwarn)
+    assert "could not download" in said and "further training starts without it" in said
+    assert not script.optimizer.state
+    torch.testing.assert_close(script.module.state_dict(), want.module.state_dict(), atol=2e-5, rtol=0)
+
+    if not local:
+        script = Script().loop(1)
+        assert "to collect its result" in script.fit(2, **where).notes
+        script.assert_equals(want)
+
+
 @pytest.mark.parametrize("ending", [KeyboardInterrupt, SystemExit])  # the earlier job is cancelled, or waits
 def test_fresh_takes_the_place_of_the_earlier_job(ending: type[BaseException], plain_cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     with plain_cluster.client() as client:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import torch
+from cluster import Cluster
 from test_calls import asleep
 from torch.nn import functional as F
 
@@ -148,6 +149,19 @@ def test_a_head_from_before_the_seed_is_named(new_head: bool, recwarn: pytest.Wa
         lockstep.torch.fit(trainer, on_epoch=interrupt, workers=1)
     assert any(re.search("classifier.weight.*set_seed", str(w.message)) for w in recwarn) == new_head
     assert "set_seed" in capsys.readouterr().err
+
+
+def test_the_result_waits_until_the_trainer_has_evaluated(plain_cluster: Cluster) -> None:
+    broken = classifier(num_train_epochs=1)
+    broken.compute_metrics = lambda _: 1 / 0
+    with plain_cluster.client() as client:
+        with pytest.raises(ZeroDivisionError):
+            lockstep.torch.fit(broken, cluster=client)
+
+        jobs = len(client.jobs())
+        for new in (0, 1):
+            lockstep.torch.fit(classifier(num_train_epochs=1), cluster=client)
+            assert len(client.jobs()) == jobs + new
 
 
 def test_the_checkpoints_of_another_training_are_neither_used_nor_deleted() -> None:

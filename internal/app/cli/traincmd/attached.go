@@ -27,7 +27,8 @@ type attachment struct {
 	epochFile   string
 	stateFile   string
 
-	pipe *pipe.Pipe // nil unless attached
+	pipe   *pipe.Pipe    // nil unless attached
+	loaded chan struct{} // closed when the parent has the result
 }
 
 func (a *attachment) addFlags(f *pflag.FlagSet) {
@@ -52,6 +53,7 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	defer end(nil)
 
 	t.Feeder = feed.New(func(r feed.Request) { _ = t.parent.pipe.Send(pipe.Event{Feed: r}) }, cmd.ErrOrStderr())
+	t.parent.loaded = make(chan struct{})
 	stops := make(chan bool, 1)
 	go func() { // a read cannot be interrupted, so this may end only with the process
 		switch pipe.Read(cmd.InOrStdin(), t.Feeder, stops) {
@@ -59,6 +61,8 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 			end(nil)
 		case pipe.Failed:
 			end(runner.ErrScriptFailed)
+		case pipe.Loaded:
+			close(t.parent.loaded)
 		case pipe.Left:
 			end(runner.ErrDetached)
 		}
@@ -88,6 +92,17 @@ func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCa
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
 	context.AfterFunc(cmd.Context(), cancel)
 	return ctx, func(error) { cancel() }
+}
+
+// awaitLoaded asks the parent to load the result, and waits until it has, or is gone.
+func (a *attachment) awaitLoaded(ctx context.Context) error {
+	_ = a.pipe.Send(pipe.Event{Load: true})
+	select {
+	case <-a.loaded:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // withOutcome marks the error of a job that has ended without a model.

@@ -127,8 +127,9 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if err != nil {
 		return err
 	}
+	root := request.GetDataRoot() // an upload replaces it
 	if t.unfinished {
-		return t.printUnfinished(ctx, spec, request.GetDataRoot(), stdout)
+		return t.printUnfinished(ctx, spec, root, stdout)
 	}
 	if err := datacmd.PrintTypes(&t.File, t.Notes); err != nil {
 		return err
@@ -157,6 +158,18 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if t.parent.attached { // the parent shows the progress
 		t.Observe, t.On.Started = jobview.ProgressEvents(t.File.Reader, t.parent.pipe), nil
 	}
+
+	printed := false
+	if t.parent.attached && pipe.Of(stderr) != nil { // a package up to release 0.8 confirms nothing
+		t.Confirm = func(ctx context.Context, r *training.Result) error {
+			printed = true
+			if err := t.printResult(ctx, r, scored, spec, root, stdout); err != nil {
+				return err
+			}
+			return t.parent.awaitLoaded(ctx)
+		}
+	}
+
 	r, err := t.Run(ctx, spec, request)
 	if p.Close(); err != nil {
 		if r != nil && t.asJSON {
@@ -165,13 +178,21 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 		}
 		return err
 	}
+	if printed {
+		return nil
+	}
+	return t.printResult(ctx, r, scored, spec, root, stdout)
+}
+
+// printResult completes the result of a job that has succeeded from its model, and prints it. scored may be nil.
+func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scored *model.HeldOut, spec *job.Spec, root string, stdout io.Writer) error {
 	recorded := t.provenance()
 	r.BatchesSHA256 = recorded.BatchesSHA256
 	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	r.Series = t.measureSeries(ctx, spec, request.GetDataRoot())
-	r.Retrieval = t.measureRetrieval(ctx, spec, request.GetDataRoot())
+	r.Series = t.measureSeries(ctx, spec, root)
+	r.Retrieval = t.measureRetrieval(ctx, spec, root)
 	if t.asJSON {
 		return t.printJSON(stdout, r)
 	}

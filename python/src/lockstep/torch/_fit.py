@@ -4,6 +4,7 @@ import copy
 import shutil
 from collections.abc import Mapping
 from contextlib import ExitStack, nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -90,22 +91,24 @@ def fit(
         if any(x is not None for x in (*splits.values(), *recipe)):
             raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
         options = {"draws": draws, "precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
-        return _loop.train(module, fit, on_epoch, options | flags)
+        with ExitStack() as loading:  # the Trainer evaluates and saves after its job
+            return _loop.train(module, partial(fit, _loading=loading), on_epoch, options | flags)
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
+    trainer_loading = flags.pop("_loading", None)
     training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision)
     restore = snapshot(*training.splits.values())
     try:
-        with scratch() as folder, ExitStack() as exits:
-            return _train(Path(folder), training, Feeding(cluster, exits), on_epoch, out)
+        with ExitStack() as loading, scratch() as folder, ExitStack() as exits:
+            return _train(Path(folder), training, Feeding(cluster, exits), on_epoch, out, trainer_loading or loading)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise
 
 
-def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callback | None, out: StrPath | None) -> Model:
-    """Run the job of a training, and further ones if its loader needs them."""
+def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callback | None, out: StrPath | None, loading: ExitStack) -> Model:
+    """Run the job of a training, and further ones if its loader needs them. loading is as for train_with."""
     cluster = feeding.cluster
 
     def prepare(job: Job) -> Feeder | None:
@@ -121,12 +124,13 @@ def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callbac
         while True:
             if feeder:
                 feeder.on_request = relay.renew
-            model, complete = _run(folder / JOB_FILE, relay.job, relay.training, feeder, on_epoch, cluster, out)
+            model, complete = _run(folder / JOB_FILE, relay.job, relay.training, feeder, on_epoch, cluster, out, loading)
             if complete:
                 break
             relay.keep_start()
             _load(training.module, first.step.loss, model)
             relay.hand_over(model._steps)
+            loading.close()  # the relay has the result now
             feeder = prepare(relay.job)
 
         _load(training.module, first.step.loss, model)
@@ -136,7 +140,14 @@ def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callbac
 
 
 def _run(
-    file: Path, job: Job, training: Training, feeder: Feeder | None, on_epoch: Callback | None, cluster: Client | str | None, out: StrPath | None
+    file: Path,
+    job: Job,
+    training: Training,
+    feeder: Feeder | None,
+    on_epoch: Callback | None,
+    cluster: Client | str | None,
+    out: StrPath | None,
+    loading: ExitStack,
 ) -> tuple[Model, bool]:
     """Train one job, and report whether the training ends with it."""
     flags = {**training.flags, **job.state.flags()}
@@ -146,7 +157,7 @@ def _run(
 
     with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, data, job.data.preview) as lent:
         hooks = Hooks(lent.supervisor, feeder, logger)
-        model = train_with(hooks, file, None, cluster, training.overrides, out, training.progress, flags, temporary=True)
+        model = train_with(hooks, file, None, cluster, training.overrides, out, training.progress, flags, temporary=True, loading=loading)
         job.state.finish(model._steps)
 
         if feeder and not flags.get("unfinished"):
