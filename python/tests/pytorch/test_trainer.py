@@ -151,6 +151,22 @@ def test_a_head_from_before_the_seed_is_named(new_head: bool, recwarn: pytest.Wa
     assert "set_seed" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("adapter", [False, True])
+def test_a_seeded_script_gets_no_warning(adapter: bool, recwarn: pytest.WarningsRecorder, capsys: pytest.CaptureFixture[str]) -> None:
+    first = classifier()
+    first.model.base_model.save_pretrained("base")
+    transformers.set_seed(7)
+    model = type(first.model).from_pretrained("base")
+    if adapter:  # which copies the head
+        peft = pytest.importorskip("peft")
+        model = peft.get_peft_model(model, peft.LoraConfig(r=2, target_modules=["q_lin"], task_type="SEQ_CLS"))
+    trainer = transformers.Trainer(model, first.args, first.data_collator, first.train_dataset, first.eval_dataset)
+
+    with pytest.raises(KeyboardInterrupt):
+        lockstep.torch.fit(trainer, on_epoch=interrupt, workers=1)
+    assert "set_seed" not in " ".join([capsys.readouterr().err, *(str(w.message) for w in recwarn)])
+
+
 def test_the_result_waits_until_the_trainer_has_evaluated(plain_cluster: Cluster) -> None:
     broken = classifier(num_train_epochs=1)
     broken.compute_metrics = lambda _: 1 / 0

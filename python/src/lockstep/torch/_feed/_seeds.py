@@ -10,17 +10,29 @@ from typing import Any
 
 import numpy as np
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from lockstep.torch._private import reseed_quietly
 
 State = list[Any]  # of Generators. It survives JSON, with lists for its arrays
 
 _MAX_MANUAL_SEED = 1 << 40  # a process that sets no seed gets one of 64 random bits
+_SEEDED = "_lockstep_seeded"  # an attribute of modules, which their copies keep
 
 
 def is_seeded() -> bool:
     return torch.initial_seed() < _MAX_MANUAL_SEED
+
+
+def mark_seeded(module: nn.Module, *_: object) -> None:
+    """Record whether a seed was set when a module got its first parameter. A later seed, as that of a Trainer, would hide that."""
+    if not torch.compiler.is_compiling():
+        vars(module).setdefault(_SEEDED, is_seeded())
+
+
+def was_seeded(module: nn.Module) -> bool:
+    """Report what mark_seeded has recorded; False for a module that is older than the import of this package."""
+    return vars(module).get(_SEEDED, False)
 
 
 def job_seed(weights: Iterable[Tensor]) -> int:

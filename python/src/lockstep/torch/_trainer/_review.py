@@ -6,6 +6,7 @@ from typing import Any
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
+from lockstep.torch._feed._seeds import was_seeded
 from lockstep.torch._private import BatchNorm
 
 # Arguments for the speed or the memory of PyTorch's own loop. They are off while fit runs.
@@ -142,12 +143,16 @@ def needs_weights(trainer: Any) -> bool:
 
 
 def late_seed(trainer: Any) -> str:
-    """Return the caveat for an interrupted call, and warn now if it is likely to matter. The Trainer's seed hides the script's own."""
+    """Return the caveat for an interrupted call, if there is one, and warn now if it is likely to matter."""
+    unseeded = [pair for path, m in trainer.model.named_modules() if not was_seeded(m) for pair in m.named_parameters(path, recurse=False)]
+    if not unseeded:
+        return ""
+
     caveat = (
         "a new process continues this training only if it calls transformers.set_seed before it creates the model; "
         "the Trainer sets its own seed too late for that"
     )
-    for name, x in trainer.model.named_parameters():
+    for name, x in unseeded:
         loaded = getattr(x, "_is_hf_initialized", False)  # by from_pretrained; resized embeddings keep this mark
         if not loaded and x.numel() and x.min() != x.max():
             warn(f"if {name} is random, {caveat}")
