@@ -135,7 +135,10 @@ class Child:
         if code != 0 or not greeted:
             message = f"{self._program} ended with code {code}\n{said}"
             if code == _USAGE and not greeted:
-                message = f"{self._program} is older than this package, which needs lockstep 0.9 or newer; upgrade it\n{said}"
+                message = (
+                    f"{self._program} is older than this package, which needs lockstep 0.9 or newer; "
+                    f"upgrade it, or name a newer one in $LOCKSTEP_PROGRAM\n  its answer to the flag --pipe: {said}"
+                )
             self._events.put({"error": {"kind": "other", "message": message}})  # a Reply prefers the program's own
         self._events.put(None)
         self._ended.set()

@@ -172,6 +172,22 @@ def test_upgrade_of_a_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 
 @previous
+def test_upgrade_of_the_package_without_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LOCKSTEP_PROGRAM", PREVIOUS)
+    for call in (noisy, lambda: lockstep.train("job.yaml")):
+        with pytest.raises(lockstep.Error, match="older than this package.*LOCKSTEP_PROGRAM"):
+            call()
+
+
+@previous
+def test_upgrade_of_the_program_without_the_package(plain_cluster: Cluster) -> None:
+    env = os.environ | {"PYTHONPATH": os.pathsep.join([str(Path(PREVIOUS).parent / "python/src"), *sys.path])}
+    places = [LOCAL, {"cluster": plain_cluster.addresses["c1"]}]
+    code = f"import test_calls as t\nfor where in {places}: s = t.Script(); s.fit(4, **where); s.assert_equals(t.Script().loop(4))"
+    subprocess.run([sys.executable, "-c", code], env=env, timeout=5 * TIMEOUT, check=True)
+
+
+@previous
 @pytest.mark.parametrize("local", [True, False])
 def test_upgrade_of_the_package(local: bool, plain_cluster: Cluster) -> None:
     """On this machine the old package has its own program; on the cluster it has the new one."""
