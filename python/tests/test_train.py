@@ -258,7 +258,7 @@ def test_an_older_program_is_named(saved: Path, monkeypatch: pytest.MonkeyPatch)
             call()
 
 
-def test_an_uploaded_series_is_measured_on_the_local_files(plain_cluster: Cluster) -> None:
+def test_an_uploaded_series_gives_no_false_warning(plain_cluster: Cluster) -> None:
     sales = pd.DataFrame({"day": pd.date_range("2020-01-01", periods=200), "sales": [i % 7 + i / 9 for i in range(200)]})
     model = lockstep.train(sales, "sales", horizon=2, overrides={"epochs": 1}, cluster=plain_cluster.addresses["c1"])
     assert "no errors by series" not in model.notes

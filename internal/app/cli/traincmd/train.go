@@ -127,7 +127,7 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if err != nil {
 		return err
 	}
-	root := request.GetDataRoot() // an upload replaces it
+	root := request.GetDataRoot()
 	if t.unfinished {
 		return t.printUnfinished(ctx, spec, root, stdout)
 	}
@@ -191,8 +191,10 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	r.Series = t.measureSeries(ctx, spec, root)
-	r.Retrieval = t.measureRetrieval(ctx, spec, root)
+	if !t.On.Remote { // Python shows neither, and its machine may be too small for the model
+		r.Series = t.measureSeries(ctx, spec, root)
+		r.Retrieval = t.measureRetrieval(ctx, spec, root)
+	}
 	if t.asJSON {
 		return t.printJSON(stdout, r)
 	}
