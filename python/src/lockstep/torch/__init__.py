@@ -17,9 +17,9 @@ from lockstep.torch import _versions
 
 with _versions.checked(torch.__version__):
     from lockstep.torch._epochs import Epoch
-    from lockstep.torch._feed import _seeds
+    from lockstep.torch._feed._seeds import mark_seeded as _mark_seeded
     from lockstep.torch._fit import fit, load, save
 
-torch.nn.modules.module.register_module_parameter_registration_hook(_seeds.mark_seeded)
+torch.nn.modules.module.register_module_parameter_registration_hook(_mark_seeded)
 
 __all__ = ["Epoch", "fit", "load", "save"]
