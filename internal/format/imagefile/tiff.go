@@ -14,15 +14,14 @@ import (
 func decodeTIFF(r io.Reader) (image.Image, error) {
 	const (
 		compression, group3, group4 = 0x103, 3, 4
-		meaning, blackIsZero        = 0x106, 1
-		samplesPerPixel             = 0x115
+		meaning, blackIsZero, rgb   = 0x106, 1, 2
 		configuration, planar       = 0x11c, 2
 	)
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
-	if ifdShort(data, configuration) == planar && ifdShort(data, samplesPerPixel) > 1 { // the library would read them as interleaved
+	if ifdShort(data, configuration) == planar && ifdShort(data, meaning) == rgb { // the library would read them as interleaved; others need only the first plane
 		return nil, errors.New("planar channels (PlanarConfiguration 2) are not supported")
 	}
 
