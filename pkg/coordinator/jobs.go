@@ -117,11 +117,12 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err != nil {
 		return nil, err
 	}
+	ctx, releaseCache := s.c.files.HoldShards(ctx)
+	defer releaseCache()
 	op, err := s.checkJob(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	defer s.c.files.Preparing()() // only that cache has the shards so far
 	op.Notes = append(planned, op.Notes...)
 	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
 	if l := s.c.leading.Load(); l != nil {

@@ -183,7 +183,7 @@ func newSearchDriver(l *leader) *hpsearch.Driver {
 	c, t := l.c, trialJobs{l}
 	return &hpsearch.Driver{State: c.fsm.forSearches(), Propose: t.propose, NotLeading: errNotLeading, Jobs: t, Intake: c.intake, Log: l.log,
 		Changed: c.fsm.changed.next, Await: l.awaitChange, Notify: c.fsm.changed.fire, Workers: t.workers, Settled: l.since.Add(c.conf.WorkerTTL),
-		ToJob: func(j *cluster.Job) *pb.Job { return toJob(j, nil) }}
+		HoldShards: c.files.HoldShards, ToJob: func(j *cluster.Job) *pb.Job { return toJob(j, nil) }}
 }
 
 // trialJobs implements hpsearch.Jobs.

@@ -66,7 +66,7 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 // check checks a job on these files, and returns the command that queues it. Only workers with the
 // required labels help.
 func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*cluster.Submit, error) {
-	defer c.files.Preparing()()
+	defer c.files.PreparingIn(ctx)()
 	workers := c.newEncoders(ctx, required)
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
 		Cluster: c.available(ctx, r, required)})
@@ -104,7 +104,6 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 
 	release := c.files.MakeRoomForShards(ctx, r.DataRoot, func(l *blobstore.List, whole int64) int64 { return c.intake.ShardBytes(ctx, r, l, whole) })
 	defer release()
-	defer c.files.Preparing()() // closing a large tree takes long
 	tree, err := c.files.Blobs.Open(ctx, r.DataRoot)
 	if err != nil {
 		return nil, filestore.Evicted(err)

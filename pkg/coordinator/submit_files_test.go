@@ -1,17 +1,20 @@
 package coordinator
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc/peer"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -45,4 +48,36 @@ func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestCheckedShardsSurviveAFullDiskUntilTheyAreStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		leader, conn := g.nodes[g.leader()].c, g.dial(g.leader())
+		leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+			defer leader.files.Blobs.Reclaim()
+			return leader.receive(ctx, r)
+		}
+
+		r := flatsSearch("{method: grid, fields: {seed: [5, 6]}}")
+		r.Job.JobYaml, r.Job.DataRoot = []byte(strings.Replace(flatsJob, "{name: flats, ", "{", 1)), t.TempDir()
+		written := os.WriteFile(filepath.Join(r.Job.DataRoot, "train.csv"), []byte(flats), 0o600)
+		_, submitted := pb.NewJobsClient(conn).Submit(g.ctx(), r.Job)
+		_, searched := pb.NewSearchesClient(conn).Submit(g.ctx(), r)
+		if err := errors.Join(written, submitted, searched); err != nil {
+			t.Fatal(err)
+		}
+
+		g.eventually("a trial", func() bool { return len(leader.fsm.jobs()) > 1 })
+		for _, j := range leader.fsm.jobs() {
+			if j.Shards == "" {
+				t.Errorf("job %s has no shards", j.ID)
+			}
+		}
+		g.eventually("the release of the cache", func() bool {
+			leader.files.Blobs.Reclaim()
+			left, _ := filepath.Glob(filepath.Join(leader.conf.preparedDir(), "*.shard"))
+			return len(left) == 0
+		})
+	})
 }

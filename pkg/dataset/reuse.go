@@ -208,6 +208,7 @@ func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table,
 	stored, err := seal(ctx, from, t, m, recordstore.Target{Cache: dir, Keep: p.stored, Spill: p.spec.Decoding.spill(), Consume: tight})
 	if stored {
 		p.stored = slices.Concat(p.stored, recordstore.Names(m))
+		dir.MarkUsed(p.stored) // the first may be hours old, and the next entry would evict them
 		p.images.Stored(m)
 		p.spec.noteRead(dir, m)
 	}

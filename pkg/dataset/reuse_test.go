@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -236,5 +237,28 @@ func TestResultDoesNotDependOnWhoEncodes(t *testing.T) {
 		if diff != "" || pool.tasks.Load() == 0 {
 			t.Errorf("%s: %d remote tasks (-one thread +others):\n%s", name, pool.tasks.Load(), diff)
 		}
+	}
+}
+
+func TestShardsOfALongPreparationStayInUse(t *testing.T) {
+	root := writeTree(t, map[string]string{"train.csv": "x,y\n1,2\n3,4\n", "test.csv": "x,y\n5,6\n"})
+	spec := decodeSpec(t, map[string]any{"format": "csv", "train": "train.csv", "test": "test.csv", "target": "y"})
+	spec.Decoding.Cache = t.TempDir()
+
+	var aged []string
+	ctx := progress.With(t.Context(), func(doing string, _, _ int64) {
+		if doing != "reading test.csv" {
+			return
+		}
+		aged, _ = filepath.Glob(spec.Decoding.dir().ShardPath("*"))
+		for _, path := range aged {
+			if err := os.Chtimes(path, time.Time{}, time.Now().Add(-24*time.Hour)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	_, err := BuildAll(ctx, spec, root)
+	if unused := spec.Decoding.dir().UnusedSince(time.Now()); err != nil || len(aged) == 0 || len(unused) > 0 {
+		t.Errorf("%d of %d shards may be evicted: %v", len(unused), len(aged), err)
 	}
 }

@@ -162,3 +162,12 @@ func TestKeysTellValuesApart(t *testing.T) {
 		}
 	}
 }
+
+func TestEvictionSparesWhatWasUsedSinceTheListing(t *testing.T) {
+	d := aged(t, 100, map[string]int{"a.shard": 5, "b.shard": 5})
+	unused := d.UnusedSince(time.Now())
+	d.MarkUsed([]string{"a"})
+	if err := d.evict(unused, -1); err != nil || !slices.Equal(names(t, d), []string{"a.shard"}) {
+		t.Errorf("%v are left: %v", names(t, d), err)
+	}
+}

@@ -62,9 +62,20 @@ func (d Dir) open(name string) (*os.File, error) {
 	if d == "" {
 		return nil, os.ErrNotExist
 	}
+	d.touch(name)
+	return os.Open(d.path(name))
+}
+
+func (d Dir) touch(name string) {
 	now := time.Now()
 	_ = os.Chtimes(d.path(name), now, now) // only the order of eviction depends on it
-	return os.Open(d.path(name))
+}
+
+// MarkUsed marks shards as used now.
+func (d Dir) MarkUsed(shards []string) {
+	for _, name := range shards {
+		d.touch(name + shardSuffix)
+	}
 }
 
 // MakeRoom evicts files so that size more bytes fit. The shards in keep stay, even beyond Limit.
@@ -151,6 +162,9 @@ func (d Dir) evict(files []os.FileInfo, limit int64) error {
 	var errs []error
 	for i, f := range files {
 		if limit -= f.Size(); limit < 0 || i >= maxFiles {
+			if now, err := os.Stat(d.path(f.Name())); err == nil && now.ModTime().Sub(f.ModTime()) > useTime {
+				continue // it has come into use since it was listed
+			}
 			if err := os.Remove(d.path(f.Name())); !errors.Is(err, os.ErrNotExist) {
 				errs = append(errs, err)
 			}

@@ -27,6 +27,26 @@ func (s *Store) Preparing() (done func()) {
 	return func() { s.preparing.Add(-1) }
 }
 
+type holdKey struct{}
+
+// HoldShards returns a context in which PreparingIn lasts until release is called, because only the cache has the shards of a job
+// between its check and StoreShards. Before that check, the cache can still be emptied to make room for the job.
+func (s *Store) HoldShards(ctx context.Context) (_ context.Context, release func()) {
+	begin := sync.OnceValue(s.Preparing)
+	return context.WithValue(ctx, holdKey{}, begin), func() {
+		done := begin()
+		done()
+	}
+}
+
+// PreparingIn is Preparing, and also begins the hold of a context from HoldShards.
+func (s *Store) PreparingIn(ctx context.Context) (done func()) {
+	if begin, ok := ctx.Value(holdKey{}).(func() func()); ok {
+		begin()
+	}
+	return s.Preparing()
+}
+
 // MakeRoomForShards frees the disk space that CheckUploadRoom has counted for the shards of an upload. They are written
 // outside the blob store, where nothing evicts its files. The upload is held until release is called.
 func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes func(some *blobstore.List, whole int64) int64) (release func()) {

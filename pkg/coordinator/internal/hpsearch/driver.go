@@ -55,6 +55,8 @@ type Driver struct {
 	Jobs       Jobs
 	Intake     *intake.Intake
 	Log        *zap.Logger
+	// HoldShards returns a context in which the shards of Jobs.Check stay until release is called.
+	HoldShards func(context.Context) (_ context.Context, release func())
 
 	blocked sync.Map // id of a search -> why its next trial cannot be submitted
 }

@@ -107,6 +107,7 @@ func (c *fakeCluster) Queue(_ context.Context, op cluster.Submit) (string, error
 func (c *fakeCluster) lead() string {
 	d := &Driver{Propose: c.propose, NotLeading: errors.New("not leading"), Changed: c.next, Notify: func() {}, Jobs: c, Intake: c.intake, Log: zap.NewNop(),
 		Workers: func() int { return 1 }, ToJob: func(*cluster.Job) *pb.Job { return nil },
+		HoldShards: func(ctx context.Context) (context.Context, func()) { return ctx, func() {} },
 		State: State{
 			Job:      func(id string) (*cluster.Job, error) { return c.read().Job(id) },
 			Search:   func(id string) (*cluster.Search, error) { return c.read().Search(id) },

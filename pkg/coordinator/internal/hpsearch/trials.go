@@ -156,19 +156,27 @@ func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 		return job, err
 	}
 	defer s.blocked.Delete(s.search.ID)
+
 	var op *cluster.Submit
-	for {
-		var err error
+	attempt := func() (job string, final bool, err error) {
+		ctx, release := s.HoldShards(ctx) // not during the backoff, which may wait for their room
+		defer release()
 		if op == nil {
 			if op, err = s.check(ctx, t); s.invalid(ctx, t, err) {
-				return "", errors.New(status.Convert(err).Message())
+				return "", true, errors.New(status.Convert(err).Message())
+			}
+			if err != nil {
+				return "", false, err
 			}
 		}
-		if err == nil {
-			var job string
-			if job, err = s.Jobs.Queue(ctx, *op); err == nil || errors.Is(err, cluster.ErrNoData) || errors.Is(err, cluster.ErrInvalid) {
-				return job, err
-			}
+		job, err = s.Jobs.Queue(ctx, *op)
+		return job, err == nil || errors.Is(err, cluster.ErrNoData) || errors.Is(err, cluster.ErrInvalid), err
+	}
+
+	for {
+		job, final, err := attempt()
+		if final {
+			return job, err
 		}
 		if err := s.backOff(ctx, t, err); err != nil {
 			return "", err
