@@ -3,14 +3,18 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/shardcache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -23,11 +27,20 @@ func shardBytes(j *prepare.Job) (bytes int64) {
 	return bytes
 }
 
+// preshuffleHelps reports whether the lanes of a job would hold fewer records at once if it were preshuffled.
+func preshuffleHelps(j *prepare.Job) bool {
+	s, m := j.Spec, j.Train.Manifest
+	held := min(m.Window, m.Records/int64(s.Lanes))
+	return held > shard.WindowFor(m.RecordBytes()) && !s.InOrder && s.Draws <= 1 && s.FeedSteps == 0
+}
+
 // jobShards ties the waits for the shards of a job to its generations and to the watchdog.
 type jobShards struct {
 	*disk.Shards
 	work       *activity
 	generation atomic.Pointer[context.Context] // ends all waits for shards
+
+	preshuffleHelps bool
 }
 
 // shardsOf returns the shards of an assignment, which must be closed. Fetching counts as progress of work.
@@ -58,7 +71,16 @@ func (s *jobShards) Open(ctx context.Context, name string) (datacache.File, erro
 			s.work.resume()
 		}
 	}()
-	return s.Source.Open(ctx, name)
+	f, err := s.Source.Open(ctx, name)
+	return f, s.advise(err)
+}
+
+// advise adds the job's own remedy to the error of a small cache.
+func (s *jobShards) advise(err error) error {
+	if !s.preshuffleHelps || !errors.Is(err, shardcache.ErrTooSmall) {
+		return err
+	}
+	return fmt.Errorf("%w; or to hold only a window of each lane, which changes the hash, use %s", err, remedy.SetInEdition("preshuffle", true, 11))
 }
 
 // rebuildShards prepares the dataset of a job from its files, into this machine's cache of prepared datasets.
