@@ -87,3 +87,15 @@ func TestShardBytesCountOnlyTheData(t *testing.T) {
 		}
 	}
 }
+
+func TestShardBytesOfATableComeFromTheClient(t *testing.T) {
+	list := &blobstore.List{Root: "/", Files: []blobstore.Entry{{Path: "/parts/1.csv", File: blobstore.File{Size: 1000}}}}
+	in := New(nn.Kinds{}, child.Config{}, time.Minute, zap.NewNop())
+	for claimed, want := range map[int64]int64{6000: 3000, -6000: 0} {
+		job := &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {format: csv, train: parts, target: price}\nmodel: auto"), TableBytes: claimed}
+		r := new(blobstore.Upload).RoomRequest(blobstore.WithJob(t.Context(), job))
+		if got := in.ShardBytes(t.Context(), r, list, 2000); got != want {
+			t.Errorf("got %d bytes for half of %d, want %d", got, claimed, want)
+		}
+	}
+}

@@ -31,12 +31,16 @@ func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, list *blo
 			r.DataBytes += f.Size
 		}
 	}
-	if whole > 0 { // the list may have only some of the archives
+
+	var table int64
+	if whole > 0 { // the list may have only some of the parts
+		const maxBytes = 1 << 60 // it is the sender's claim
+		table = int64(min(max(float64(j.TableBytes)*float64(r.DataBytes)/float64(whole), 0), maxBytes))
 		r.PackedImages = int64(float64(j.PackedImages) * float64(r.DataBytes) / float64(whole))
 		r.WholeArchives = j.Upload != nil // such a client does not read the job
 	}
 	bytes, _ := shardBytesStep().call(ctx, in, in.quick, r)
-	return bytes
+	return bytes + table
 }
 
 func shardBytesStep() step[int64] {

@@ -7,18 +7,15 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -133,8 +130,12 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 	if err != nil {
 		return "", usererr.Usage(err)
 	}
+
+	packed := packedImages(ctx, spec, root, paths, warn)
+	warnOfWholeLanes(spec, root, max(packed, int64(len(paths))), warn)
 	ctx = blobstore.WithJob(ctx, &pb.SubmitRequest{JobYaml: request.JobYaml, FileName: request.FileName, Overrides: request.Overrides,
-		PackedImages: packedImages(ctx, spec, root, paths, warn)})
+		PackedImages: packed, TableBytes: tableBytes(ctx, spec, root, warn)})
+
 	stated := statedHashes(spec, root)
 	maps.Copy(stated, pathscope.StatedHashes(ctx))
 	t := display.NewTransfer(warn, "")
@@ -144,18 +145,6 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 		return "", fmt.Errorf("send the data: %w", err)
 	}
 	return id, nil
-}
-
-// packedImages counts the training images in archives and Parquet files, or returns 0.
-func packedImages(ctx context.Context, spec *job.Spec, root string, paths []string, warn io.Writer) (n int64) {
-	packed := func(path string) bool { return layout.IsArchive(path) || filepath.Ext(path) == ".parquet" }
-	if spec.Data.Format != "images" || !slices.ContainsFunc(paths, packed) {
-		return 0
-	}
-	display.During(warn, "counting the images", func() {
-		n, _ = dataset.CountImages(ctx, spec.Data, root) // the leader reports what is wrong
-	})
-	return n
 }
 
 // statedHashes returns the SHA-256 that a pinned job states for files, by path: those of the hub's models with a single file

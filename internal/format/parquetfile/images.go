@@ -39,10 +39,7 @@ func OpenImages(file io.ReaderAt, size int64) (*Images, error) {
 		classErr = fmt.Errorf("column %q has neither names nor integers; %s", class.Name(), readAsTable)
 	}
 
-	images := &Images{}
-	for _, group := range r.file.RowGroups() {
-		images.Rows += group.NumRows()
-	}
+	images := &Images{Rows: r.Rows()}
 	images.NextFile = func() (file []byte, err error) {
 		err = r.inNextRow(image.leaves[0], func(l *leaf) { file = l.take().ByteArray() })
 		return file, err

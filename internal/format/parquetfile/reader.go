@@ -97,6 +97,14 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 	return r, nil
 }
 
+// Rows returns the number of rows that the footer states.
+func (r *Reader) Rows() (n int64) {
+	for _, group := range r.file.RowGroups() {
+		n += group.NumRows()
+	}
+	return n
+}
+
 func corrupt(err error) error {
 	return fmt.Errorf("is an incomplete or corrupt Parquet file (%w); copy or write it again", err)
 }

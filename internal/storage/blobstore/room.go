@@ -33,5 +33,6 @@ func WithJob(ctx context.Context, r *pb.SubmitRequest) context.Context {
 // RoomRequest returns the request of Uploads.CheckRoom, which needs SendList first.
 func (p *Upload) RoomRequest(ctx context.Context) *pb.SubmitRequest {
 	r, _ := ctx.Value(jobKey{}).(*pb.SubmitRequest)
-	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(), PackedImages: r.GetPackedImages()}
+	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(),
+		PackedImages: r.GetPackedImages(), TableBytes: r.GetTableBytes()}
 }

@@ -397,6 +397,8 @@ type SubmitRequest struct {
 	Upload *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
 	// For Uploads.CheckRoom: the number of images in the archives or Parquet files of the job; 0 if it is unknown.
 	PackedImages int64 `protobuf:"varint,60,opt,name=packed_images,json=packedImages,proto3" json:"packed_images,omitempty"`
+	// For Uploads.CheckRoom: a low estimate of the size of the shards of the job's table; 0 if it is unknown.
+	TableBytes int64 `protobuf:"varint,61,opt,name=table_bytes,json=tableBytes,proto3" json:"table_bytes,omitempty"`
 	// If true, the job waits after each epoch for its owner: see the service Supervision.
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	// If not empty, the request attaches to an unfinished job instead of queueing another, if that has the same owner,
@@ -515,6 +517,13 @@ func (x *SubmitRequest) GetUpload() *Upload {
 func (x *SubmitRequest) GetPackedImages() int64 {
 	if x != nil {
 		return x.PackedImages
+	}
+	return 0
+}
+
+func (x *SubmitRequest) GetTableBytes() int64 {
+	if x != nil {
+		return x.TableBytes
 	}
 	return 0
 }
@@ -2732,7 +2741,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\x9c\x06\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xbd\x06\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2743,7 +2752,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12N\n" +
 	"\ffile_digests\x18\a \x03(\v2+.lockstep.v1.SubmitRequest.FileDigestsEntryR\vfileDigests\x12+\n" +
 	"\x06upload\x18\b \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x12#\n" +
-	"\rpacked_images\x18< \x01(\x03R\fpackedImages\x12\x1e\n" +
+	"\rpacked_images\x18< \x01(\x03R\fpackedImages\x12\x1f\n" +
+	"\vtable_bytes\x18= \x01(\x03R\n" +
+	"tableBytes\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x1e \x01(\bR\n" +
 	"supervised\x12\x1d\n" +
