@@ -26,7 +26,8 @@ import (
 type callKind string
 
 const (
-	plainCall    callKind = "plain"
+	plainCall    callKind = "plain"   // only watches, as submit does
+	pollingCall  callKind = "polling" // also polls for the optimizer's state, as fit does for workers of release 0.8
 	callbackCall callKind = "callback"
 	fedCall      callKind = "fed"
 )
@@ -75,6 +76,9 @@ func (r *callRun) startCaller(host string, settings ...string) *caller {
 		})
 	}
 	c.running.Go(func() { c.ended <- c.follow(ctx) })
+	if r.kind == plainCall {
+		return c
+	}
 	if r.kind != fedCall {
 		serve(func() error { return c.client.Supervise(ctx, c.id, filepath.Join(r.dir, host), c.decide) })
 		return c
