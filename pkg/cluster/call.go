@@ -68,6 +68,7 @@ type Attach struct {
 	RequestID     string `json:"request_id,omitempty"`
 	Call          Call   `json:"call,omitzero"`
 	Supervised    bool   `json:"supervised,omitempty"`
+	WithOptimizer bool   `json:"with_optimizer,omitempty"`
 	MinWorkers    int    `json:"min_workers"`
 	MaxWorkers    int    `json:"max_workers"`
 	PreferWorkers int    `json:"prefer_workers,omitempty"`
@@ -75,7 +76,7 @@ type Attach struct {
 
 // AttachTo returns the operation that gives the caller of o an existing job instead.
 func (o *Submit) AttachTo(id string) *Attach {
-	return &Attach{Job: id, RequestID: o.RequestID, Call: o.Call, Supervised: o.Supervised,
+	return &Attach{Job: id, RequestID: o.RequestID, Call: o.Call, Supervised: o.Supervised, WithOptimizer: o.WithOptimizer,
 		MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers}
 }
 
@@ -101,6 +102,9 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 }
 
 func (o *Attach) takeOver(j *Job, c Command) {
+	// Workers store the optimizer's state for a client with a lease, and offer it to others.
+	missesOptimizer := o.WithOptimizer && (!j.WithOptimizer || j.Call.Leased != o.Call.Leased)
+
 	j.RequestID, j.Call = o.RequestID, o.Call.after(j.Call.Lease, c)
 	j.Call.Attached = true
 	if j.Phase.Ended() {
@@ -114,8 +118,8 @@ func (o *Attach) takeOver(j *Job, c Command) {
 	}
 
 	n := len(j.Members)
-	outdated := n > j.maxMembers() || n < j.MinWorkers && j.Phase == Running || j.Supervised != o.Supervised
-	j.Supervised = o.Supervised
+	outdated := n > j.maxMembers() || n < j.MinWorkers && j.Phase == Running || j.Supervised != o.Supervised || missesOptimizer
+	j.Supervised, j.WithOptimizer = o.Supervised, o.WithOptimizer
 	if outdated && n > 0 && j.Phase.Holds() && !j.Turn.Saving {
 		j.preempt(c, "suspended to continue with the settings of its new client")
 		j.Orderly = false

@@ -272,3 +272,28 @@ func TestIdentityOfACall(t *testing.T) {
 		differs("workers.max=2")
 	})
 }
+
+func TestAttachedClientGetsTheOptimizersState(t *testing.T) {
+	tier.From(t, tier.CI)
+	calm := calmCall(t, plainCall)
+	for name, resumed := range map[string]bool{"after lockstep resume": true, "after a client of release 0.8": false} {
+		simulateCall(t, plainCall, site{coordinators: 1, workers: 1}, func(r *callRun) {
+			request := r.kind.request(r.dir, nil)
+			request.WantsLease = resumed
+			first, err := r.client.Submit(r.t.Context(), request)
+			r.must(err)
+			if resumed {
+				_, err = r.client.Cancel(r.t.Context(), first.JobId)
+				r.must(err)
+				_, err = r.client.Resume(r.t.Context(), first.JobId)
+				r.must(err)
+			}
+			r.expect(first.JobId, "it does not start", func(j *pb.Job) bool { return j.GetGeneration() > 0 })
+
+			r.repeat(laptop)
+			if got := r.collect(r.owner); got != calm || r.id != first.JobId {
+				r.t.Errorf("%s: collected %v from %s, want %v", name, got, r.id, calm)
+			}
+		})
+	}
+}
