@@ -63,7 +63,7 @@ func (c *Client) Abandon(ctx context.Context, id string, failure error) (*pb.Job
 }
 
 // Collect tells the cluster that the result of a job with WantsLease is saved. Until then, a repeated request with
-// its AttachKey gets that job, and not a new one. Collect deletes nothing.
+// its AttachKey gets that job, and not a new one. Collect deletes the optimizer's state; the model stays.
 func (c *Client) Collect(ctx context.Context, id string) error {
 	if c.lease(id) == 0 {
 		return nil

@@ -149,7 +149,7 @@ func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// Collect records that the client has saved the result of its job. That ends the call.
+// Collect records that the client has saved the result of its job. That ends the call, and frees the optimizer's state.
 type Collect struct {
 	Job   string `json:"job"`
 	Lease uint64 `json:"lease"`
@@ -168,6 +168,7 @@ func (o *Collect) apply(s *State, _ Command) (string, error) {
 			return fmt.Errorf("%w: it is %s, and has no result", ErrPhase, j.Phase)
 		}
 		j.Call.Collected = true
+		j.dropOptimizer()
 		return nil
 	})
 }

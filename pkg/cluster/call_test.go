@@ -58,7 +58,7 @@ func TestAttachingResizesTheRing(t *testing.T) {
 	}
 }
 
-func TestOptimizerIsKeptWithTheResult(t *testing.T) {
+func TestOptimizerIsKeptUntilItIsCollected(t *testing.T) {
 	s, attach := runningCall(t)
 	lease, state := attach(8), Blob{"moments", 2}
 	store := &Stored{Job: "a-1", Key: "a-1", Blob: state, Optimizer: true}
@@ -72,7 +72,7 @@ func TestOptimizerIsKeptWithTheResult(t *testing.T) {
 		{&Done{Job: "a-1", Generation: 1, WeightsSHA: "abc"}, true, true},
 		{&Lost{Job: "a-1", Blob: state}, false, true},
 		{store, true, true},
-		{&Collect{"a-1", lease}, true, false},
+		{&Collect{"a-1", lease}, false, false},
 		{&Archive{"a-1"}, false, false},
 	} {
 		must(t, s.state, step.op)

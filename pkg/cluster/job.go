@@ -143,7 +143,7 @@ type Job struct {
 	ModelParts []Blob `json:"model_parts,omitempty"`
 	// ModelLost means that all their copies were found damaged or missing.
 	ModelLost bool `json:"model_lost,omitempty"`
-	// Optimizer is the optimizer's last state, if a client with a lease wants it. OptimizerLost is like ModelLost.
+	// Optimizer is the optimizer's last state, until a client with a lease collects it. OptimizerLost is like ModelLost.
 	Optimizer     Blob `json:"optimizer,omitzero" log:"6"`
 	OptimizerLost bool `json:"optimizer_lost,omitzero" log:"6"`
 	// Provenance records which workers have affected which states.

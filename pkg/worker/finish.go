@@ -28,16 +28,21 @@ type finished struct {
 	store func(ctx context.Context) error
 }
 
-// after returns a model whose store first calls another function, until that has succeeded. first may be nil.
-func (f finished) after(first func(context.Context) error) finished {
+// then returns a model whose store also calls next, once the model is durable. next may be nil.
+func (f finished) then(next func(context.Context) error) finished {
+	if next == nil {
+		return f
+	}
+
+	durable := false
 	return finished{f.sha256, func(ctx context.Context) error {
-		if first != nil {
-			if err := first(ctx); err != nil {
+		if !durable {
+			if err := f.store(ctx); err != nil {
 				return err
 			}
-			first = nil
+			durable = true
 		}
-		return f.store(ctx)
+		return next(ctx)
 	}}
 }
 
@@ -63,7 +68,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 		return err
 	}
 	if g.speaks {
-		if err := g.deliver(ctx, softStop, model.after(storeOptimizer)); err != nil {
+		if err := g.deliver(ctx, softStop, model.then(storeOptimizer)); err != nil {
 			return err
 		}
 	}

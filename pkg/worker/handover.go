@@ -1,23 +1,46 @@
 package worker
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // maxHandoverSilence limits how long a job offers its optimizer's state to a client that does not poll.
 const maxHandoverSilence = 30 * time.Second
 
+// maxOptimizerWait limits how long a finished model is held back because the optimizer's state finds no room.
+const maxOptimizerWait = 10 * time.Minute
+
 // optimizerStore returns the function that makes the optimizer's last state durable, or nil if this rank need not.
 func (g *generation) optimizerStore() func(context.Context) error {
 	if !g.assignment.StoreOptimizer || !g.speaks {
 		return nil
 	}
-	return g.task.saveOptimizer(slotTensors(g.replica.learner))
+
+	store := g.task.saveOptimizer(slotTensors(g.replica.learner))
+	var fullSince time.Time
+	return func(ctx context.Context) error {
+		err := store(ctx)
+		if !errors.Is(err, blobstore.ErrFull) {
+			return err
+		}
+
+		fullSince = cmp.Or(fullSince, time.Now())
+		if time.Since(fullSince) < maxOptimizerWait {
+			return fmt.Errorf("its optimizer's state, which is given up after %.0f minutes: %w", maxOptimizerWait.Minutes(), err)
+		}
+		g.outbox.Note(session.Note(g.task.job, "ends without the optimizer's state: "+err.Error()))
+		return nil
+	}
 }
 
 // handOver offers the optimizer's state at the end of a job that is not supervised, if its client, a coordinator or

@@ -1,9 +1,15 @@
 package worker
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -48,4 +54,45 @@ func TestHandoverNeedsNoClient(t *testing.T) {
 			s.t.Errorf("done: %v, want the model %s", s.done(), want)
 		}
 	})
+}
+
+func TestOnlyALastingLackOfRoomCostsTheOptimizersState(t *testing.T) {
+	for failure, givesUp := range map[error]bool{blobstore.ErrFull: true, errors.New("no leader"): false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &supervisedPair{t: t}
+			var models atomic.Int32
+			for _, w := range newSimulation(t, 2).workers {
+				p, ctx := w.newProcess()
+				a := p.agent()
+				a.prepare = func(ctx context.Context, want *pb.Assignment) (*task, error) {
+					job, err := p.prepare(ctx, want)
+					job.saveOptimizer = func([]nn.Tensor) func(context.Context) error {
+						return func(context.Context) error { return failure }
+					}
+					return job, err
+				}
+				p.after = func(point string) {
+					if point == "store model" {
+						models.Add(1)
+					}
+				}
+				p.run(ctx, a)
+				defer func() { p.kill(); <-p.stopped }()
+
+				o := pair(simID, 1)
+				o.Assignment.StoreOptimizer = true
+				p.orders <- o
+				s.ranks = append(s.ranks, p)
+			}
+
+			time.Sleep(maxOptimizerWait / 2)
+			if models.Load() != 1 || s.done() != nil {
+				t.Errorf("%v: the model was stored %d times; done: %v", failure, models.Load(), s.done())
+			}
+			time.Sleep(maxOptimizerWait)
+			if done := s.done(); (done != nil) != givesUp {
+				t.Errorf("%v: done: %v", failure, done)
+			}
+		})
+	}
 }

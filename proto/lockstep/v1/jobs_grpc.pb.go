@@ -784,7 +784,7 @@ const (
 // Calls is about the programs that wait for their jobs. Any coordinator answers, from release 0.9 on.
 type CallsClient interface {
 	// Collect says that the caller has saved the result of a job that has succeeded, so that a repeated request
-	// queues a new job. It deletes nothing.
+	// queues a new job. It deletes the optimizer's state.
 	Collect(ctx context.Context, in *CollectRequest, opts ...grpc.CallOption) (*CollectResponse, error)
 }
 
@@ -813,7 +813,7 @@ func (c *callsClient) Collect(ctx context.Context, in *CollectRequest, opts ...g
 // Calls is about the programs that wait for their jobs. Any coordinator answers, from release 0.9 on.
 type CallsServer interface {
 	// Collect says that the caller has saved the result of a job that has succeeded, so that a repeated request
-	// queues a new job. It deletes nothing.
+	// queues a new job. It deletes the optimizer's state.
 	Collect(context.Context, *CollectRequest) (*CollectResponse, error)
 	mustEmbedUnimplementedCallsServer()
 }

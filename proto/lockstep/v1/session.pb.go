@@ -1914,7 +1914,7 @@ type Assignment struct {
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	// As in SubmitRequest.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
-	// The optimizer's last state is stored before the model, and the job does not wait for its client to fetch it.
+	// The optimizer's last state is stored beside the model, and the job does not wait for its client to fetch it.
 	StoreOptimizer bool `protobuf:"varint,41,opt,name=store_optimizer,json=storeOptimizer,proto3" json:"store_optimizer,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

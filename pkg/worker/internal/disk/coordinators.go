@@ -39,9 +39,18 @@ func (c coordinators) inTurn(do func(blobstore.Source) error) error {
 			return err
 		}
 		first = cmp.Or(first, fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message()))
+		if status.Code(err) == codes.ResourceExhausted && !errors.Is(first, blobstore.ErrFull) {
+			first = fullError{address, status.Convert(err).Message()}
+		}
 	}
 	return first
 }
+
+// fullError is a coordinator's blobstore.ErrFull.
+type fullError struct{ address, message string }
+
+func (e fullError) Error() string { return fmt.Sprintf("coordinator at %s: %s", e.address, e.message) }
+func (fullError) Unwrap() error   { return blobstore.ErrFull }
 
 // output is a file to send to the coordinators.
 type output struct {
