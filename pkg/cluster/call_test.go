@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -106,4 +107,40 @@ func TestLimitAppliesToTheWorkersOfARepeatedCall(t *testing.T) {
 	refuses(call(3, nil).AttachTo("a-1"))
 	must(t, s.state, &Cancel{Job: "a-1"})
 	refuses(call(3, &Resume{Job: "a-1"}))
+}
+
+func TestCallIsRestoredFromSourcesInAnyOrder(t *testing.T) {
+	s := clusterWithID(t, "a")
+	applyOn(t, s, 0, &Upgrade{LogVersion: callsVersion})
+	empty, j := s.Clone(), queueOn(t, s, 1)
+	applyOn(t, s, 1, &Attach{Job: j.ID, Call: Call{Leased: true, Digest: "d", Scale: "s"}, MinWorkers: 1, MaxWorkers: 1})
+	early := s.Clone()
+	applyOn(t, s, 2, &Stored{Job: j.ID, Key: j.Key, Blob: Blob{"moments", 2}, Optimizer: true})
+	j = succeedOn(t, s, 2, j)
+
+	for _, order := range []string{
+		"early receipt late", "receipt early late", "late receipt early", "receipt client late", "receipt client early late",
+		"receipt collect late", "early receipt collect late", "late collect late",
+	} {
+		restored, want := empty.Clone(), *j
+		for source := range strings.FieldsSeq(order) {
+			switch source {
+			case "early":
+				restoreOn(t, restored, 3, early)
+			case "late":
+				restoreOn(t, restored, 3, s)
+			case "receipt":
+				applyOn(t, restored, 3, s.Receipt(j))
+			case "client":
+				applyOn(t, restored, 3, &RestoreLease{j.ID, j.Call.Lease})
+			case "collect":
+				applyOn(t, restored, 3, &Collect{j.ID, j.Call.Lease})
+				want.Call.Collected, want.Optimizer = true, Blob{}
+			}
+		}
+
+		if got := restored.find(j.ID); got.Call != want.Call || got.Optimizer != want.Optimizer {
+			t.Errorf("%s: %+v with the state %v", order, got.Call, got.Optimizer)
+		}
+	}
 }

@@ -20,6 +20,9 @@ func (m *merger) mergeJob(other *Job) {
 		if j.ID != own.ID {
 			j.ID, j.Number, j.Search = own.ID, own.Number, ""
 		}
+	case own != nil && own.lacksOptimizerOf(&j): // an older backup and a receipt came before this backup
+		j = *own
+		j.mergeCall(other)
 	case own != nil || m.wasRemoved(j.trace()):
 		return
 	case m.numberTaken(j.Number) && j.Phase != Succeeded:
@@ -51,16 +54,42 @@ func (j *Job) succeededAs(done *Job) Job {
 	out.Cursor, out.Reached, out.Checkpoints, out.Abandoned, out.Error = done.Cursor, done.Reached, nil, nil, ""
 	out.WeightsSHA, out.Model, out.ModelParts, out.ModelLost = done.WeightsSHA, done.Model, done.ModelParts, done.ModelLost
 	out.StartedAt, out.EndedAfter, out.Edition, out.Warnings = done.StartedAt, done.EndedAfter, done.Edition, done.Warnings
-	if !done.Abridged() {
-		out.Optimizer, out.OptimizerLost = done.Optimizer, done.OptimizerLost
+	if j.Key != done.Key { // a rollback has voided it
+		out.dropOptimizer()
 	}
-	if done.Call.Lease >= j.Call.Lease {
-		out.Call = done.Call
-	}
+	out.mergeCall(done)
 	if j.Phase != Succeeded && len(done.History) > 0 { // a receipt has only the final epochs
 		out.History = slices.Concat(j.History[:len(j.History)-len(Since(j.History, int(done.History[0].Epoch)))], done.History)
 	}
 	return out
+}
+
+// lacksOptimizerOf reports whether only another record of a waiting result names the optimizer's state.
+func (j *Job) lacksOptimizerOf(other *Job) bool {
+	return j.Phase == Succeeded && !j.Archived && !j.Call.Collected && j.Optimizer == Blob{} &&
+		other.Optimizer != Blob{} && other.WeightsSHA == j.WeightsSHA
+}
+
+// mergeCall adds what another record of a job knows of its call. A receipt knows nothing, or only a restored lease.
+func (j *Job) mergeCall(other *Job) {
+	older, newer := j.Call, other.Call
+	if newer.Lease < older.Lease {
+		older, newer = newer, older
+	}
+	if newer.Digest == "" {
+		newer.Digest, newer.Scale = older.Digest, older.Scale
+	}
+	if older.Collected && (older.Lease == newer.Lease || older.Lease == 0) {
+		newer.Collected = true
+	}
+	j.Call = newer
+
+	switch {
+	case j.Call.Collected:
+		j.dropOptimizer()
+	case other.Optimizer != Blob{}:
+		j.Optimizer, j.OptimizerLost = other.Optimizer, other.OptimizerLost
+	}
 }
 
 // mergeSearch is mergeJob for a search, whose jobs must have come before it.

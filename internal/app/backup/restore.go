@@ -142,7 +142,7 @@ func restoreOptimizer(ctx context.Context, c *client.Client, files fs.FS, id str
 
 	request := &pb.CommitRequest{File: j.Optimizer.Part(), Optimizer: true}
 	err := c.RestoreParts(ctx, id, request, func(string) (io.ReadCloser, error) { return files.Open(optimizerName(j)) })
-	if err == nil || refusedWith(err, codes.FailedPrecondition) { // the job was archived since
+	if err == nil || refusedWith(err, codes.FailedPrecondition) { // the job was collected or archived since
 		return nil
 	}
 	return fmt.Errorf("its optimizer's state: %w", err)
