@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -18,6 +19,8 @@ const (
 	watchTerm = 25 * time.Second
 	// maxEmptyTerms bounds the streams in a row that expire without a message. Each doubles the term, for slow links.
 	maxEmptyTerms = 8
+	// holdPause is the time between two polls of Hold. A lease lapses after five seconds.
+	holdPause = 500 * time.Millisecond
 )
 
 // ErrReplaced means that another client has attached to a job. The caller can still watch it, and download its model.
@@ -60,6 +63,24 @@ func (c *Client) Abandon(ctx context.Context, id string, failure error) (*pb.Job
 		r.Cause, r.Detail = pb.CancelRequest_CAUSE_CLIENT_FAILED, strings.ToValidUTF8(failure.Error(), "?")
 	}
 	return c.cancel(ctx, r)
+}
+
+// Hold keeps other requests from attaching to a job that has succeeded, as Watch does until then. Run it while you save
+// the result. It returns when ctx ends, or with an error such as ErrReplaced; without a lease, it returns nil at once.
+func (c *Client) Hold(ctx context.Context, id string) error {
+	r := &pb.PollEpochRequest{JobId: c.known.of(id), Lease: c.lease(id)}
+	if r.Lease == 0 {
+		return nil
+	}
+
+	for {
+		if _, err := c.pollEpoch(ctx, r, true); err != nil && !errors.Is(err, ErrUnreachable) {
+			return err
+		}
+		if err := ctxtime.Sleep(ctx, holdPause); err != nil {
+			return err
+		}
+	}
 }
 
 // Collect tells the cluster that the result of a job with WantsLease is saved. Until then, a repeated request with

@@ -24,6 +24,9 @@ var (
 // Await follows a job until it ends. If ctx ends first, it cancels the job, unless the cause is ErrDetached.
 func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
 	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
+	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+		c.HoldResult(id)
+	}
 	if ctx.Err() == nil || j.GetReplaced() {
 		return j, err
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -146,7 +147,17 @@ func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, 
 // With calls do with a connection to the cluster. A temporary cluster is started first, and stopped afterwards.
 func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error) error {
 	if t.Remote {
-		return t.Session.Follow(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, &Conn{Client: c, on: t}) })
+		return t.Session.Follow(ctx, func(ctx context.Context, c *client.Client) error {
+			var holders sync.WaitGroup
+			defer holders.Wait()
+			holding, release := context.WithCancel(ctx)
+			defer release()
+
+			hold := func(id string) {
+				holders.Go(func() { _ = c.Hold(holding, id) }) // the downloads need no lease
+			}
+			return do(ctx, &Conn{Client: c, on: t, hold: hold})
+		})
 	}
 	config := t.Local
 	config.Kinds, config.DataCache = t.Reader.Kinds, t.Reader.Decoding.Cache
@@ -163,6 +174,14 @@ type Conn struct {
 	*client.Client
 	Local *localcluster.Cluster // nil for a running cluster
 	on    *Target
+	hold  func(id string) // nil for a temporary cluster
+}
+
+// HoldResult keeps other calls from attaching to a job that has succeeded, until With returns. Await calls it.
+func (c *Conn) HoldResult(id string) {
+	if c.hold != nil {
+		c.hold(id)
+	}
 }
 
 // Queue submits a job. It first uploads the files that a running cluster needs.
@@ -185,5 +204,8 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	}
 	answer, err := c.submitThroughOutages(ctx, spec, request)
 	c.reportAttached(answer)
+	if answer.GetFinished() {
+		c.HoldResult(answer.JobId)
+	}
 	return answer, err
 }

@@ -75,7 +75,10 @@ func (r *callRun) startCaller(host string, settings ...string) *caller {
 			}
 		})
 	}
-	c.running.Go(func() { c.ended <- c.follow(ctx) })
+	c.running.Go(func() {
+		c.ended <- c.follow(ctx)
+		_ = c.client.Hold(ctx, c.id) // until it is replaced, or a restore forgets the job
+	})
 	if r.kind == plainCall {
 		return c
 	}

@@ -297,3 +297,20 @@ func TestAttachedClientGetsTheOptimizersState(t *testing.T) {
 		})
 	}
 }
+
+func TestClientKeepsItsLeaseWhileItSavesTheResult(t *testing.T) {
+	tier.From(t, tier.CI)
+	simulateCall(t, plainCall, site{coordinators: 3, workers: 1}, func(r *callRun) {
+		r.repeat(laptop)
+		r.expect(r.id, "it does not end", hasSucceeded)
+		r.loseLeader()
+		time.Sleep(leaseLapse)
+		if c := r.startCaller(desktop); c.answer.Attached {
+			r.t.Fatalf("a call beside it has got %v", c.answer)
+		}
+
+		r.setAsleep(r.owner, true)
+		time.Sleep(leaseLapse)
+		r.repeat(laptop)
+	})
+}

@@ -88,6 +88,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				}
 
 				if model != "" {
+					c.HoldResult(answer.GetJobId())
 					if err := outfile.Download(ctx, c.Client, answer.GetJobId(), model); err != nil {
 						return err
 					}

@@ -9,7 +9,7 @@ import (
 
 // A client holds its lease while it watches its job. One that polls must also go on with that: if its machine sleeps,
 // the stream takes many minutes to time out. Others give their streams a deadline, and renew them.
-// Every release's Watch, Poll, Append and Weights count.
+// Every release's Watch, Poll, Append and Weights count. Once the job has succeeded, a busy Poll counts as a stream.
 //
 //	        its last stream ends                Grace
 //	held ---------------------------> in doubt -------> lapsed

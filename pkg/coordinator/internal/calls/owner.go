@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -43,6 +44,16 @@ func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 
 	c.watching(j, lease, 1, time.Now())
 	return func() { c.watching(j, lease, -1, time.Now()) }, nil
+}
+
+// hold stands in for Watch, which ends with the job, while a client saves the result.
+func (c *Clients) hold(ctx context.Context, j *cluster.Job, lease uint64) error {
+	end, err := c.Attend(j.ID, lease)
+	if err != nil {
+		return err
+	}
+	defer end()
+	return ctxtime.Sleep(ctx, Grace)
 }
 
 // Cancel ends a job, for a user's command or for its client.

@@ -38,7 +38,7 @@ type supervision struct {
 // job returns a supervised job of the caller.
 func (s *supervision) job(ctx context.Context, id string, lease uint64) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
-	if err == nil && !j.Supervised && !j.WithOptimizer && !j.Call.Replaced(lease) {
+	if err == nil && !j.Supervised && !j.WithOptimizer && !j.Call.Replaced(lease) && !j.AwaitsCollection() {
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
 	}
 	return c, j, err
@@ -76,6 +76,9 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, epochProbeEvery)
 	}
 	c.polled(j, r.Decided, r.Busy, time.Now())
+	if r.GetBusy() && j.AwaitsCollection() {
+		return &pb.PollEpochResponse{}, c.hold(ctx, j, r.Lease)
+	}
 
 	answer := &pb.PollEpochResponse{}
 	if conn := s.connect(c, j); conn != nil {
