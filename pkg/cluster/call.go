@@ -58,7 +58,7 @@ func (c Call) after(last uint64, cmd Command) Call {
 
 // AwaitsCollection reports whether the job has a result that its client has not saved yet.
 func (j *Job) AwaitsCollection() bool {
-	return j.Phase == Succeeded && j.Call.Leased && !j.Call.Collected && !j.LacksModel()
+	return j.Phase == Succeeded && j.Call.Leased && !j.Call.Collected
 }
 
 // Attach gives a job to the client of a repeated call.

@@ -21,7 +21,7 @@ func (l *leader) callsConfig() calls.Config {
 	return calls.Config{
 		Files: c.files, Room: c.files.Room, Text: c.files.Text, Status: c.toStatus,
 		Read: c.fsm.read, Propose: c.propose, Changed: c.fsm.changed.next, Notify: c.fsm.changed.fire,
-		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.countWait,
+		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.countWait, FindModel: l.models().Find,
 		SameSettings: func(ctx context.Context, a, b []byte) bool {
 			same, err := c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: a}, Resolved: b})
 			return err == nil && same

@@ -48,7 +48,7 @@ func Planned(s *cluster.State, user string, r Request) *cluster.Job {
 		if digest == "" || j.Call.Digest != digest || j.Call.Scale == "" {
 			continue
 		}
-		if isOpen(j) || newest && r.GetResumeCancelled() && j.Phase == cluster.Cancelled {
+		if isOpen(j) && (newest || !j.LacksModel()) || newest && r.GetResumeCancelled() && j.Phase == cluster.Cancelled {
 			return j
 		}
 		newest = false
@@ -59,7 +59,8 @@ func Planned(s *cluster.State, user string, r Request) *cluster.Job {
 // Attach returns the id of the existing job that a request gets, and whether the request is a retry. If the id is
 // empty, the caller proposes op, which Attach may have told to resume a cancelled job.
 func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelled bool) (id string, retry bool, err error) {
-	for compared := map[string]bool{}; ; {
+	compared, lost := map[string]bool{}, map[string]bool{}
+	for {
 		twins := c.twins(ctx, op, compared)
 		if ctx.Err() != nil {
 			return "", false, ctx.Err()
@@ -68,7 +69,11 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 			return twins[i].ID, true, nil
 		}
 
-		open := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool { return !canServe(op, j) })
+		open := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool { return !canServe(op, j) || c.isLost(ctx, op, j, lost) })
+		if ctx.Err() != nil {
+			return "", false, ctx.Err()
+		}
+
 		claimed, inDoubt := c.claim(open, time.Now())
 		if claimed != nil {
 			return claimed.ID, false, c.propose(op.AttachTo(claimed.ID))
@@ -84,6 +89,18 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 			return "", false, err
 		}
 	}
+}
+
+// isLost reports whether no machine has the model of a job that has succeeded, and notes that in op. known caches
+// the answers by the ids of jobs.
+func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job, known map[string]bool) bool {
+	if _, asked := known[j.ID]; !asked && j.LacksModel() {
+		known[j.ID] = !c.FindModel(ctx, j)
+		if known[j.ID] {
+			op.Notes = append(op.Notes, "warning: the same call has finished "+j.ID+", but no running machine has that model, so it is trained again")
+		}
+	}
+	return known[j.ID]
 }
 
 // canServe reports whether the client of op can take a job of the same call as it is.

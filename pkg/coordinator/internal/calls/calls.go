@@ -34,6 +34,8 @@ type Config struct {
 	Text func(ctx context.Context, inline []byte, stored cluster.Blob) ([]byte, error)
 	// SameSettings reports whether two resolved jobs train the same model.
 	SameSettings func(ctx context.Context, a, b []byte) bool
+	// FindModel reports whether the model of a job can be downloaded, if only from a worker.
+	FindModel func(context.Context, *cluster.Job) bool
 	// Resumption returns the operation that resumes a job.
 	Resumption func(*cluster.Job) *cluster.Resume
 	// FirstRank returns the connection to rank 0 of a job, or nil if there is none now.

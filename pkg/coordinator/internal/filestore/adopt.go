@@ -52,6 +52,12 @@ func (s Models) Adopt(ctx context.Context) {
 	}
 }
 
+// Find reports whether a machine has the model of a succeeded job, and fetches it if there is room.
+func (s Models) Find(ctx context.Context, j *cluster.Job) bool {
+	_, _, err := s.fetchModel(ctx, j)
+	return err == nil || errors.Is(err, blobstore.ErrFull) // Download then relays it
+}
+
 // fetchModel makes sure that this node has an intact copy of the model of a succeeded job, or else of the parts that it returns.
 func (s Models) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File, []cluster.Blob, error) {
 	if model := blobstore.File(j.Model); model.SHA256 != "" {
