@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
@@ -115,7 +116,7 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 }
 
 // accepted completes the answer to a request that has got a job.
-func (s *jobs) accepted(ctx context.Context, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
+func (s *jobs) accepted(ctx context.Context, op *cluster.Submit, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
 	s.wake()
 	j, err := s.c.fsm.job(id)
 	if err != nil {
@@ -123,6 +124,10 @@ func (s *jobs) accepted(ctx context.Context, id string, attached bool, answer *p
 	}
 	if attached {
 		s.audit(ctx, id, "attached to")
+	}
+	if attached && !j.Phase.Ended() && (j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.PreferWorkers != op.PreferWorkers) {
+		answer.Notes = append(answer.Notes, fmt.Sprintf("warning: %s keeps its earlier numbers of workers, %d to %d, because %v; repeat the call after the upgrade",
+			id, j.MinWorkers, j.MaxWorkers, cluster.ErrLogVersion))
 	}
 
 	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"errors"
 	"io"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -127,4 +129,23 @@ func TestOptimizerStateIsPrivate(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWorkersThatCannotChangeYetAreNamed(t *testing.T) {
+	for version, warns := range map[uint32]bool{5: true, buildinfo.LogVersion: false} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, 1, func(c *Config) { c.newestLog = version })
+			p := g.program(client.Config{})
+			p.submit(leased)
+			g.nodes["c1"].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+				op, err := fakePrepare(ctx, r)
+				op.MaxWorkers = 2
+				return op, err
+			}
+
+			if answer := p.submit(leased); !answer.Attached || strings.Contains(strings.Join(answer.Notes, ""), "1 to 4") != warns {
+				t.Errorf("log version %d: %v", version, answer)
+			}
+		})
+	}
 }

@@ -144,7 +144,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, err
 	}
 	if id != "" {
-		return s.accepted(ctx, id, !retry, answer)
+		return s.accepted(ctx, op, id, !retry, answer)
 	}
 
 	if err := s.c.files.EnsureRoom(op); err != nil {
@@ -168,7 +168,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	return s.accepted(ctx, id, op.Resumes != nil && op.Resumes.Job == id, answer)
+	return s.accepted(ctx, op, id, op.Resumes != nil && op.Resumes.Job == id, answer)
 }
 
 // checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.
