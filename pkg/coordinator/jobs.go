@@ -113,17 +113,23 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err := s.c.admits(ctx, r); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	r, planned, err := s.expandMachines(ctx, r)
+	return s.submit(ctx, r, nil)
+}
+
+// submit is Submit for an admitted request. tried is as in calls.Planned.
+func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, tried []string) (*pb.SubmitResponse, error) {
+	planned, err := s.expandMachines(ctx, written, tried)
 	if err != nil {
 		return nil, err
 	}
 	ctx, releaseCache := s.c.files.HoldShards(ctx)
 	defer releaseCache()
+	r := planned.request
 	op, err := s.checkJob(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	op.Notes = append(planned, op.Notes...)
+	op.Notes = append(planned.notes, op.Notes...)
 	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
 	if l := s.c.leading.Load(); l != nil {
 		advice = append(advice, l.idleWarning(op)...)
@@ -145,6 +151,9 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	}
 	if id != "" {
 		return s.accepted(ctx, op, id, !retry, answer)
+	}
+	if planned.borrowed && op.Resumes == nil { // that job has other data, or a client
+		return s.submit(ctx, written, append(tried, r.ScaleOverride))
 	}
 
 	if err := s.c.files.EnsureRoom(op); err != nil {

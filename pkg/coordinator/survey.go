@@ -124,39 +124,47 @@ func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 	return new(c.Rounded())
 }
 
+// expansion is a request without "machines: all".
+type expansion struct {
+	request  *pb.SubmitRequest
+	notes    []string
+	borrowed bool // its scale is that of an earlier job, and serves only to continue it
+}
+
 // expandMachines returns a request in which a last override replaces "machines: all", with a note for the user.
-// Other requests stay as they are.
-func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRequest, []string, error) {
+// Other requests stay as they are. tried is as in calls.Planned.
+func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried []string) (expansion, error) {
 	mentions := func(text string) bool { return strings.Contains(text, "machines") } // spares most jobs a child process
 	if r.DataRoot == blobstore.Unsent || !mentions(string(r.JobYaml)) && !slices.ContainsFunc(r.Overrides, mentions) {
-		return r, nil, nil
+		return expansion{request: r}, nil
 	}
 	head, err := s.c.intake.Read(ctx, intake.Request{Job: r})
 	if err != nil || !head.AllMachines { // checkJob reports the error
-		return r, nil, nil
+		return expansion{request: r}, nil
 	}
 
 	r = proto.CloneOf(r)
 	for _, j := range s.c.fsm.clone().Recent() {
 		if r.RequestId != "" && j.RequestID == r.RequestId && j.Owner == userOf(ctx).name && len(j.Settings) > 0 {
 			r.Overrides = append(r.Overrides, j.Settings[len(j.Settings)-1]) // a retry is the same job, even if the workers have changed
-			return r, nil, nil
+			return expansion{request: r}, nil
 		}
 	}
 
 	r.CallDigest = calls.Key(fmt.Sprintf("%q %q", r.JobYaml, r.Overrides))
-	if j := calls.Planned(s.c.fsm.clone(), userOf(ctx).name, r); j != nil {
+	if j := calls.Planned(s.c.fsm.clone(), userOf(ctx).name, r, tried...); j != nil {
 		r.Overrides, r.ScaleOverride = append(r.Overrides, j.Call.Scale), j.Call.Scale
-		return r, []string{fmt.Sprintf("the plan for all machines is taken from %s, which the same call has started: %s", j.ID, j.Call.Scale)}, nil
+		note := fmt.Sprintf("the plan for all machines is taken from %s, which the same call has started: %s", j.ID, j.Call.Scale)
+		return expansion{request: r, notes: []string{note}, borrowed: true}, nil
 	}
 
 	workers, err := s.survey(ctx, &pb.SurveyRequest{Labels: head.Labels, Dataset: head.Dataset, Probe: true})
 	if err != nil {
-		return nil, nil, err
+		return expansion{}, err
 	}
 	if head, err = s.c.intake.Read(ctx, intake.Request{Job: r, Cluster: workers}); err != nil {
-		return nil, nil, refusal(err)
+		return expansion{}, refusal(err)
 	}
 	r.Overrides, r.ScaleOverride = append(r.Overrides, head.ScaleOverride), head.ScaleOverride
-	return r, []string{head.ScaleNote}, nil
+	return expansion{request: r, notes: []string{head.ScaleNote}}, nil
 }

@@ -4,18 +4,23 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // Expansion records how "machines: all" was replaced, so that a repeated call gets the same job on a changed cluster.
 type Expansion struct {
-	Digest   string // of the job as the user wrote it
+	Digest   string // of the job as the user wrote it, and of its data files on this machine
 	Override string
+	Earlier  string            // the job from which Override is taken, if any
+	Hashes   map[string]string // of those files, for pathscope.WithHashes
 }
 
 // expandMachines adds the override that replaces "machines: all", and decodes the job again.
@@ -24,22 +29,24 @@ func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (*job.Spec, [
 		return nil, nil, usererr.Usage(resolve.RefuseAllMachines(spec))
 	}
 
-	digest := f.callDigest(spec)
-	override, note, err := f.chooseScale(ctx, spec, digest)
+	hashes := f.hashData(ctx, spec)
+	f.Expansion = Expansion{Digest: f.callDigest(spec, hashes), Hashes: hashes}
+	override, note, err := f.chooseScale(ctx, spec)
 	if err != nil {
 		return nil, nil, fmt.Errorf("plan for all machines: %w", err)
 	}
 
-	f.Expansion = Expansion{Digest: digest, Override: override}
+	f.Expansion.Override = override
 	f.Overrides = append(slices.Clip(f.Overrides), override)
 	pipe.Notify(f.Warnings(), "%s", note)
 	return f.Decode()
 }
 
 // chooseScale returns the override of the same call's earlier job, or else one for the present workers.
-func (f *File) chooseScale(ctx context.Context, spec *job.Spec, digest string) (override, note string, err error) {
+func (f *File) chooseScale(ctx context.Context, spec *job.Spec) (override, note string, err error) {
 	if f.EarlierScale != nil {
-		if id, override, err := f.EarlierScale(ctx, digest); err != nil || override != "" {
+		if id, override, err := f.EarlierScale(ctx, f.Expansion.Digest); err != nil || override != "" {
+			f.Expansion.Earlier = id
 			return override, fmt.Sprintf("all machines are those for which the same call has planned %s: %s", id, override), err
 		}
 	}
@@ -51,9 +58,28 @@ func (f *File) chooseScale(ctx context.Context, spec *job.Spec, digest string) (
 	return override, note, nil
 }
 
-// callDigest identifies a written job, apart from its number of workers.
-func (f *File) callDigest(spec *job.Spec) string {
-	parts := []string{spec.Workers.Labels}
+// hashData returns the hashes of a job's data files by their paths, or nil unless this machine has them all.
+// Reading the data reports the errors.
+func (f *File) hashData(ctx context.Context, spec *job.Spec) map[string]string {
+	root, err := f.Root()
+	if err != nil || f.EarlierScale == nil || spec.Data.Name != "" {
+		return nil
+	}
+	paths, err := spec.Data.FilesBelow(ctx, root)
+	if err != nil {
+		return nil
+	}
+
+	t := display.NewTransfer(f.Warnings(), "")
+	defer t.End()
+	show := t.Of(len(paths))
+	hashes, _ := blobstore.Hashes(ctx, paths, func(done, all int64) { show("reading", done, all) })
+	return hashes
+}
+
+// callDigest identifies a written job with its data, apart from its number of workers and its data root.
+func (f *File) callDigest(spec *job.Spec, hashes map[string]string) string {
+	parts := append(slices.Sorted(maps.Values(hashes)), spec.Workers.Labels)
 	if unbounded, err := spec.With(job.Setting{Path: "workers"}); err == nil {
 		spec = unbounded
 	}

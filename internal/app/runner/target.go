@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -175,6 +176,8 @@ type Conn struct {
 	Local *localcluster.Cluster // nil for a running cluster
 	on    *Target
 	hold  func(id string) // nil for a temporary cluster
+
+	firstJob sync.Once
 }
 
 // HoldResult keeps other calls from attaching to a job that has succeeded, until With returns. Await calls it.
@@ -195,6 +198,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
 
+	ctx = pathscope.WithHashes(ctx, c.on.expansion.Hashes)
 	if err := c.resolveForOlderLeader(ctx, spec, request); err != nil {
 		return nil, err
 	}
@@ -204,8 +208,19 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	}
 	answer, err := c.submitThroughOutages(ctx, spec, request)
 	c.reportAttached(answer)
+	if err == nil {
+		c.firstJob.Do(func() { c.reportStalePlan(answer) }) // further folds must share its plan
+	}
 	if answer.GetFinished() {
 		c.HoldResult(answer.JobId)
 	}
 	return answer, err
+}
+
+// reportStalePlan warns if a new job has got the plan of an earlier one, as when data that only the cluster has were changed.
+func (c *Conn) reportStalePlan(answer *pb.SubmitResponse) {
+	if earlier := c.on.expansion.Earlier; earlier != "" && !answer.GetAttached() {
+		fmt.Fprintf(c.on.Log, "lockstep: warning: %s is a new job, but planned for the machines of %s; "+
+			"if the cluster has changed since, cancel and delete both, and repeat the call\n", answer.GetJobId(), earlier)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -270,6 +271,11 @@ func TestIdentityOfACall(t *testing.T) {
 		differs("workers.max=2", "seed=8")
 		writeTable(r.t, filepath.Join(r.dir, "train.csv"), records+1)
 		differs("workers.max=2")
+
+		differs("scale.machines=all")
+		if notes := fmt.Sprint(r.callers[laptop].answer.Notes); !strings.Contains(notes, "machines: 3") {
+			r.t.Errorf("other data are not planned for the present workers: %s", notes)
+		}
 	})
 }
 

@@ -42,10 +42,11 @@ type Request interface {
 }
 
 // Planned returns the job whose Call.Scale a request with "machines: all" needs in order to continue it, or nil.
-func Planned(s *cluster.State, user string, r Request) *cluster.Job {
+// It skips the scales that were tried.
+func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster.Job {
 	digest, newest := Key(r.GetCallDigest()), true
 	for _, j := range slices.Backward(s.OfCaller(user, Key(r.GetAttachKey()))) {
-		if digest == "" || j.Call.Digest != digest || j.Call.Scale == "" {
+		if digest == "" || j.Call.Digest != digest || j.Call.Scale == "" || slices.Contains(tried, j.Call.Scale) {
 			continue
 		}
 		if isOpen(j) && (newest || !j.LacksModel()) || newest && r.GetResumeCancelled() && j.Phase == cluster.Cancelled {
