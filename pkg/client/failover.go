@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 )
 
 // choose returns the index of the connection for the next call: that of the previous call, unless
@@ -83,7 +82,8 @@ func relevance(err error) int {
 }
 
 func otherCluster(err error) bool {
-	return strings.HasPrefix(status.Convert(err).Message(), join.ErrOtherCluster.Error())
+	_, ok := oldtext.CutOtherCluster(status.Convert(err).Message())
+	return ok
 }
 
 // acceptOtherCluster skips the next probe if only another cluster answers: it refuses probes, but not a restore.

@@ -45,6 +45,7 @@ func TestMatchingIsFound(t *testing.T) {
 		`_ = j.Reason == "cancelled"`:                         1,
 		`switch j.Reason { case "cancelled": }`:               1,
 		`text := err.Error(); strings.Cut(text, "no leader")`: 1,
+		`strings.HasPrefix(text, ErrOther.Error())`:           1,
 		`strings.Cut(j.Reason, "\n")`:                         0,
 		`_ = j.Reason == "" || j.Reason != last`:              0,
 	} {
@@ -75,7 +76,8 @@ func messageMatches(file *ast.File) (found []token.Pos) {
 	check := func(text, pattern ast.Expr, searches bool) {
 		words, literal := stringOf(pattern)
 		name := origins.of(text)
-		if reasonName.MatchString(name) && (letter.MatchString(words) || searches && !literal) ||
+		if searches && pattern != text && origins.of(pattern) == "Error" ||
+			reasonName.MatchString(name) && (letter.MatchString(words) || searches && !literal) ||
 			messageName.MatchString(name) && twoWords.MatchString(words) && !foreignText.MatchString(words) {
 			found = append(found, text.Pos())
 		}

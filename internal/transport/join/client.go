@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -189,7 +190,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 		})
 	}
 	var refusal error
-	var silent []string
+	var silent, foreign []string
 	for range addresses {
 		r := <-results
 		switch s, answered := status.FromError(r.err); {
@@ -199,6 +200,9 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 			return nil, ctx.Err()
 		case s.Code() == codes.Unavailable || calling.Err() != nil:
 			silent = append(silent, r.address+": "+s.Message())
+			if rest, ok := oldtext.CutOtherCluster(s.Message()); ok {
+				foreign = append(foreign, r.address+": "+rest)
+			}
 		case answered: // the others would say the same
 			return nil, errors.New(s.Message())
 		case refusal == nil:
@@ -208,11 +212,10 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 	if refusal != nil {
 		return nil, refusal
 	}
-	all := strings.Join(silent, "; ")
-	if other := ErrOtherCluster.Error() + ": "; strings.Count(all, other) == len(addresses) {
-		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, ErrOtherCluster, strings.ReplaceAll(all, other, ""))
+	if len(foreign) == len(addresses) {
+		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, ErrOtherCluster, strings.Join(foreign, "; "))
 	}
-	return nil, fmt.Errorf("%w: %s", ErrUnreachable, all)
+	return nil, fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(silent, "; "))
 }
 
 // CheckAddresses returns an error unless there are addresses, each host:port in ASCII.

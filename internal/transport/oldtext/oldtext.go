@@ -14,6 +14,15 @@ var (
 	ready   = regexp.MustCompile(`^ready: \d+ free, \d+ needed$`)
 )
 
+// OtherCluster begins a coordinator's refusal of a member of another cluster. Released clients recognize the refusal
+// only by these words, so coordinators still send them.
+const OtherCluster = "another cluster answers: "
+
+// CutOtherCluster returns the rest of such a refusal, and reports whether the message is one.
+func CutOtherCluster(message string) (rest string, ok bool) {
+	return strings.CutPrefix(message, OtherCluster)
+}
+
 // ClientWait returns the wait of a job for its callback or its batches, or nil. From a text, it lacks epoch and step.
 func ClientWait(j *pb.Job) *pb.Wait {
 	if w := j.GetWait(); w != nil && w.Kind != pb.Wait_KIND_MEMORY {

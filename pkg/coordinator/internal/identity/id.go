@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -72,8 +72,8 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		}
 	}
 	if !s.ids().Admit(secure.ClusterOf(cert)) {
-		return status.Errorf(codes.Unavailable, "%v: this is cluster %s, which %s has not joined; if it replaces a lost cluster, try again after the restore; "+
-			"otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, s.ClusterID(), cert.Subject.CommonName)
+		return status.Errorf(codes.Unavailable, oldtext.OtherCluster+"this is cluster %s, which %s has not joined; if it replaces a lost cluster, try again after the restore; "+
+			"otherwise run `lockstep leave`, and join with a token", s.ClusterID(), cert.Subject.CommonName)
 	}
 	return s.checkRevoked(cert)
 }
