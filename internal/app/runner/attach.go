@@ -89,7 +89,7 @@ func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.Subm
 	}
 }
 
-// endEarlier cancels a job, or marks its result as collected. It deletes nothing.
+// endEarlier cancels a job, or marks its result as collected. Its model stays.
 func (c *Conn) endEarlier(ctx context.Context, id string) error {
 	_, err := c.Abandon(ctx, id, errors.New("the same call has started over with fresh=True"))
 	if err == nil {
