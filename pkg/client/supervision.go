@@ -24,6 +24,7 @@ const (
 // Supervise calls decide once after each epoch of a job that was submitted as Supervised, while the job waits. The
 // file then has the trained parameters, or with ema their averages, and the buffers, as safetensors. If decide says
 // stop, that epoch is the last: early_stop may still restore a better one, and data.refit follows without calls.
+// With StepCallbacks, decide is also called within epochs, for a Partial result.
 // Supervise returns only after an error, such as ErrReplaced, or when ctx ends, so run it beside Watch.
 func (c *Client) Supervise(ctx context.Context, id, file string, decide func(context.Context, *pb.EpochResult) (stop bool, err error)) error {
 	last, aborts := &pb.PollEpochRequest{JobId: c.known.of(id), Lease: c.lease(id)}, 0
@@ -31,8 +32,12 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 		epoch, err := c.pollEpoch(ctx, last, false)
 		if epoch != nil {
 			end := c.keepWaiting(ctx, last)
-			if err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Lease: last.Lease, Epoch: epoch.Epoch}, file); err == nil {
-				last, aborts = &pb.PollEpochRequest{JobId: last.JobId, Lease: last.Lease, Decided: epoch.Epoch + 1}, 0
+			next := &pb.PollEpochRequest{JobId: last.JobId, Lease: last.Lease, Decided: epoch.Epoch + 1}
+			if epoch.Partial {
+				next.Decided, next.DecidedStep = epoch.Epoch, epoch.GlobalStep
+			}
+			if err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Lease: last.Lease, Epoch: epoch.Epoch, Step: next.DecidedStep}, file); err == nil {
+				last, aborts = next, 0
 				if last.Stop, err = decide(ctx, epoch); err != nil {
 					end()
 					return err
@@ -53,7 +58,7 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 }
 
 func (c *Client) pollEpoch(ctx context.Context, last *pb.PollEpochRequest, busy bool) (epoch *pb.EpochResult, err error) {
-	r := &pb.PollEpochRequest{JobId: last.JobId, Lease: last.Lease, Decided: last.Decided, Stop: last.Stop, Busy: &busy}
+	r := &pb.PollEpochRequest{JobId: last.JobId, Lease: last.Lease, Decided: last.Decided, DecidedStep: last.DecidedStep, Stop: last.Stop, Busy: &busy}
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		answer, err := pb.NewSupervisionClient(conn).Poll(ctx, r)
 		epoch = answer.GetEpoch()

@@ -48,6 +48,7 @@ func (j *Job) abridge() {
 	j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
 	j.Timing, j.Calibration, j.Turn = Timing{}, Calibration{}, Turn{}
 	j.Call = Call{} // no call finds it without its manifests, and release 0.8 can read such a receipt
+	j.Callbacks = Callbacks{}
 	j.dropOptimizer()
 	if !j.LacksModel() { // otherwise they may have it
 		j.Members = nil

@@ -65,18 +65,19 @@ func (j *Job) AwaitsCollection() bool {
 type Attach struct {
 	Job string `json:"job"`
 	// The other fields are as in Submit, and replace those of the job.
-	RequestID     string `json:"request_id,omitempty"`
-	Call          Call   `json:"call,omitzero"`
-	Supervised    bool   `json:"supervised,omitempty"`
-	WithOptimizer bool   `json:"with_optimizer,omitempty"`
-	MinWorkers    int    `json:"min_workers"`
-	MaxWorkers    int    `json:"max_workers"`
-	PreferWorkers int    `json:"prefer_workers,omitempty"`
+	RequestID     string    `json:"request_id,omitempty"`
+	Call          Call      `json:"call,omitzero"`
+	Supervised    bool      `json:"supervised,omitempty"`
+	Callbacks     Callbacks `json:"callbacks,omitzero"`
+	WithOptimizer bool      `json:"with_optimizer,omitempty"`
+	MinWorkers    int       `json:"min_workers"`
+	MaxWorkers    int       `json:"max_workers"`
+	PreferWorkers int       `json:"prefer_workers,omitempty"`
 }
 
 // AttachTo returns the operation that gives the caller of o an existing job instead.
 func (o *Submit) AttachTo(id string) *Attach {
-	return &Attach{Job: id, RequestID: o.RequestID, Call: o.Call, Supervised: o.Supervised, WithOptimizer: o.WithOptimizer,
+	return &Attach{Job: id, RequestID: o.RequestID, Call: o.Call, Supervised: o.Supervised, Callbacks: o.Callbacks, WithOptimizer: o.WithOptimizer,
 		MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers}
 }
 
@@ -118,8 +119,10 @@ func (o *Attach) takeOver(j *Job, c Command) {
 	}
 
 	n := len(j.Members)
-	outdated := n > j.maxMembers() || n < j.MinWorkers && j.Phase == Running || j.Supervised != o.Supervised || missesOptimizer
+	waitsElsewhere := j.Supervised != o.Supervised || o.Supervised && !j.Callbacks.equal(o.Callbacks)
+	outdated := n > j.maxMembers() || n < j.MinWorkers && j.Phase == Running || waitsElsewhere || missesOptimizer
 	j.Supervised, j.WithOptimizer = o.Supervised, o.WithOptimizer
+	j.Callbacks = o.Callbacks
 	if outdated && n > 0 && j.Phase.Holds() && !j.Turn.Saving {
 		j.preempt(c, "suspended to continue with the settings of its new client")
 		j.Orderly = false

@@ -32,6 +32,8 @@ type Job struct {
 	// Supervised means that it waits for its client after each epoch. That client leaves when the job ends, so Resume clears it,
 	// unless the job is fed.
 	Supervised bool `json:"supervised,omitempty"`
+	// Callbacks belong to its client. They make it wait only while it is Supervised.
+	Callbacks Callbacks `json:"callbacks,omitzero" log:"6"`
 	// WithOptimizer means that its client wants the optimizer's state. Resume clears it too.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
 	// Fed means that its client sends the batches while it trains. Feed has those that the coordinators keep.

@@ -68,6 +68,8 @@ type Submit struct {
 	Settings []string `json:"settings,omitempty"`
 	// Supervised is as in Job.
 	Supervised bool `json:"supervised,omitempty"`
+	// Callbacks is as in Job.
+	Callbacks Callbacks `json:"callbacks,omitzero" log:"6"`
 	// WithOptimizer is as in Job.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
 	// Fed is as in Job.
@@ -144,7 +146,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	}
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
-		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised, WithOptimizer: o.WithOptimizer, Fed: o.Fed,
+		Priority: o.Priority, RequestID: o.RequestID, AttachKey: o.AttachKey, Owner: o.Owner, Search: o.Search, Supervised: o.Supervised, Callbacks: o.Callbacks, WithOptimizer: o.WithOptimizer, Fed: o.Fed,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,

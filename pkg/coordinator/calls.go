@@ -84,6 +84,7 @@ func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cl
 func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) {
 	op.Owner, op.RequestID = userOf(ctx).name, r.RequestId
 	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
+	op.Callbacks = calls.FromStepCallbacks(r.StepCallbacks)
 	op.AttachKey = calls.Key(r.AttachKey)
 	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: truncate(r.ScaleOverride)}
 	_ = c.canQueue(ctx, op) // raises the log version if it can

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -98,7 +99,7 @@ func toAssignment(j *cluster.Job) *pb.Assignment {
 		JobId: j.Key, Generation: j.Generation, Members: toMembers(j.Members), SpecYaml: j.Spec, DataRoot: j.DataRoot,
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest, Checkpoint: toCheckpoint(j.Floor()), Restore: j.Restore,
 		Supervised: j.Supervised, WithOptimizer: j.WithOptimizer, Orderly: j.Orderly, Shards: j.Shards, Rules: int32(j.Rules), BaseInPlace: j.Base.InPlace,
-		StoreOptimizer: j.WithOptimizer && j.Call.Leased,
+		StoreOptimizer: j.WithOptimizer && j.Call.Leased, StepCallbacks: calls.StepCallbacks(j),
 	}
 }
 

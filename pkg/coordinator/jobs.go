@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -112,6 +113,9 @@ func (l *leader) warnSlow(jobs ...*pb.Job) {
 func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	if err := s.c.admits(ctx, r); err != nil {
 		return nil, s.c.toStatus(err)
+	}
+	if err := calls.CheckStepCallbacks(r.StepCallbacks); err != nil {
+		return nil, err
 	}
 	return s.submit(ctx, r, nil)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -23,7 +22,7 @@ type live struct {
 	history    []cluster.EpochResult
 	rate       float64 // records per second
 	fraction   float64 // of the step at the cursor that is computed
-	steps      runs.Series
+	steps      stepPoints
 	reported   time.Time // when the generation last reported, or was first seen
 	flushed    time.Time // when its progress was last given to Raft
 	dirty      bool      // there is newer progress
@@ -37,14 +36,14 @@ func (l *leader) liveLocked(j *cluster.Job) *live {
 	p := l.live[j.ID]
 	if p == nil {
 		p = &live{}
-		p.steps.RollBack(j.Provenance.Rollbacks)
+		p.steps.rollBack(j.Provenance.Rollbacks)
 		for _, step := range l.c.records.steps(j.ID, 0) { // received by an earlier leader
 			p.steps.Add(step)
 		}
 		l.live[j.ID] = p
 	}
 	if p.generation != j.Generation {
-		p.steps.RollBack(j.Provenance.Rollbacks)
+		p.steps.rollBack(j.Provenance.Rollbacks)
 		*p = live{generation: j.Generation, cursor: j.Reached, history: j.History, steps: p.steps, reported: time.Now(), reports: p.reports + 1}
 	}
 	return p
@@ -110,7 +109,7 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	// The last steps of a generation may arrive after the next has begun. They count, since a rollback changes the key.
 	if current || m.Generation < j.Generation {
 		for _, point := range m.Points {
-			p.steps.Add(point)
+			p.steps.add(point, j.Callbacks.WithLosses)
 		}
 	}
 	if !current || m.Cursor == nil {

@@ -114,8 +114,8 @@ func (l *leader) pointsAfter(j *cluster.Job, step int64) []*pb.StepPoint {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p := l.live[j.ID]; p != nil {
-		p.steps.RollBack(j.Provenance.Rollbacks)
-		return p.steps.After(step)
+		p.steps.rollBack(j.Provenance.Rollbacks)
+		return p.steps.after(step)
 	}
 	return l.c.records.steps(j.ID, step)
 }

@@ -32,17 +32,25 @@ func (g *generation) shareOverRing(ctx context.Context) {
 	g.replica.learner.ShareWith(g.verifier.Sharing(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) }))
 }
 
+// trainedResult returns the result of the current epoch's steps.
+func (g *generation) trainedResult() epochResult {
+	r := g.replica
+	result := epochResult{Epoch: r.at.Epoch, GlobalStep: g.task.span.globalStep(r.at), Repeats: r.repeats}
+	result.TrainLoss, result.TrainMetrics = r.trainResult()
+	return result
+}
+
 // endEpoch evaluates the model and moves on to the next epoch. The replica changes only
 // after the evaluation, so an interrupted endEpoch can be repeated with the same result.
-func (g *generation) endEpoch(ctx, softStop context.Context) error {
+// stopped means that a callback has ended the job within the epoch.
+func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error {
 	r := g.replica
 	if r.refitSteps() > 0 {
 		r.endRefit(g.task.span)
 		g.reporter.epoch(r.at, r.history)
 		return nil
 	}
-	result := epochResult{Epoch: r.at.Epoch, GlobalStep: g.task.span.globalStep(r.at), Repeats: r.repeats}
-	result.TrainLoss, result.TrainMetrics = r.trainResult()
+	result := g.trainedResult()
 	if g.task.epochEnd != nil {
 		loss, metrics, err := g.evaluate(ctx, g.task.epochEnd)
 		if err != nil {
@@ -54,15 +62,15 @@ func (g *generation) endEpoch(ctx, softStop context.Context) error {
 	if !g.epochBegan.IsZero() {
 		result.seconds = time.Since(g.epochBegan).Seconds()
 	}
-	if g.assignment.Supervised {
-		stop, err := g.awaitClient(ctx, softStop, result)
+	if g.assignment.Supervised && !stopped {
+		stop, err := g.awaitClient(ctx, softStop, result.message(g.task.metrics))
 		if err != nil {
 			return err
 		}
 		result.Halted = stop && result.Epoch+1 < g.task.span.Epochs
 	}
-	if r.at.Step < g.task.span.stepsIn(r.at.Epoch) { // only a loader can end an epoch early
-		result.Halted = true
+	if r.at.Step < g.task.span.stepsIn(r.at.Epoch) { // by a callback or a loader
+		result.Halted, result.stoppedWithin = true, stopped
 	}
 	r.endEpoch(result, g.task.span)
 	g.reporter.extend(g.span())

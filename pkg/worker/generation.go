@@ -67,6 +67,7 @@ type generation struct {
 	log      *zap.Logger
 
 	supervision *supervision
+	shown       int64 // the last step whose point the client has got with a result
 
 	reportedAt time.Time // when this worker last reported its throughput
 	reported   effort    // what it had done then

@@ -55,7 +55,7 @@ func (g *generation) handOver(softStop context.Context) error {
 		return nil
 	}
 
-	defer g.showTensors(r.history[len(r.history)-1], slotTensors(r.learner))()
+	defer g.showTensors(r.history[len(r.history)-1].message(g.task.metrics), slotTensors(r.learner))()
 
 	for heard := time.Now(); time.Since(heard) < maxHandoverSilence && softStop.Err() == nil; {
 		g.reporter.work.advance() // the transfer has its own deadlines

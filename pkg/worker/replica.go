@@ -98,6 +98,8 @@ type epochResult struct {
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
 	// state, and 0 if this worker did not run the whole epoch.
 	seconds float64
+	// stoppedWithin tells endEpoch that a callback, and not a loader, has ended the epoch early.
+	stoppedWithin bool
 }
 
 // message returns r as a message to the coordinator; names lists the metrics.
@@ -225,7 +227,10 @@ func (r *replica) endEpoch(result epochResult, s span) {
 			stop = "its loader continues in another job"
 		}
 	}
-	if stop != "" && next < s.Epochs {
+	if result.stoppedWithin {
+		r.stopped = fmt.Sprintf("stopped after %d of %d steps: its callback asked for that", result.GlobalStep, s.Steps)
+		next = s.Epochs
+	} else if stop != "" && next < s.Epochs {
 		r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, stop)
 		next = s.Epochs
 	}

@@ -221,6 +221,24 @@ func (p *reporter) epoch(at position, history []epochResult) {
 	p.last = time.Now()
 }
 
+// waited records the end of a wait, which does not count towards the rate of records per second.
+func (p *reporter) waited() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.last = time.Now()
+}
+
+// pointsAfter returns the points of the steps after one, as far as they are still kept.
+func (p *reporter) pointsAfter(step int64) []*pb.StepPoint {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	first := len(p.points)
+	for first > 0 && int64(p.span.globalStep(p.points[first-1].at)) > step {
+		first--
+	}
+	return p.pointsLocked(first)
+}
+
 // extend records that the job has become longer, by its refit.
 func (p *reporter) extend(s span) {
 	p.mu.Lock()
@@ -246,7 +264,7 @@ func (p *reporter) take(all bool) *pb.Progress {
 	defer p.sentLocked()
 	if p.ended {
 		p.ended = false
-		return &pb.Progress{JobId: p.job, Generation: p.generation, Points: p.pointsLocked()}
+		return &pb.Progress{JobId: p.job, Generation: p.generation, Points: p.pointsLocked(p.sent)}
 	}
 	switch {
 	case !p.active && lingers:
@@ -255,7 +273,7 @@ func (p *reporter) take(all bool) *pb.Progress {
 		return nil
 	}
 	m := &pb.Progress{
-		JobId: p.job, Generation: p.generation, Cursor: p.at.cursor(), RecordsPerSecond: p.rate, Points: p.pointsLocked(),
+		JobId: p.job, Generation: p.generation, Cursor: p.at.cursor(), RecordsPerSecond: p.rate, Points: p.pointsLocked(p.sent),
 	}
 	if p.passes > 0 && time.Since(p.last) >= longStep {
 		m.StepFraction = min((float64(p.pass)+p.done)/float64(p.passes), 0.99)
@@ -268,11 +286,11 @@ func (p *reporter) take(all bool) *pb.Progress {
 	return m
 }
 
-// pointsLocked returns the points that were not sent.
-func (p *reporter) pointsLocked() []*pb.StepPoint {
-	out := make([]*pb.StepPoint, 0, len(p.points)-p.sent)
+// pointsLocked returns the points from an index on.
+func (p *reporter) pointsLocked(first int) []*pb.StepPoint {
+	out := make([]*pb.StepPoint, 0, len(p.points)-first)
 	n := len(p.names)
-	for i := p.sent; i < len(p.points); i++ {
+	for i := first; i < len(p.points); i++ {
 		q := p.points[i]
 		out = append(out, &pb.StepPoint{
 			GlobalStep: int64(p.span.globalStep(q.at)), Cursor: q.at.cursor(), Loss: q.loss,

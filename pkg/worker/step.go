@@ -43,7 +43,7 @@ func (g *generation) trainPhase(ctx, softStop context.Context) error {
 
 		err := s.step()
 		if errors.Is(err, batchfile.ErrEnd) {
-			return g.endEpoch(ctx, softStop)
+			return g.endEpoch(ctx, softStop, false)
 		}
 		return err
 	})
@@ -57,10 +57,9 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 			return err
 		}
 		if g.replica.at.Step < g.span().stepsIn(g.replica.at.Epoch) {
-			err = step()
-			g.poller.steps++
+			err = g.stepUnlessStopped(ctx, softStop, step)
 		} else {
-			err = g.endEpoch(ctx, softStop)
+			err = g.endEpoch(ctx, softStop, false)
 			g.poller.epochEnded = true
 		}
 		if err != nil {
@@ -68,6 +67,19 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 		}
 	}
 	return nil
+}
+
+// stepUnlessStopped takes a step, after the callback that is due before it.
+func (g *generation) stepUnlessStopped(ctx, softStop context.Context, step func() error) error {
+	if g.callbackDue() {
+		if ended, err := g.callBack(ctx, softStop); ended || err != nil {
+			return err
+		}
+	}
+
+	err := step()
+	g.poller.steps++
+	return err
 }
 
 // afterStep compares the replicas and saves a checkpoint if that became due in the last

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,11 +16,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A supervised job waits after the evaluation of each epoch until its client lets it go on, or stops it:
+// A supervised job waits after the evaluation of each epoch, and after some steps (callbacks.go), until its client
+// lets it go on, or stops it:
 //
 //	client --Poll, Weights--> leader --> rank 0 --all-gather, every second--> the other ranks
 //
-// The replica has not ended the epoch by then, so a later generation simply arrives at the same point. Only the
+// The replica changes only afterwards, so a later generation simply arrives at the same point. Only the
 // client remembers its decisions, and repeats the last in every poll.
 
 // maxClientSilence is how long a job waits without a poll while rank 0 has a leader. Leaders poll by themselves
@@ -88,13 +90,15 @@ func (s *supervision) await(ctx context.Context, done func() bool) {
 // Poll implements the service Supervision for the leader.
 func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
 	s.change(func() {
-		if s.polled = true; r.JobId != s.last.GetJobId() || r.Decided >= s.last.GetDecided() { // an older call may arrive late
+		s.polled = true
+		late := cmp.Or(cmp.Compare(r.Decided, s.last.GetDecided()), cmp.Compare(r.DecidedStep, s.last.GetDecidedStep())) < 0
+		if r.JobId != s.last.GetJobId() || !late {
 			s.last = r
 		}
 	})
 	answer := &pb.PollEpochResponse{}
 	s.await(ctx, func() bool {
-		if s.job == r.JobId && s.waiting.GetEpoch() >= r.Decided {
+		if s.job == r.JobId && s.waiting != nil && wordOf(r, s.waiting) == undecided {
 			answer.Epoch = s.waiting
 		}
 		return answer.Epoch != nil
@@ -102,16 +106,31 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	return answer, nil
 }
 
-// decision waits a moment for the decision on the epoch that waits.
+// wordOf returns what a poll says about a result that waits.
+func wordOf(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
+	epochs, step := e.Epoch+1, int64(0) // as in the poll that answers it
+	if e.Partial {
+		epochs, step = e.Epoch, e.GlobalStep
+	}
+
+	switch order := cmp.Or(cmp.Compare(r.Decided, epochs), cmp.Compare(r.DecidedStep, step)); {
+	case order < 0:
+		return undecided
+	case order == 0 && r.Stop:
+		return halt
+	}
+	return goOn
+}
+
+// decision waits a moment for the decision on the result that waits.
 func (s *supervision) decision(ctx context.Context) (word uint64) {
 	s.await(ctx, func() bool {
-		switch number := s.waiting.Epoch + 1; {
-		case s.last.GetJobId() != s.job:
-		case s.last.Decided == number && s.last.Stop:
-			word = halt
-		case s.last.Decided >= number:
-			word = goOn
-		case s.polled:
+		if s.last.GetJobId() != s.job {
+			return false
+		}
+		if decided := wordOf(s.last, s.waiting); decided != undecided {
+			word = decided
+		} else if s.polled {
 			word, s.polled = clientLives, false
 		}
 		return word > clientLives
@@ -122,8 +141,8 @@ func (s *supervision) decision(ctx context.Context) (word uint64) {
 	return word
 }
 
-// awaitClient shows an epoch to the client of a supervised job, and returns whether that stops the job.
-func (g *generation) awaitClient(ctx, softStop context.Context, result epochResult) (stop bool, err error) {
+// awaitClient shows a result to the client of a supervised job, and returns whether that stops the job.
+func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.EpochResult) (stop bool, err error) {
 	defer g.times.Enter(g.times.Enter(timeline.Idle))
 	began := time.Now()
 	defer func() { g.poller.ended = g.poller.ended.Add(time.Since(began)) }() // this was no training
@@ -145,9 +164,9 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result epochResu
 	if err := g.synced(ctx); err != nil {
 		return false, err
 	}
-	return false, fmt.Errorf("after epoch %d, nothing was heard from the job's callback for %s: its program has ended or is cut off, "+
+	return false, fmt.Errorf("after step %d, nothing was heard from the job's callback for %s: its program has ended or is cut off, "+
 		"or the leader cannot reach worker %s, as its log then says; `lockstep resume` continues the job without the callback",
-		result.Epoch+1, maxClientSilence, g.members[0].WorkerId)
+		result.GlobalStep, maxClientSilence, g.members[0].WorkerId)
 }
 
 // shareDecision tells all ranks what rank 0 hears within pollInterval. It returns an error if one of them leaves.
@@ -172,21 +191,35 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 }
 
 // showEpoch offers the results and the weights of an epoch, and the optimizer's state if the client wants that.
-func (g *generation) showEpoch(result epochResult) (withdraw func()) {
+func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 	l := g.replica.learner
 	tensors := evaluatedTensors(l.ParamTensors(), l.Checkpoint())
 	if g.assignment.WithOptimizer {
 		tensors = append(tensors, slotTensors(l)...)
 	}
+
+	wanted := g.assignment.StepCallbacks
+	if wanted.GetWithOrder() && result.Partial && g.task.remaining != nil {
+		records := g.task.remaining(g.replica.at)
+		tensors = append(tensors, nn.Tensor{Name: remainingRecords, Shape: []int{len(records)}, I32: records})
+	}
+	if wanted.GetWithLosses() {
+		result.Points, g.shown = g.reporter.pointsAfter(g.shown), result.GlobalStep
+	}
 	return g.showTensors(result, tensors)
 }
 
 // showTensors offers results and tensors to the client. The leader fetches the tensors as the state of generation 0, which no ring has.
-func (g *generation) showTensors(result epochResult, tensors []nn.Tensor) (withdraw func()) {
+func (g *generation) showTensors(result *pb.EpochResult, tensors []nn.Tensor) (withdraw func()) {
+	at := &pb.Cursor{Epoch: result.Epoch}
+	if result.Partial {
+		at.Step = result.GlobalStep
+	}
+
 	s, trained := g.supervision, tensorsOf(tensors)
-	unpublish := g.publish(&pb.FetchStateRequest{JobId: g.task.job, Cursor: &pb.Cursor{Epoch: int32(result.Epoch)}}, disk.BytesOf(trained),
+	unpublish := g.publish(&pb.FetchStateRequest{JobId: g.task.job, Cursor: at}, disk.BytesOf(trained),
 		func(to io.Writer) error { return safetensors.Write(to, trained, nil) })
-	s.change(func() { s.job, s.waiting = g.task.job, result.message(g.task.metrics) })
+	s.change(func() { s.job, s.waiting = g.task.job, result })
 	return func() {
 		s.change(func() { s.waiting = nil })
 		unpublish()

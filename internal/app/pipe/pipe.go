@@ -26,9 +26,9 @@ type Event struct {
 
 	Progress *Progress `json:"progress,omitempty"`
 
-	// Epoch and Feed are requests: the job waits for a decision after an epoch, or for the batches of a feed.Request.
-	Epoch *jobjson.Epoch `json:"epoch,omitempty"`
-	Feed  any            `json:"feed,omitempty"`
+	// Epoch and Feed are requests: the job waits for a decision after an epoch or a step, or for the batches of a feed.Request.
+	Epoch *Callback `json:"epoch,omitempty"`
+	Feed  any       `json:"feed,omitempty"`
 	// Load is a request after Result: until the parent has loaded the files, a cluster keeps the result for the same call.
 	Load bool `json:"load,omitempty"`
 
@@ -43,8 +43,22 @@ type Progress struct {
 	Steps    int64    `json:"steps"` // 0 if not known yet
 	Doing    string   `json:"doing"`
 	Warnings []string `json:"warnings,omitempty"`
-	// Epochs are those that have ended since the last Progress.
-	Epochs []jobjson.Epoch `json:"epochs,omitempty"`
+	// Losses are those since the last Progress, if the parent has asked for them.
+	Losses []Loss `json:"losses,omitempty"`
+}
+
+// Callback is the result of an epoch or, if Partial, of its steps so far.
+type Callback struct {
+	jobjson.Epoch
+	Partial bool `json:"partial,omitempty"`
+	// Losses are those of the last steps, which a Progress may bring only later.
+	Losses []Loss `json:"losses,omitempty"`
+}
+
+// Loss is the training loss of a step. If the cluster knows no step of an epoch, the last has the mean of all.
+type Loss struct {
+	Step int64          `json:"step"`
+	Loss jobjson.Number `json:"loss"`
 }
 
 // Pipe sends events. It is safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -15,6 +16,9 @@ type Supervisor struct {
 	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
 
 	seen *pb.EpochResult // the last epoch that Decide has got
+	// sawStep means that one of them was partial, and skipped is the largest number of steps between two.
+	sawStep bool
+	skipped int64
 }
 
 // errCallback means that this program could not serve the callback or the loader of a job, which a repeated call may.
@@ -29,6 +33,7 @@ func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.Subm
 	id := queued.GetJobId()
 	j, err := await.with(ctx, "the callback of job "+id, func(ctx context.Context) error {
 		return c.Supervise(ctx, id, s.File, func(ctx context.Context, e *pb.EpochResult) (bool, error) {
+			s.sawStep, s.skipped = s.sawStep || e.Partial, max(s.skipped, e.GlobalStep-s.seen.GetGlobalStep())
 			s.seen = e
 			return s.Decide(ctx, e)
 		})
@@ -39,6 +44,11 @@ func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.Subm
 		return j, errors.New("the job has ended without waiting for its callback; upgrade all machines to lockstep 0.7 or newer")
 	}
 	return j, err
+}
+
+// missed reports whether a job that s has supervised from its start has ignored the callbacks within epochs. s may be nil.
+func (s *Supervisor) missed(steps *pb.StepCallbacks) bool {
+	return s != nil && !s.sawStep && slices.ContainsFunc(steps.GetEvery(), func(every int64) bool { return every < s.skipped })
 }
 
 // sawEnd reports whether File has the last state of a job. s may be nil.

@@ -53,6 +53,8 @@ type Training struct {
 	Confirm func(context.Context, *Result) error
 	// Supervisor may be nil.
 	Supervisor *Supervisor
+	// Steps, unless it is nil, names the steps that Supervisor sees too.
+	Steps *pb.StepCallbacks
 	// OptimizerFile, unless it is empty, gets the optimizer's last state. If a Supervisor has seen the last epoch, its file has the state instead.
 	OptimizerFile string
 	// Feeder sends the batches of a job with the field feed; it may be nil for others.
@@ -216,7 +218,7 @@ func (t *Training) record(name string) *runlog.Log {
 
 // follow submits the job and watches it until it ends. interrupt is the caller's context; ctx also ends if the cluster fails.
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
-	request.Supervised = t.Supervisor != nil
+	request.Supervised, request.StepCallbacks = t.Supervisor != nil, t.Steps
 	request.WithOptimizer = t.OptimizerFile != ""
 	request.Feeds = t.Feeder != nil
 	request.WantsLease = request.WithOptimizer && !request.Supervised // the state must wait for this call, even if no other attaches
@@ -244,6 +246,9 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return j, err
 	})
 	j, err = t.Supervisor.beside(ctx, c, answer, await)
+	if c.Local == nil && !answer.GetAttached() && t.Supervisor.missed(t.Steps) {
+		fmt.Fprintln(t.On.Log, "lockstep: warning: the job has waited only after its epochs; callbacks within them need lockstep 0.9 on all machines")
+	}
 	if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor != nil {
 		return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its callback")
 	}

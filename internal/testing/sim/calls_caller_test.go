@@ -48,6 +48,9 @@ type callResult struct{ model, optimizer string }
 func (k callKind) request(dir string, settings []string) *pb.SubmitRequest {
 	r := &pb.SubmitRequest{JobYaml: []byte(jobFile), FileName: "job.yaml", DataRoot: dir, Overrides: append([]string{"epochs=12"}, settings...),
 		AttachKey: "fit", ResumeCancelled: true, WantsLease: true, WithOptimizer: true, Supervised: k == callbackCall}
+	if k == callbackCall {
+		r.StepCallbacks = &pb.StepCallbacks{Every: []int64{17}, WithLosses: true}
+	}
 	if k == fedCall {
 		r.JobYaml = []byte(strings.Replace(fedjob.Text, "dropout: 0.1", "work: 0.05", 1))
 		r.Overrides, r.Feeds = settings, true

@@ -400,7 +400,8 @@ type SubmitRequest struct {
 	// For Uploads.CheckRoom: a low estimate of the size of the shards of the job's table; 0 if it is unknown.
 	TableBytes int64 `protobuf:"varint,61,opt,name=table_bytes,json=tableBytes,proto3" json:"table_bytes,omitempty"`
 	// If true, the job waits after each epoch for its owner: see the service Supervision.
-	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	Supervised    bool           `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	StepCallbacks *StepCallbacks `protobuf:"bytes,37,opt,name=step_callbacks,json=stepCallbacks,proto3" json:"step_callbacks,omitempty"`
 	// If not empty, the request attaches to an unfinished job instead of queueing another, if that has the same owner,
 	// attach_key, resolved job, data and value of supervised, and has lost its client: see WatchRequest.attends.
 	// The jobs may differ in workers.min, workers.max and workers.prefer.
@@ -533,6 +534,13 @@ func (x *SubmitRequest) GetSupervised() bool {
 		return x.Supervised
 	}
 	return false
+}
+
+func (x *SubmitRequest) GetStepCallbacks() *StepCallbacks {
+	if x != nil {
+		return x.StepCallbacks
+	}
+	return nil
 }
 
 func (x *SubmitRequest) GetAttachKey() string {
@@ -2741,7 +2749,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xbd\x06\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\x80\a\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2757,7 +2765,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"tableBytes\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x1e \x01(\bR\n" +
-	"supervised\x12\x1d\n" +
+	"supervised\x12A\n" +
+	"\x0estep_callbacks\x18% \x01(\v2\x1a.lockstep.v1.StepCallbacksR\rstepCallbacks\x12\x1d\n" +
 	"\n" +
 	"attach_key\x18\x1f \x01(\tR\tattachKey\x12)\n" +
 	"\x10resume_cancelled\x18  \x01(\bR\x0fresumeCancelled\x12%\n" +
@@ -3041,86 +3050,88 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	nil,                                // 36: lockstep.v1.Job.NaiveEntry
 	nil,                                // 37: lockstep.v1.Job.BaselineEntry
 	(*Upload)(nil),                     // 38: lockstep.v1.Upload
-	(*StepPoint)(nil),                  // 39: lockstep.v1.StepPoint
-	(*Event)(nil),                      // 40: lockstep.v1.Event
-	(JobState)(0),                      // 41: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil),      // 42: google.protobuf.Timestamp
-	(*Cursor)(nil),                     // 43: lockstep.v1.Cursor
-	(*Member)(nil),                     // 44: lockstep.v1.Member
-	(*EpochResult)(nil),                // 45: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),                 // 46: lockstep.v1.Checkpoint
-	(*Disk)(nil),                       // 47: lockstep.v1.Disk
-	(*Backlog)(nil),                    // 48: lockstep.v1.Backlog
-	(*Load)(nil),                       // 49: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 50: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 51: lockstep.v1.TraceResponse
+	(*StepCallbacks)(nil),              // 39: lockstep.v1.StepCallbacks
+	(*StepPoint)(nil),                  // 40: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 41: lockstep.v1.Event
+	(JobState)(0),                      // 42: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil),      // 43: google.protobuf.Timestamp
+	(*Cursor)(nil),                     // 44: lockstep.v1.Cursor
+	(*Member)(nil),                     // 45: lockstep.v1.Member
+	(*EpochResult)(nil),                // 46: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 47: lockstep.v1.Checkpoint
+	(*Disk)(nil),                       // 48: lockstep.v1.Disk
+	(*Backlog)(nil),                    // 49: lockstep.v1.Backlog
+	(*Load)(nil),                       // 50: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 51: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 52: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	35, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
 	38, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
-	8,  // 2: lockstep.v1.SubmitRequest.benchmark:type_name -> lockstep.v1.Benchmark
-	9,  // 3: lockstep.v1.SubmitResponse.benchmark:type_name -> lockstep.v1.BenchmarkEstimate
-	32, // 4: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	32, // 5: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
-	0,  // 6: lockstep.v1.CancelRequest.cause:type_name -> lockstep.v1.CancelRequest.Cause
-	32, // 7: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	32, // 8: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	32, // 9: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	39, // 10: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	40, // 11: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	33, // 12: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	34, // 13: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	1,  // 14: lockstep.v1.Wait.kind:type_name -> lockstep.v1.Wait.Kind
-	41, // 15: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	42, // 16: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	42, // 17: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	42, // 18: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	43, // 19: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	44, // 20: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	45, // 21: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	46, // 22: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	36, // 23: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	37, // 24: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
-	31, // 25: lockstep.v1.Job.wait:type_name -> lockstep.v1.Wait
-	42, // 26: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	47, // 27: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
-	48, // 28: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
-	42, // 29: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	49, // 30: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	42, // 31: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	7,  // 32: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	11, // 33: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	13, // 34: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	15, // 35: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	17, // 36: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	21, // 37: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	23, // 38: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	25, // 39: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	27, // 40: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	29, // 41: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	50, // 42: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	19, // 43: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	5,  // 44: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	2,  // 45: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
-	10, // 46: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	12, // 47: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	14, // 48: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	16, // 49: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	18, // 50: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	22, // 51: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	24, // 52: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	26, // 53: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	28, // 54: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	30, // 55: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	51, // 56: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	20, // 57: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	6,  // 58: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	3,  // 59: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
-	46, // [46:60] is the sub-list for method output_type
-	32, // [32:46] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	39, // 2: lockstep.v1.SubmitRequest.step_callbacks:type_name -> lockstep.v1.StepCallbacks
+	8,  // 3: lockstep.v1.SubmitRequest.benchmark:type_name -> lockstep.v1.Benchmark
+	9,  // 4: lockstep.v1.SubmitResponse.benchmark:type_name -> lockstep.v1.BenchmarkEstimate
+	32, // 5: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	32, // 6: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	0,  // 7: lockstep.v1.CancelRequest.cause:type_name -> lockstep.v1.CancelRequest.Cause
+	32, // 8: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	32, // 9: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	32, // 10: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	40, // 11: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	41, // 12: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	33, // 13: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	34, // 14: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	1,  // 15: lockstep.v1.Wait.kind:type_name -> lockstep.v1.Wait.Kind
+	42, // 16: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	43, // 17: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	43, // 18: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	43, // 19: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	44, // 20: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	45, // 21: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	46, // 22: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	47, // 23: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	36, // 24: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	37, // 25: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
+	31, // 26: lockstep.v1.Job.wait:type_name -> lockstep.v1.Wait
+	43, // 27: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	48, // 28: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
+	49, // 29: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
+	43, // 30: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	50, // 31: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	43, // 32: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	7,  // 33: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	11, // 34: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	13, // 35: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	15, // 36: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	17, // 37: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	21, // 38: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	23, // 39: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	25, // 40: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	27, // 41: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	29, // 42: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	51, // 43: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	19, // 44: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	5,  // 45: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	2,  // 46: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
+	10, // 47: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	12, // 48: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	14, // 49: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	16, // 50: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	18, // 51: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	22, // 52: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	24, // 53: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	26, // 54: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	28, // 55: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	30, // 56: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	52, // 57: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	20, // 58: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	6,  // 59: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	3,  // 60: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
+	47, // [47:61] is the sub-list for method output_type
+	33, // [33:47] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }

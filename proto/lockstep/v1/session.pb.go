@@ -1912,6 +1912,8 @@ type Assignment struct {
 	Newcomers []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
 	// The job waits after each epoch: see the service Supervision.
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	// Absent unless the job is supervised.
+	StepCallbacks *StepCallbacks `protobuf:"bytes,31,opt,name=step_callbacks,json=stepCallbacks,proto3" json:"step_callbacks,omitempty"`
 	// As in SubmitRequest.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
 	// The optimizer's last state is stored beside the model, and the job does not wait for its client to fetch it.
@@ -2067,6 +2069,13 @@ func (x *Assignment) GetSupervised() bool {
 		return x.Supervised
 	}
 	return false
+}
+
+func (x *Assignment) GetStepCallbacks() *StepCallbacks {
+	if x != nil {
+		return x.StepCallbacks
+	}
+	return nil
 }
 
 func (x *Assignment) GetWithOptimizer() bool {
@@ -2362,7 +2371,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xa5\x05\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xe8\x05\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2388,7 +2397,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x1e \x01(\bR\n" +
-	"supervised\x12%\n" +
+	"supervised\x12A\n" +
+	"\x0estep_callbacks\x18\x1f \x01(\v2\x1a.lockstep.v1.StepCallbacksR\rstepCallbacks\x12%\n" +
 	"\x0ewith_optimizer\x18( \x01(\bR\rwithOptimizer\x12'\n" +
 	"\x0fstore_optimizer\x18) \x01(\bR\x0estoreOptimizer\"\x8b\x02\n" +
 	"\aRelease\x12\x15\n" +
@@ -2456,6 +2466,7 @@ var file_lockstep_v1_session_proto_goTypes = []any{
 	(*Revocation)(nil),            // 31: lockstep.v1.Revocation
 	(*Member)(nil),                // 32: lockstep.v1.Member
 	(*Checkpoint)(nil),            // 33: lockstep.v1.Checkpoint
+	(*StepCallbacks)(nil),         // 34: lockstep.v1.StepCallbacks
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
 	5,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
@@ -2497,13 +2508,14 @@ var file_lockstep_v1_session_proto_depIdxs = []int32{
 	32, // 36: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
 	33, // 37: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
 	32, // 38: lockstep.v1.Assignment.newcomers:type_name -> lockstep.v1.Member
-	1,  // 39: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	19, // 40: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	40, // [40:41] is the sub-list for method output_type
-	39, // [39:40] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	34, // 39: lockstep.v1.Assignment.step_callbacks:type_name -> lockstep.v1.StepCallbacks
+	1,  // 40: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	19, // 41: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	41, // [41:42] is the sub-list for method output_type
+	40, // [40:41] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }

@@ -26,13 +26,15 @@ type PollEpochRequest struct {
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// The number of epochs on which the caller has decided.
 	Decided int32 `protobuf:"varint,2,opt,name=decided,proto3" json:"decided,omitempty"`
-	// The job is to end after the last of them.
+	// The job is to end after the last of them, or after decided_step if that is set.
 	Stop bool `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"`
 	// True while the caller decides on an epoch, false if it wants the next one. If it is not set, as by
 	// release 0.7, a caller that repeats its call at once wants the next one.
 	Busy *bool `protobuf:"varint,4,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
 	// As in SubmitResponse.
-	Lease         uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
+	// If the last decision was on a partial epoch, its global_step; decided then counts the epochs before it. Otherwise 0.
+	DecidedStep   int64 `protobuf:"varint,6,opt,name=decided_step,json=decidedStep,proto3" json:"decided_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -102,6 +104,13 @@ func (x *PollEpochRequest) GetLease() uint64 {
 	return 0
 }
 
+func (x *PollEpochRequest) GetDecidedStep() int64 {
+	if x != nil {
+		return x.DecidedStep
+	}
+	return 0
+}
+
 type PollEpochResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The epoch that waits for a decision, if any.
@@ -153,7 +162,9 @@ type EpochWeightsRequest struct {
 	// As in EpochResult.
 	Epoch int32 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// As in SubmitResponse.
-	Lease         uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The global_step of a partial epoch; otherwise 0.
+	Step          int64 `protobuf:"varint,4,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -209,24 +220,33 @@ func (x *EpochWeightsRequest) GetLease() uint64 {
 	return 0
 }
 
+func (x *EpochWeightsRequest) GetStep() int64 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
 var File_lockstep_v1_supervision_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_supervision_proto_rawDesc = "" +
 	"\n" +
-	"\x1dlockstep/v1/supervision.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/peer.proto\x1a\x17lockstep/v1/types.proto\"\x8f\x01\n" +
+	"\x1dlockstep/v1/supervision.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/peer.proto\x1a\x17lockstep/v1/types.proto\"\xb2\x01\n" +
 	"\x10PollEpochRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\adecided\x18\x02 \x01(\x05R\adecided\x12\x12\n" +
 	"\x04stop\x18\x03 \x01(\bR\x04stop\x12\x17\n" +
 	"\x04busy\x18\x04 \x01(\bH\x00R\x04busy\x88\x01\x01\x12\x14\n" +
-	"\x05lease\x18\x05 \x01(\x04R\x05leaseB\a\n" +
+	"\x05lease\x18\x05 \x01(\x04R\x05lease\x12!\n" +
+	"\fdecided_step\x18\x06 \x01(\x03R\vdecidedStepB\a\n" +
 	"\x05_busy\"C\n" +
 	"\x11PollEpochResponse\x12.\n" +
-	"\x05epoch\x18\x01 \x01(\v2\x18.lockstep.v1.EpochResultR\x05epoch\"X\n" +
+	"\x05epoch\x18\x01 \x01(\v2\x18.lockstep.v1.EpochResultR\x05epoch\"l\n" +
 	"\x13EpochWeightsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x14\n" +
-	"\x05lease\x18\x03 \x01(\x04R\x05lease2\x9c\x01\n" +
+	"\x05lease\x18\x03 \x01(\x04R\x05lease\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\x03R\x04step2\x9c\x01\n" +
 	"\vSupervision\x12E\n" +
 	"\x04Poll\x12\x1d.lockstep.v1.PollEpochRequest\x1a\x1e.lockstep.v1.PollEpochResponse\x12F\n" +
 	"\aWeights\x12 .lockstep.v1.EpochWeightsRequest\x1a\x17.lockstep.v1.StateChunk0\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"

@@ -27,8 +27,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and decide whether
-// the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
+// Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and the steps of its
+// StepCallbacks, and decide whether the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
 type SupervisionClient interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
 	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
@@ -80,8 +80,8 @@ type Supervision_WeightsClient = grpc.ServerStreamingClient[StateChunk]
 // All implementations must embed UnimplementedSupervisionServer
 // for forward compatibility.
 //
-// Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and decide whether
-// the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
+// Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and the steps of its
+// StepCallbacks, and decide whether the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
 type SupervisionServer interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
 	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and

@@ -354,7 +354,11 @@ type EpochResult struct {
 	RefitSteps int64 `protobuf:"varint,14,opt,name=refit_steps,json=refitSteps,proto3" json:"refit_steps,omitempty"`
 	// Set once a job has calibrated a classifier, in the epoch whose parameters became the model. The test
 	// and validation results above are then those of the calibrated model; these were measured after the epoch.
-	Uncalibrated  *EpochResult `protobuf:"bytes,15,opt,name=uncalibrated,proto3" json:"uncalibrated,omitempty"`
+	Uncalibrated *EpochResult `protobuf:"bytes,15,opt,name=uncalibrated,proto3" json:"uncalibrated,omitempty"`
+	// Set only by the service Supervision, for a callback within the epoch. The results cover its steps so far.
+	Partial bool `protobuf:"varint,16,opt,name=partial,proto3" json:"partial,omitempty"`
+	// Set only by the service Supervision, with StepCallbacks.with_losses: the latest steps since the last callback.
+	Points        []*StepPoint `protobuf:"bytes,17,rep,name=points,proto3" json:"points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -494,6 +498,95 @@ func (x *EpochResult) GetUncalibrated() *EpochResult {
 	return nil
 }
 
+func (x *EpochResult) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *EpochResult) GetPoints() []*StepPoint {
+	if x != nil {
+		return x.Points
+	}
+	return nil
+}
+
+// StepCallbacks says what a client needs of single steps. It changes no bit of the model. A cluster with a
+// coordinator of release 0.8 ignores it, and so does a ring with such a worker.
+type StepCallbacks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A supervised job also waits after each step whose number, plus offset, is a multiple of one of these. With
+	// local_steps it waits at the end of that round. There may be eight.
+	Every  []int64 `protobuf:"varint,1,rep,packed,name=every,proto3" json:"every,omitempty"`
+	Offset int64   `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	// If true, Watch sends the point of every step to a caller that keeps up, also in a long job.
+	WithLosses bool `protobuf:"varint,3,opt,name=with_losses,json=withLosses,proto3" json:"with_losses,omitempty"`
+	// If true, the weights within an epoch include the int32 tensor lockstep.remaining_records, unless the job is fed
+	// or preshuffled. It numbers the training records of the epoch's further steps, in their order.
+	WithOrder     bool `protobuf:"varint,4,opt,name=with_order,json=withOrder,proto3" json:"with_order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepCallbacks) Reset() {
+	*x = StepCallbacks{}
+	mi := &file_lockstep_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepCallbacks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepCallbacks) ProtoMessage() {}
+
+func (x *StepCallbacks) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepCallbacks.ProtoReflect.Descriptor instead.
+func (*StepCallbacks) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StepCallbacks) GetEvery() []int64 {
+	if x != nil {
+		return x.Every
+	}
+	return nil
+}
+
+func (x *StepCallbacks) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *StepCallbacks) GetWithLosses() bool {
+	if x != nil {
+		return x.WithLosses
+	}
+	return false
+}
+
+func (x *StepCallbacks) GetWithOrder() bool {
+	if x != nil {
+		return x.WithOrder
+	}
+	return false
+}
+
 // Checkpoint is a saved state of a job.
 type Checkpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -513,7 +606,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[4]
+	mi := &file_lockstep_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +618,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[4]
+	mi := &file_lockstep_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +631,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Checkpoint) GetCursor() *Cursor {
@@ -604,7 +697,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[5]
+	mi := &file_lockstep_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +709,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[5]
+	mi := &file_lockstep_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +722,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Load) GetRecordsPerSecond() float64 {
@@ -678,7 +771,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[6]
+	mi := &file_lockstep_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -690,7 +783,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[6]
+	mi := &file_lockstep_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -703,7 +796,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Disk) GetFreeBytes() int64 {
@@ -739,7 +832,7 @@ type Backlog struct {
 
 func (x *Backlog) Reset() {
 	*x = Backlog{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	mi := &file_lockstep_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +844,7 @@ func (x *Backlog) String() string {
 func (*Backlog) ProtoMessage() {}
 
 func (x *Backlog) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	mi := &file_lockstep_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +857,7 @@ func (x *Backlog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
 func (*Backlog) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Backlog) GetFiles() int64 {
@@ -813,7 +906,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[8]
+	mi := &file_lockstep_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +918,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[8]
+	mi := &file_lockstep_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +931,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TraceRequest) GetJobId() string {
@@ -867,7 +960,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[9]
+	mi := &file_lockstep_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +972,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[9]
+	mi := &file_lockstep_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +985,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TraceResponse) GetClockStart() *timestamppb.Timestamp {
@@ -926,7 +1019,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[10]
+	mi := &file_lockstep_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1031,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[10]
+	mi := &file_lockstep_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1044,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Span) GetPhase() string {
@@ -1004,7 +1097,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[11]
+	mi := &file_lockstep_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1109,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[11]
+	mi := &file_lockstep_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1122,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -1084,7 +1177,7 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\rgradient_norm\x18\a \x01(\x01R\fgradientNorm\x1a:\n" +
 	"\fMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x93\a\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xdd\a\n" +
 	"\vEpochResult\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -1104,7 +1197,9 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x0erepeated_steps\x18\r \x01(\x03R\rrepeatedSteps\x12\x1f\n" +
 	"\vrefit_steps\x18\x0e \x01(\x03R\n" +
 	"refitSteps\x12<\n" +
-	"\funcalibrated\x18\x0f \x01(\v2\x18.lockstep.v1.EpochResultR\funcalibrated\x1a?\n" +
+	"\funcalibrated\x18\x0f \x01(\v2\x18.lockstep.v1.EpochResultR\funcalibrated\x12\x18\n" +
+	"\apartial\x18\x10 \x01(\bR\apartial\x12.\n" +
+	"\x06points\x18\x11 \x03(\v2\x16.lockstep.v1.StepPointR\x06points\x1a?\n" +
 	"\x11TrainMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +
@@ -1116,7 +1211,14 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\f\n" +
 	"\n" +
 	"_test_lossB\x12\n" +
-	"\x10_validation_loss\"\xb6\x01\n" +
+	"\x10_validation_loss\"}\n" +
+	"\rStepCallbacks\x12\x14\n" +
+	"\x05every\x18\x01 \x03(\x03R\x05every\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1f\n" +
+	"\vwith_losses\x18\x03 \x01(\bR\n" +
+	"withLosses\x12\x1d\n" +
+	"\n" +
+	"with_order\x18\x04 \x01(\bR\twithOrder\"\xb6\x01\n" +
 	"\n" +
 	"Checkpoint\x12+\n" +
 	"\x06cursor\x18\x01 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x16\n" +
@@ -1187,47 +1289,49 @@ func file_lockstep_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_lockstep_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_lockstep_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_lockstep_v1_types_proto_goTypes = []any{
 	(JobState)(0),                 // 0: lockstep.v1.JobState
 	(*Cursor)(nil),                // 1: lockstep.v1.Cursor
 	(*Member)(nil),                // 2: lockstep.v1.Member
 	(*StepPoint)(nil),             // 3: lockstep.v1.StepPoint
 	(*EpochResult)(nil),           // 4: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),            // 5: lockstep.v1.Checkpoint
-	(*Load)(nil),                  // 6: lockstep.v1.Load
-	(*Disk)(nil),                  // 7: lockstep.v1.Disk
-	(*Backlog)(nil),               // 8: lockstep.v1.Backlog
-	(*TraceRequest)(nil),          // 9: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),         // 10: lockstep.v1.TraceResponse
-	(*Span)(nil),                  // 11: lockstep.v1.Span
-	(*Event)(nil),                 // 12: lockstep.v1.Event
-	nil,                           // 13: lockstep.v1.StepPoint.MetricsEntry
-	nil,                           // 14: lockstep.v1.EpochResult.TrainMetricsEntry
-	nil,                           // 15: lockstep.v1.EpochResult.TestMetricsEntry
-	nil,                           // 16: lockstep.v1.EpochResult.ValidationMetricsEntry
-	nil,                           // 17: lockstep.v1.Load.StepSecondsEntry
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*StepCallbacks)(nil),         // 5: lockstep.v1.StepCallbacks
+	(*Checkpoint)(nil),            // 6: lockstep.v1.Checkpoint
+	(*Load)(nil),                  // 7: lockstep.v1.Load
+	(*Disk)(nil),                  // 8: lockstep.v1.Disk
+	(*Backlog)(nil),               // 9: lockstep.v1.Backlog
+	(*TraceRequest)(nil),          // 10: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),         // 11: lockstep.v1.TraceResponse
+	(*Span)(nil),                  // 12: lockstep.v1.Span
+	(*Event)(nil),                 // 13: lockstep.v1.Event
+	nil,                           // 14: lockstep.v1.StepPoint.MetricsEntry
+	nil,                           // 15: lockstep.v1.EpochResult.TrainMetricsEntry
+	nil,                           // 16: lockstep.v1.EpochResult.TestMetricsEntry
+	nil,                           // 17: lockstep.v1.EpochResult.ValidationMetricsEntry
+	nil,                           // 18: lockstep.v1.Load.StepSecondsEntry
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
 }
 var file_lockstep_v1_types_proto_depIdxs = []int32{
 	1,  // 0: lockstep.v1.StepPoint.cursor:type_name -> lockstep.v1.Cursor
-	13, // 1: lockstep.v1.StepPoint.metrics:type_name -> lockstep.v1.StepPoint.MetricsEntry
-	14, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
-	15, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
-	16, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
+	14, // 1: lockstep.v1.StepPoint.metrics:type_name -> lockstep.v1.StepPoint.MetricsEntry
+	15, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
+	16, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
+	17, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
 	4,  // 5: lockstep.v1.EpochResult.start:type_name -> lockstep.v1.EpochResult
 	4,  // 6: lockstep.v1.EpochResult.uncalibrated:type_name -> lockstep.v1.EpochResult
-	1,  // 7: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
-	17, // 8: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
-	7,  // 9: lockstep.v1.Load.disk:type_name -> lockstep.v1.Disk
-	18, // 10: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
-	11, // 11: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
-	18, // 12: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	3,  // 7: lockstep.v1.EpochResult.points:type_name -> lockstep.v1.StepPoint
+	1,  // 8: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
+	18, // 9: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
+	8,  // 10: lockstep.v1.Load.disk:type_name -> lockstep.v1.Disk
+	19, // 11: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
+	12, // 12: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
+	19, // 13: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_types_proto_init() }
@@ -1242,7 +1346,7 @@ func file_lockstep_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_types_proto_rawDesc), len(file_lockstep_v1_types_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -15,14 +15,17 @@ import (
 
 // ProgressEvents returns an observer that sends the progress to a parent program: while the job runs at most as
 // often as a bar is drawn, and otherwise for every update.
-func ProgressEvents(r job.Reader, parent *pipe.Pipe) runner.Observer {
+func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Observer {
 	var point *pb.StepPoint
 	var printed time.Time
-	var logged int64 // the last step of the epochs that were sent
+	var losses lossLog
 	specs := runner.SpecCache{Reader: r}
 	return func(j *pb.Job, points []*pb.StepPoint) {
 		if n := len(points); n > 0 {
 			point = points[n-1]
+		}
+		if withLosses {
+			losses.update(j.GetHistory(), points)
 		}
 		if running(j) && time.Since(printed) < display.BarEvery {
 			return
@@ -44,12 +47,31 @@ func ProgressEvents(r job.Reader, parent *pipe.Pipe) runner.Observer {
 			}
 		}
 
-		for _, e := range j.GetHistory() {
-			if e.GetGlobalStep() > logged {
-				s.Epochs = append(s.Epochs, jobjson.EpochOf(e))
-				logged = e.GetGlobalStep()
-			}
-		}
+		s.Losses, losses.unsent = losses.unsent, nil
 		_ = parent.Send(pipe.Event{Progress: &s})
+	}
+}
+
+// lossLog collects the losses of a job in the order of their steps.
+type lossLog struct {
+	last   int64
+	unsent []pipe.Loss
+}
+
+// update adds the next points. Epochs before them, as of an earlier call, have only their mean.
+func (l *lossLog) update(history []*pb.EpochResult, points []*pb.StepPoint) {
+	for _, e := range history {
+		if len(points) == 0 || e.GlobalStep < points[0].GlobalStep {
+			l.add(e.GlobalStep, e.TrainLoss)
+		}
+	}
+	for _, p := range points {
+		l.add(p.GlobalStep, p.Loss)
+	}
+}
+
+func (l *lossLog) add(step int64, loss float64) {
+	if step > l.last {
+		l.last, l.unsent = step, append(l.unsent, pipe.Loss{Step: step, Loss: jobjson.Number(loss)})
 	}
 }

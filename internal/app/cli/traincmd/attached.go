@@ -2,11 +2,13 @@ package traincmd
 
 import (
 	"context"
+	"fmt"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
@@ -26,6 +28,7 @@ type attachment struct {
 	categorical []string
 	epochFile   string
 	stateFile   string
+	steps       string
 
 	pipe   *pipe.Pipe    // nil unless attached
 	loaded chan struct{} // closed when the parent has the result
@@ -37,7 +40,8 @@ func (a *attachment) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.epochFile, "epoch-file", "", "with --attached: write the weights here after each epoch, and wait for a line")
 	f.Lookup("attached").Hidden, f.Lookup("categorical").Hidden, f.Lookup("epoch-file").Hidden = true, true, true
 	f.StringVar(&a.stateFile, "optimizer-file", "", "with --attached: write the optimizer's last state here, or add its state to each epoch file")
-	f.Lookup("optimizer-file").Hidden = true
+	f.StringVar(&a.steps, "step-callbacks", "", "with --attached: the message StepCallbacks, as JSON")
+	f.Lookup("optimizer-file").Hidden, f.Lookup("step-callbacks").Hidden = true, true
 }
 
 // submit trains on a running cluster, which keeps the run and the checkpoints.
@@ -51,6 +55,13 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	t.File.Log, t.On.Session.Log = cmd.ErrOrStderr(), cmd.ErrOrStderr()
 	ctx, end := t.parent.open(cmd)
 	defer end(nil)
+
+	if t.parent.steps != "" {
+		t.Steps = &pb.StepCallbacks{}
+		if err := protojson.Unmarshal([]byte(t.parent.steps), t.Steps); err != nil {
+			return fmt.Errorf("--step-callbacks: %w; use a Python package and a program of the same release", err)
+		}
+	}
 
 	t.Feeder = feed.New(func(r feed.Request) { _ = t.parent.pipe.Send(pipe.Event{Feed: r}) }, cmd.ErrOrStderr())
 	t.parent.loaded = make(chan struct{})
@@ -119,7 +130,12 @@ func withOutcome(err error, j *pb.Job) error {
 // askParent returns Supervisor.Decide for the parent process.
 func askParent(parent *pipe.Pipe, stops <-chan bool) func(context.Context, *pb.EpochResult) (bool, error) {
 	return func(ctx context.Context, e *pb.EpochResult) (bool, error) {
-		_ = parent.Send(pipe.Event{Epoch: new(jobjson.EpochOf(e))})
+		request := &pipe.Callback{Epoch: jobjson.EpochOf(e), Partial: e.Partial}
+		for _, p := range e.Points {
+			request.Losses = append(request.Losses, pipe.Loss{Step: p.GlobalStep, Loss: jobjson.Number(p.Loss)})
+		}
+		_ = parent.Send(pipe.Event{Epoch: request})
+
 		select {
 		case stop := <-stops:
 			return stop, nil

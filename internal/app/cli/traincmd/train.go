@@ -156,7 +156,7 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	p := jobview.NewProgress(t.File.Reader, show)
 	t.Observe, t.Resume.Draining = p.Update, t.awaitSecondInterrupt
 	if t.parent.attached { // the parent shows the progress
-		t.Observe, t.On.Started = jobview.ProgressEvents(t.File.Reader, t.parent.pipe), nil
+		t.Observe, t.On.Started = jobview.ProgressEvents(t.File.Reader, t.parent.pipe, t.Steps.GetWithLosses()), nil
 	}
 
 	printed := false

@@ -75,7 +75,7 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	} else if !owns {
 		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, epochProbeEvery)
 	}
-	c.polled(j, r.Decided, r.Busy, time.Now())
+	c.polled(j, r, time.Now())
 	if r.GetBusy() && j.AwaitsCollection() {
 		return &pb.PollEpochResponse{}, c.hold(ctx, j, r.Lease)
 	}
@@ -96,7 +96,7 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterface, key string, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
 	call, cancel := context.WithTimeout(ctx, supervisionTimeout)
 	defer cancel()
-	answer, err := pb.NewSupervisionClient(conn).Poll(call, &pb.PollEpochRequest{JobId: key, Decided: r.Decided, Stop: r.Stop})
+	answer, err := pb.NewSupervisionClient(conn).Poll(call, &pb.PollEpochRequest{JobId: key, Decided: r.Decided, DecidedStep: r.DecidedStep, Stop: r.Stop})
 	switch status.Code(err) {
 	case codes.OK:
 		return answer, nil
@@ -127,17 +127,17 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 	}
 	idle := time.AfterFunc(supervisionTimeout, cancel)
 	defer idle.Stop()
-	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: j.Key, Cursor: &pb.Cursor{Epoch: r.Epoch}})
+	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: j.Key, Cursor: &pb.Cursor{Epoch: r.Epoch, Step: r.Step}})
 	for err == nil {
 		var chunk *pb.StateChunk
 		if chunk, err = from.Recv(); errors.Is(err, io.EOF) {
 			return nil
 		} else if err == nil {
 			idle.Stop()
-			c.fetched(j, r.Epoch, time.Now())
+			c.fetched(j, callback{r.Epoch, r.Step}, time.Now())
 			err = to.Send(&pb.StateChunk{Data: chunk.Data})
 			idle.Reset(supervisionTimeout)
 		}
 	}
-	return status.Errorf(codes.Aborted, "the weights after epoch %d: %s", r.Epoch+1, status.Convert(err).Message())
+	return status.Errorf(codes.Aborted, "the weights of epoch %d: %s", r.Epoch+1, status.Convert(err).Message())
 }

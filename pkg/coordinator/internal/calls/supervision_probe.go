@@ -62,7 +62,7 @@ func (c *Clients) probeEpoch(ctx context.Context, j *cluster.Job) {
 		c.notOffered(j, now)
 		return
 	}
-	c.offered(j, answer.Epoch.Epoch, now)
+	c.offered(j, callbackOf(answer.Epoch), now)
 	if _, waits := c.Wait(j, now); waits {
 		c.Waited(j, epochProbeEvery)
 	}

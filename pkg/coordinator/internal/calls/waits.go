@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
@@ -24,9 +25,27 @@ type wait struct {
 
 	since      time.Time // when the wait began; zero if the job does not wait
 	forBatch   bool      // and not for a decision
-	epoch      int32     // that needs a decision
-	generation uint64    // that offered the epoch last
+	at         callback  // that needs a decision
+	generation uint64    // that offered it last
 	storeFull  bool      // the last shard has not fitted
+}
+
+// callback is a place at which a job waits for a decision: the end of an epoch, or a step within it.
+type callback struct {
+	epoch int32
+	step  int64 // 0 for the end
+}
+
+func callbackOf(e *pb.EpochResult) callback {
+	if e.Partial {
+		return callback{e.Epoch, e.GlobalStep}
+	}
+	return callback{epoch: e.Epoch}
+}
+
+// decidedBy reports whether a poll has the decision on c, or on a later callback.
+func (c callback) decidedBy(r *pb.PollEpochRequest) bool {
+	return r.Decided > c.epoch || c.step > 0 && r.DecidedStep >= c.step
 }
 
 // needsClient reports whether a job depends on a client now.
@@ -38,14 +57,14 @@ func storedWait(j *cluster.Job, now time.Time) wait {
 		return wait{}
 	}
 	why := j.Why()
-	return wait{since: now.Add(-quickCallback), epoch: why.Epoch, forBatch: j.SuspendedForBatch(), storeFull: why.Kind == cluster.AwaitsStore}
+	return wait{since: now.Add(-quickCallback), at: callback{why.Epoch, why.Step}, forBatch: j.SuspendedForBatch(), storeFull: why.Kind == cluster.AwaitsStore}
 }
 
-// offered records that rank 0 waits for the decision on an epoch.
-func (w *leases) offered(j *cluster.Job, epoch int32, now time.Time) {
+// offered records that rank 0 waits for a decision.
+func (w *leases) offered(j *cluster.Job, at callback, now time.Time) {
 	w.with(j, now, func(c *lease) {
-		if c.since.IsZero() || c.epoch != epoch || c.forBatch {
-			c.since, c.epoch = now, epoch
+		if c.since.IsZero() || c.at != at || c.forBatch {
+			c.since, c.at = now, at
 		}
 		c.generation, c.forBatch = j.Generation, false
 	})
@@ -60,16 +79,16 @@ func (w *leases) notOffered(j *cluster.Job, now time.Time) {
 	})
 }
 
-// polled records a poll of a client that has decided on a number of epochs. busy is nil if it does not say.
-func (w *leases) polled(j *cluster.Job, decided int32, busy *bool, now time.Time) {
+// polled records a poll of a client.
+func (w *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		returns := j.Phase != cluster.Running && now.Sub(c.heard) >= TTL
 		wantsEpoch := returns || now.Sub(c.emptyAnswer) < repollWithin
-		if busy != nil {
-			wantsEpoch = !*busy
+		if r.Busy != nil {
+			wantsEpoch = !*r.Busy
 		}
 
-		if !c.forBatch && (decided > c.epoch || wantsEpoch) {
+		if !c.forBatch && (c.at.decidedBy(r) || wantsEpoch) {
 			c.since = time.Time{}
 		}
 		c.heard, c.polls = now, true
@@ -83,10 +102,10 @@ func (w *leases) polledInVain(j *cluster.Job, now time.Time) {
 
 // fetched records that the client has taken a chunk of an epoch's weights. The wait begins anew, because a transfer
 // that advances is work.
-func (w *leases) fetched(j *cluster.Job, epoch int32, now time.Time) {
+func (w *leases) fetched(j *cluster.Job, at callback, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		c.heard, c.since = now, now
-		c.epoch, c.generation = epoch, j.Generation
+		c.at, c.generation = at, j.Generation
 		c.forBatch = false
 	})
 }
@@ -129,7 +148,8 @@ func (w *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, w
 		wait = cluster.ClientWait{For: now.Sub(c.since), Silent: c.silence(j, now), NoAttachKey: j.AttachKey == ""}
 		switch {
 		case !c.forBatch:
-			wait.Kind, wait.Epoch = cluster.AwaitsCallback, c.epoch
+			wait.Kind = cluster.AwaitsCallback
+			wait.Epoch, wait.Step = c.at.epoch, c.at.step
 		case c.storeFull:
 			wait.Kind, wait.Step = cluster.AwaitsStore, j.Feed.Next+1
 		default:

@@ -333,7 +333,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attach_key", "benchmark", "call_digest", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
+    __slots__ = ["attach_key", "benchmark", "call_digest", "data_root", "feeds", "file_digests", "file_name", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -355,6 +355,7 @@ class SubmitRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     RESUME_CANCELLED_FIELD_NUMBER: _ClassVar[int]
     SCALE_OVERRIDE_FIELD_NUMBER: _ClassVar[int]
+    STEP_CALLBACKS_FIELD_NUMBER: _ClassVar[int]
     SUPERVISED_FIELD_NUMBER: _ClassVar[int]
     TABLE_BYTES_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_FIELD_NUMBER: _ClassVar[int]
@@ -375,13 +376,14 @@ class SubmitRequest(_message.Message):
     request_id: str
     resume_cancelled: bool
     scale_override: str
+    step_callbacks: _types_pb2.StepCallbacks
     supervised: bool
     table_bytes: int
     upload: _files_pb2.Upload
     validate_only: bool
     wants_lease: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., supervised: bool = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "benchmark", "finished", "job_id", "lease", "notes", "reference"]

@@ -61,7 +61,7 @@ class Disk(_message.Message):
     def __init__(self, free_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ...) -> None: ...
 
 class EpochResult(_message.Message):
-    __slots__ = ["epoch", "global_step", "kept", "refit_steps", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "uncalibrated", "validation_loss", "validation_metrics"]
+    __slots__ = ["epoch", "global_step", "kept", "partial", "points", "refit_steps", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "uncalibrated", "validation_loss", "validation_metrics"]
     class TestMetricsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -86,6 +86,8 @@ class EpochResult(_message.Message):
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     GLOBAL_STEP_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_FIELD_NUMBER: _ClassVar[int]
+    POINTS_FIELD_NUMBER: _ClassVar[int]
     REFIT_STEPS_FIELD_NUMBER: _ClassVar[int]
     REPEATED_STEPS_FIELD_NUMBER: _ClassVar[int]
     SECONDS_FIELD_NUMBER: _ClassVar[int]
@@ -101,6 +103,8 @@ class EpochResult(_message.Message):
     epoch: int
     global_step: int
     kept: bool
+    partial: bool
+    points: _containers.RepeatedCompositeFieldContainer[StepPoint]
     refit_steps: int
     repeated_steps: int
     seconds: float
@@ -113,7 +117,7 @@ class EpochResult(_message.Message):
     uncalibrated: EpochResult
     validation_loss: float
     validation_metrics: _containers.ScalarMap[str, float]
-    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ..., uncalibrated: _Optional[_Union[EpochResult, _Mapping]] = ...) -> None: ...
+    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ..., uncalibrated: _Optional[_Union[EpochResult, _Mapping]] = ..., partial: bool = ..., points: _Optional[_Iterable[_Union[StepPoint, _Mapping]]] = ...) -> None: ...
 
 class Event(_message.Message):
     __slots__ = ["at", "message", "node", "routine"]
@@ -173,6 +177,18 @@ class Span(_message.Message):
     step: int
     work: float
     def __init__(self, phase: _Optional[str] = ..., step: _Optional[int] = ..., begin_nanos: _Optional[int] = ..., nanos: _Optional[int] = ..., work: _Optional[float] = ...) -> None: ...
+
+class StepCallbacks(_message.Message):
+    __slots__ = ["every", "offset", "with_losses", "with_order"]
+    EVERY_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    WITH_LOSSES_FIELD_NUMBER: _ClassVar[int]
+    WITH_ORDER_FIELD_NUMBER: _ClassVar[int]
+    every: _containers.RepeatedScalarFieldContainer[int]
+    offset: int
+    with_losses: bool
+    with_order: bool
+    def __init__(self, every: _Optional[_Iterable[int]] = ..., offset: _Optional[int] = ..., with_losses: bool = ..., with_order: bool = ...) -> None: ...
 
 class StepPoint(_message.Message):
     __slots__ = ["cursor", "global_step", "gradient_norm", "learning_rate", "loss", "metrics", "records_per_second"]

@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// stepPoints holds the points of a job. The Series leaves out most steps of a long one, so for a client that logs
+// losses the latest are kept whole.
+type stepPoints struct {
+	runs.Series
+	latest []*pb.StepPoint // at most 2 * runs.MaxSteps
+}
+
+func (s *stepPoints) add(point *pb.StepPoint, whole bool) {
+	s.Add(point)
+	if !whole {
+		s.latest = nil
+		return
+	}
+
+	if len(s.latest) == 2*runs.MaxSteps {
+		s.latest = slices.Delete(s.latest, 0, runs.MaxSteps)
+	}
+	if s.Last() == point { // and not a repetition
+		s.latest = append(s.latest, point)
+	}
+}
+
+func (s *stepPoints) rollBack(rollbacks []int64) {
+	if s.RollBack(rollbacks) {
+		s.latest = nil
+	}
+}
+
+// after returns the points of the steps after one.
+func (s *stepPoints) after(step int64) []*pb.StepPoint {
+	points := s.After(step)
+	if len(s.latest) == 0 {
+		return points
+	}
+
+	points = slices.DeleteFunc(points, func(p *pb.StepPoint) bool { return p.GlobalStep >= s.latest[0].GlobalStep })
+	first := sort.Search(len(s.latest), func(i int) bool { return s.latest[i].GlobalStep > step })
+	return append(points, s.latest[first:]...)
+}
