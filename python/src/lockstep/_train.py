@@ -1,10 +1,12 @@
 """Trains a model with `lockstep train`, or on a cluster with `lockstep submit`. Both derive the same job from a table."""
 
+import json
 import math
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -25,12 +27,12 @@ from lockstep._warnings import warn
 # The flags that name a file or a folder, and the last parts of such fields of a job.
 _PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "image_encoder", "weights", "vocabulary"}
 
-# Gets the number of an epoch, its last step, its metrics and the file of its weights, and returns whether to stop.
-Supervisor = Callable[[int, int, dict[str, float], Path], bool]
+# Gets the number of an epoch, its last step so far, its metrics, the file of its weights and whether it has ended. It returns whether to stop.
+Supervisor = Callable[[int, int, dict[str, float], Path, bool], bool]
 _EPOCH_FILE = "epoch.safetensors"
 
-# Gets the last step and the metrics of an epoch. The job does not wait for it.
-Logger = Callable[[int, dict[str, float]], None]
+# Gets the training losses of some steps, which may leave out or repeat some. The job does not wait for it.
+Logger = Callable[[dict[int, float]], None]
 
 
 class Feeder(Protocol):
@@ -55,6 +57,7 @@ class Hooks:
     supervisor: Supervisor | None = None
     feeder: Feeder | None = None
     logger: Logger | None = None
+    steps: Mapping[str, Any] | None = None  # the fields of the message StepCallbacks
 
 
 def train(
@@ -115,6 +118,7 @@ def train_with(
         with _scratch.scratch() as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
             own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": hooks.supervisor and Path(scratch, _EPOCH_FILE)})
+            own = chain(own, as_flags({"step_callbacks": hooks.steps and json.dumps(hooks.steps)}))
             result.update((loading or opening).enter_context(_run([*_command(cluster), *own, *job], scratch, progress, hooks)))
 
     with ExitStack() as opening:
@@ -258,13 +262,14 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                 case {"progress": state}:
                     shown.total, shown.n = state["steps"], round(state["step"], 2)
                     set_status(shown, state["doing"])
-                    if hooks.logger and "epochs" in state:
+                    if hooks.logger and "losses" in state:
                         shown.clear()  # the hook may print
-                        for epoch in state["epochs"]:
-                            hooks.logger(epoch["global_step"], _metrics(epoch))
+                        hooks.logger(_losses(state))
                 case {"epoch": epoch} if hooks.supervisor:
                     shown.clear()
-                    stop = hooks.supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights)
+                    if hooks.logger and "losses" in epoch:
+                        hooks.logger(_losses(epoch))
+                    stop = hooks.supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights, not epoch.get("partial"))
                     child.send("stop" if stop else "continue")
                     if feeder and not stop:
                         feeder.passed(epoch["global_step"])
@@ -279,6 +284,10 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                 case _ if shown.total is None and reply.log:  # before the job starts, the program may read or download for long
                     set_status(shown, reply.log[-1].strip().rpartition("\n")[2][:60])
             shown.update(0)
+
+
+def _losses(event: Mapping[str, Any]) -> dict[int, float]:
+    return {x["step"]: math.nan if x["loss"] is None else float(x["loss"]) for x in event["losses"]}
 
 
 def _metrics(result: Mapping[str, Any]) -> dict[str, float]:

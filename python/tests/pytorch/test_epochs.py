@@ -1,6 +1,7 @@
-"""The callback after each epoch."""
+"""The callbacks after epochs and steps."""
 
 import copy
+import tempfile
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -15,9 +16,9 @@ from torch.utils.data import TensorDataset
 import lockstep
 import lockstep.torch
 from lockstep.torch import _weights
-from lockstep.torch._epochs import Epoch, Epochs
-from lockstep.torch._recipe._schedule import Schedule
-from lockstep.torch._recipe._state import State
+from lockstep.torch._epochs import Callbacks, Epoch, Epochs
+from lockstep.torch._job import Job
+from lockstep.torch._training import Training
 
 
 class Script:
@@ -111,16 +112,49 @@ def test_interrupt_and_stop() -> None:
     assert script.loss() == losses[-1] and script.scheduler.last_epoch == 9
 
 
-def call(change: Callable[[Script], object], step: int = 3) -> None:
-    script, file = Script(), Path("epoch.safetensors")
-    tensors = {name: t for name, t in script.module.state_dict().items() if t.is_floating_point()}
-    tensors["optimizer.mean.4.bias"] = torch.zeros(1)
-    _weights.write(file, {name: _weights.Part(_weights.Weight(name, t), t.shape) for name, t in tensors.items()})
-    schedule = Schedule(script.optimizer, script.scheduler, steps=12, steps_per_epoch=3)
-    state = State(script.optimizer, dict(script.module.named_parameters()), Path(), {})
-    with Epochs(lambda _: change(script), script.module, None, schedule, state, lambda: script.x.sum().item(), script.data) as epochs:
-        assert epochs.supervisor
-        epochs.supervisor(1, step, {}, file)
+def test_steps_have_their_weights_and_change_no_bit() -> None:
+    want, script, seen = Script().fit(workers=1).weights_sha256, Script(), list[tuple[str, int, int]]()
+    losses: dict[int, float] = {}
+
+    def on_step(epoch: Epoch) -> None:
+        seen.append(("step", epoch.number, epoch.step))
+        losses[epoch.step] = script.loss()
+        assert script.scheduler.last_epoch == epoch.step == script.optimizer.state[script.module[4].bias]["step"]
+
+    model = script.fit(on_step=on_step, on_step_every=4, on_epoch=lambda epoch: seen.append(("epoch", epoch.number, epoch.step)), workers=2)
+    assert model.weights_sha256 == want
+    assert seen == [("epoch", 1, 3), ("step", 2, 4), ("epoch", 2, 6), ("step", 3, 8), ("epoch", 3, 9), ("step", 4, 12), ("epoch", 4, 12)]
+
+    stopped = Script()
+    stopped.fit(on_step=lambda epoch: epoch.stop() if epoch.step == 8 else None, on_step_every=4, workers=1)
+    assert stopped.loss() == losses[8] != losses[12] and stopped.scheduler.last_epoch == 8
+
+
+@pytest.mark.parametrize("arguments", [{"on_step": print}, {"on_step_every": 2}, {"on_step": print, "on_step_every": 0}])
+def test_on_step_needs_an_interval(arguments: dict[str, Any]) -> None:
+    with pytest.raises(TypeError, match="on_step_every"):
+        Script().fit(**arguments)
+
+
+@pytest.fixture
+def call(tmp_path: Path) -> Callable[..., None]:
+    """Return a function that runs a callback after some steps of a job, which it does not train."""
+
+    def call(change: Callable[[Script], object], step: int = 3) -> None:
+        script, folder = Script(), Path(tempfile.mkdtemp(dir=tmp_path))
+        recipe = nn.MSELoss(), None, script.optimizer, script.scheduler, None, None, 4, None, None, 16, None
+        job = Job(folder, Training(script.module, {"train": script.data}, *recipe))
+        job.write()
+
+        tensors = {name: t for name, t in script.module.state_dict().items() if t.is_floating_point()}
+        tensors["optimizer.mean.4.bias"] = torch.zeros(1)
+        _weights.write(folder / "epoch", {name: _weights.Part(_weights.Weight(name, t), t.shape) for name, t in tensors.items()})
+        with Epochs(Callbacks(lambda _: change(script)), job) as epochs:
+            supervisor = epochs.hooks(None).supervisor
+            assert supervisor
+            supervisor(1, step, {}, folder / "epoch", True)
+
+    return call
 
 
 @pytest.mark.parametrize(
@@ -134,28 +168,37 @@ def call(change: Callable[[Script], object], step: int = 3) -> None:
         (lambda s: s.optimizer.state.clear(), "changed the optimizer's state"),
     ],
 )
-def test_changes_are_errors(change: Callable[[Script], object], message: str) -> None:
+def test_changes_are_errors(change: Callable[[Script], object], message: str, call: Callable[..., None]) -> None:
     with pytest.raises(lockstep.Error, match=message):
         call(change)
     with pytest.warns(Warning, match=message):
         call(change, step=12)
 
 
-def test_warnings() -> None:
-    with pytest.warns(Warning, match="attribute module.3.p"):
-        call(lambda s: setattr(s.module[3], "p", 0.5))
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        (lambda s: setattr(s.module[3], "p", 0.5), "a value that the loss reads"),
+        (lambda s: setattr(s.data, "tensors", (s.x, -s.y)), "the training data"),
+        (lambda s: s.data.tensors[1].add_(1), "the training data"),
+    ],
+)
+@pytest.mark.filterwarnings("error")
+def test_changes_of_behavior_matter_before_the_last_step(change: Callable[[Script], object], message: str, call: Callable[..., None]) -> None:
+    with pytest.raises(lockstep.Error, match=message):
+        call(change)
+    call(change, step=12)
+
+
+def test_warnings(call: Callable[..., None]) -> None:
     with pytest.warns(Warning, match=r"epoch.stop\(\)"):
         call(lambda _: True)
-    with pytest.warns(Warning, match="attribute TensorDataset.tensors"):
-        call(lambda s: setattr(s.data, "tensors", (s.x, -s.y)))
-    with pytest.warns(Warning, match="attribute TensorDataset.tensors"):
-        call(lambda s: s.data.tensors[1].add_(1))
     with pytest.warns(Warning, match="in eval mode"):
         call(lambda s: s.module[1].eval())
     with pytest.warns(Warning, match="cannot be checked"):
-        call(lambda s: s.x.fill_(torch.nan))
+        call(lambda s: setattr(s.module[2], "forward", None))
 
 
 @pytest.mark.filterwarnings("error")
-def test_evaluating_all_parts_is_not_a_change() -> None:
+def test_evaluating_all_parts_is_not_a_change(call: Callable[..., None]) -> None:
     call(lambda s: [part.eval() for part in s.module])

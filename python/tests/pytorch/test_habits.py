@@ -14,7 +14,7 @@ from torch.utils.data import ConcatDataset, DataLoader, Dataset, Subset
 
 import lockstep.torch
 from lockstep.torch._capture._export import Step
-from lockstep.torch._compare._reference import seeded_loss
+from lockstep.torch._compare._trace import Trace
 from lockstep.torch._recipe._schedule import Schedule
 
 X = torch.arange(48.0).view(4, 4, 3).sin()
@@ -39,12 +39,13 @@ def test_callback_changes_a_factor_of_the_loss(term: Any) -> None:
 
 
 def test_probe_sees_a_mask_rate_and_leaves_generators_alone() -> None:
-    def loss(rate: float) -> float:
-        return seeded_loss(Step(nn.Dropout(), lambda out, y: (out * (torch.rand(y.shape, generator=own) < rate)).sum()), [X, X])
+    def trace(rate: float) -> Trace:
+        return Trace(Step(nn.Dropout(), lambda out, y: (out * (torch.rand(y.shape, generator=own) < rate)).sum()), [X, X], {})
 
     own = torch.Generator()
     before = own.get_state(), torch.get_rng_state()
-    assert loss(0.1) == loss(0.1) != loss(0.4)
+    assert trace(0.1).difference(trace(0.1)) is None
+    assert "< rate" in trace(0.1).difference(trace(0.1001))
     assert all(map(torch.equal, before, (own.get_state(), torch.get_rng_state())))
 
 

@@ -1,5 +1,6 @@
 """What a job cannot keep is refused before anything runs, with the operator and the line."""
 
+import itertools
 import random
 import shutil
 from collections.abc import Callable
@@ -109,7 +110,8 @@ class Counting(nn.Module):
         ),
         ((lambda x: x / x.shape[0],), "the loss differs.*size of the batch"),
         ((lambda x: x * random.choice([1, 1]),), "draws from random"),
-        ((partial(lambda draw, x: x * draw(), random.Random(0).random),), "two calls with the same records"),
+        ((partial(lambda draw, x: x * draw(), random.Random(0).random),), "a generator of theirs"),
+        ((partial(lambda draw, x: x * draw(), itertools.count(1).__next__),), "two calls with the same records"),
         ((lambda x, m: m(x), nn.BatchNorm2d(4, momentum=None)), "momentum=None"),
         ((lambda x, m: x * m(torch.arange(6)), nn.Embedding(6, 6, max_norm=0.1)), "changes parts.0.weight"),
         ((lambda x, a, b: x * a + b, *map(nn.Parameter, torch.ones(7).unfold(0, 6, 1))), "two parameters in the same memory"),

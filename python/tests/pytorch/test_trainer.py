@@ -78,7 +78,7 @@ def assert_same(ours: Any, theirs: Any) -> None:
     torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
     assert (ours.state.global_step, ours.state.epoch) == (theirs.state.global_step, theirs.state.epoch)
     assert logged(ours, "eval_loss") == pytest.approx(logged(theirs, "eval_loss"), rel=1e-4)
-    assert logged(ours, "loss") == pytest.approx(logged(theirs, "loss"), rel=0.01)  # a job weights its steps by their labels
+    assert logged(ours, "loss") == pytest.approx(logged(theirs, "loss"), rel=1e-4)
 
 
 @pytest.mark.parametrize("create", [classifier, language_model])
@@ -209,8 +209,7 @@ def test_own_loss_and_early_stopping() -> None:
     theirs = create("theirs")
     theirs.train()
     ours = create("ours")
-    with pytest.warns(UserWarning, match="compute_loss reads the step"):
-        lockstep.torch.fit(ours, workers=1)
+    lockstep.torch.fit(ours, workers=1)
     assert_same(ours, theirs)
     assert ours.state.epoch == 2 and Path(ours.state.best_model_checkpoint).name == "checkpoint-6"
 
@@ -339,9 +338,9 @@ def test_names_what_it_does_not_honor() -> None:
     assert re.search("^loss: .?cross_entropy", next(Path("runs").glob("*/job.yaml")).read_text(), re.MULTILINE)  # the fused one
 
     said = "\n".join(str(warning.message) for warning in caught)
-    for part in ("checkpointing has no effect", "eval_steps=4 waits", "Watcher.on_pre_optimizer_step", "entropy", "mixed has no effect"):
+    for part in ("checkpointing has no effect", "Watcher.on_pre_optimizer_step", "entropy", "mixed has no effect"):
         assert part in said
-    assert list(logged(trainer, "eval_loss")) == [6, 9]
+    assert list(logged(trainer, "eval_loss")) == [4, 8, 9]
 
 
 class Adversarial(transformers.Trainer):
@@ -361,10 +360,11 @@ def with_two_views() -> Any:
     [
         (lambda: classifier(kind=Adversarial), "overrides training_step"),
         (lambda: classifier(optim="adafactor"), "Adafactor is not supported"),
-        (lambda: classifier(lr_scheduler_type="reduce_lr_on_plateau"), "reads metrics"),
+        (lambda: classifier(lr_scheduler_type="reduce_lr_on_plateau"), "reads metrics.*lr_scheduler_type"),
         (lambda: language_model(loss_type="dft"), "loss_type"),
         (lambda: with_loss(lambda x, *_: -(x @ x.T).log_softmax(1).diagonal().mean()), "in-batch negatives"),
-        (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "changes with the step"),
+        (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "(?s)changes with the step.*global_step"),
+        (lambda: language_model(neftune_noise_alpha=5), "neftune_noise_alpha"),
         (with_two_views, "one row for each record"),
     ],
 )

@@ -1,46 +1,44 @@
-"""Calls the user's function after each epoch, with the module, the optimizer and the scheduler as that epoch has left them."""
+"""Calls the user's functions after epochs and steps, with the module, the optimizer and the scheduler as these have left them."""
 
 import inspect
 import math
-from collections.abc import Callable
+import shutil
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import numpy as np
-from torch import Tensor, nn, strided
+from torch import Tensor, nn
 
 from lockstep._errors import Error
-from lockstep._train import Logger, Supervisor
+from lockstep._model import Model
+from lockstep._train import Feeder, Hooks, Logger
 from lockstep._warnings import warn
-from lockstep.torch._capture._modes import in_modes, modes_of
-from lockstep.torch._feed._layout import checksum
-from lockstep.torch._feed._loader import parts_of
-from lockstep.torch._feed._preview import Preview
-from lockstep.torch._recipe._schedule import Schedule, settings_of
-from lockstep.torch._recipe._state import State
+from lockstep.torch._changes import Changed, Monitor
+from lockstep.torch._job import Job
 from lockstep.torch._weights import File, named_tensors
-
-_ROUNDING = 2e-6  # of a loss
-_SAMPLE = 64  # items of an array or a list that are watched for changes
 
 
 @dataclass
 class Epoch:
-    """A finished epoch, for on_epoch."""
+    """A finished epoch, for on_epoch; or for on_step, the steps of an epoch so far."""
 
     number: int
     """It counts from 1."""
     step: int
     """The number of finished steps of all epochs."""
     metrics: dict[str, float]
-    """train_loss, validation_loss and so on, as in Status.history."""
+    """train_loss, validation_loss and so on, as in Status.history. Within an epoch there are only those of training."""
     lr: list[float]
     """The rate that the optimizer and its scheduler have given each parameter group for the last step."""
     _stopped: bool = field(default=False, init=False, repr=False)
+    _remaining: Any = field(default=None, init=False, repr=False, compare=False)  # see Callbacks.with_order
 
     def stop(self) -> None:
-        """End the job when the callback returns. Its model has the weights of this epoch."""
+        """End the job when the callback returns. Its model has the weights of this step."""
         self._stopped = True
 
 
@@ -48,45 +46,39 @@ Callback = Callable[[Epoch], object]
 
 
 @dataclass
-class LoggingCallback:
-    """A callback that needs no weights. Unless the job needs the script for its batches, it does not wait, and logger runs instead."""
+class Callbacks:
+    """What a call of fit does while it trains."""
 
-    callback: Callback
-    logger: Logger
+    on_epoch: Callback | None = None
+    on_step: Callback | None = None
+    every: Sequence[int] = ()  # on_step is called after the multiples of these
+    first_step: int = 0  # every also counts this many steps before the call
+    logger: Logger | None = None
+    only_logs: bool = False  # the logger can do the work of on_epoch, unless the job needs the script anyway
+    with_order: bool = False  # on_step gets the indices in the dataset of the epoch's further records, if they are fixed
 
-    def __call__(self, epoch: Epoch) -> object:
-        return self.callback(epoch)
+    def is_due(self, before: int, step: int) -> bool:
+        """Report whether on_step is to be called for one of the steps after before, up to step."""
+        return any((self.first_step + step) // n > (self.first_step + before) // n for n in self.every)
 
 
 class Epochs:
-    """Lends the module to a callback, which may be None. After the with block, the module has its first weights again.
+    """Lends the module to the callbacks of a written job. After the with block, the module has its first weights again.
     After an exception, the optimizer and the scheduler have their first states too.
-
-    probe returns the loss of some fixed records, which the callback must not change. data are the user's training data,
-    and preview places a fed job within its training.
     """
 
-    def __init__(
-        self,
-        callback: Callback | None,
-        module: nn.Module,
-        loss: object,
-        schedule: Schedule,
-        state: State,
-        probe: Callable[[], float],
-        data: object,
-        preview: Preview | None = None,
-    ) -> None:
-        self._state, self._preview = state, preview
-        self.stopped = False  # by the callback
-        self._probe, self._data = probe, data
-        self._callback, self._module, self._loss, self._schedule = callback, module, loss, schedule
-        self._tensors = named_tensors(module, loss)
+    def __init__(self, callbacks: Callbacks, job: Job) -> None:
+        self._callbacks, self._job = callbacks, job
+        self._schedule, self._state = job.schedule, job.state
+        self._preview = job.data.preview
+        self._start = self._preview.job_start if self._preview else 0  # the steps of earlier jobs
+        self._monitor = Monitor(job)
+
+        self._tensors = named_tensors(job.step.module, job.step.loss)
         self._first: dict[str, Tensor] = {}  # of the tensors that were overwritten
-        self.supervisor: Supervisor | None = None
-        if callback is not None:
-            check_callback(callback)
-            self.supervisor = self._call
+        self._last: int | None = None  # the step of the last callback
+        self._has_ended = False  # the last step was checked
+        self.stopped = False  # by a callback
 
     def __enter__(self) -> "Epochs":  # noqa: PYI034 - typing.Self needs Python 3.11
         return self
@@ -101,58 +93,93 @@ class Epochs:
             if self._tensors[name].shape == value.shape:
                 self._tensors[name].detach().copy_(value)
 
-    def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path) -> bool:
+    def hooks(self, feeder: Feeder | None) -> Hooks:
+        own = self._callbacks
+        waits = own.on_step or (own.on_epoch and (feeder or not own.only_logs))
+        steps = {"every": list(own.every), "offset": own.first_step + self._start, "with_losses": bool(own.logger), "with_order": own.with_order}
+        return Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None)
+
+    def finish(self, model: Model) -> None:
+        """Check that the script has meant this job up to its last step."""
+        if self._has_ended or self.stopped:
+            return
+        with model._readable() as path:
+            if self._job.step.metrics.dropped():  # no other step depends on the weights for what it computes
+                self._load(File(Path(path)), model._steps)
+            self._check_end(model._steps, Path(path))
+
+    def _log(self, losses: dict[int, float]) -> None:
+        assert self._callbacks.logger
+        self._callbacks.logger({self._start + step: loss for step, loss in losses.items()})
+
+    def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path, ends_epoch: bool) -> bool:
         file, fed = File(weights), self._preview
         self._state.load(file, step)
-        if fed and step < min(number * fed.job_epoch(), fed.job_steps()):
-            return False  # the next job finishes this epoch
+        if self.stopped:  # a worker of release 0.8 has replaced the one that was told
+            return True
+
+        goes_on = bool(fed and step < min(number * fed.job_epoch(), fed.job_steps()))  # in this job, or in the next
+        before = step - 1 if self._last is None or self._last > step else self._last
+        is_due = not ends_epoch or self._callbacks.is_due(self._start + before, self._start + step)
+        self._last = step
+        callbacks = {
+            "on_step": self._callbacks.on_step if is_due else None,
+            "on_epoch": self._callbacks.on_epoch if ends_epoch and not goes_on else None,
+        }
+        if not any(callbacks.values()):
+            return False
 
         self._load(file, step)
-        self._schedule.advance(step)
-        epoch = Epoch(number, step, metrics, self._schedule.rates(step))
+        epoch = Epoch(number, self._start + step, metrics, self._schedule.rates(step))
         if fed:
-            epoch.step += fed.job_start
             epoch.number = math.ceil(epoch.step / fed.steps_per_epoch())
+        if (records := file.remaining_records()) is not None and (indices := self._job.data.indices) is not None:
+            epoch._remaining = np.asarray(indices)[records]
 
-        self._watch(epoch, is_last=epoch.step == (fed.total_steps() if fed else self._schedule.steps))
+        is_last = epoch.step == (fed.total_steps() if fed else self._schedule.steps)
+        if is_last:
+            self._check_end(step, weights)
+        self._schedule.advance(step)
+        for name, callback in callbacks.items():
+            if callback and not epoch._stopped:
+                self._run(name, callback, epoch, weights, is_last=is_last, ends_epoch=ends_epoch)
         self.stopped = epoch._stopped
         return self.stopped
 
-    def _watch(self, epoch: Epoch, *, is_last: bool) -> None:
-        """Run the callback, and name its changes."""
-        assert self._callback is not None
-        number, step = epoch.number, epoch.step
-        loss, modes, recipe, attributes = self._probe(), modes_of(self._module), self._recipe(), self._attributes()
-        with in_modes(modes):
-            result = self._callback(epoch)
-            layers = [m for m in modes if not list(m.children())]  # a ModuleList keeps its mode when all its parts are switched
-            partly = self._module.training and any(m.training for m in layers)
-            if partly and any(training and not m.training for m, training in modes.items()):
-                warn("on_epoch has left a part of the module in eval mode, but the job keeps the first modes")
-        now, present = self._recipe(), self._attributes()
-        changed = next((what for what in recipe | now if recipe.get(what) != now.get(what)), None)
-        if not changed and math.isfinite(loss) and self._loss_differs(loss):
-            changed = "a value that the loss reads", "call fit once for each stage"
-        if changed:
-            message = f"on_epoch has changed {changed[0]} after epoch {number}, which the job does not follow; {changed[1]}"
+    def _run(self, name: str, callback: Callback, epoch: Epoch, weights: Path, *, is_last: bool, ends_epoch: bool) -> None:
+        """Run a callback, and name its changes."""
+        loader_waits = ends_epoch and self._callbacks.on_epoch is not None
+        read_ahead = not (self._preview and loader_waits and len(self._preview) <= epoch.step)
+        try:
+            with self._monitor.around(callback, self._first, read_ahead=read_ahead, is_last=is_last):
+                if isinstance(callback(epoch), bool) and not epoch._stopped:
+                    warn(f"{name} has returned True or False, which has no effect; epoch.stop() ends the job")
+        except Changed as change:
+            place = f"after epoch {epoch.number}" if name == "on_epoch" else f"after step {epoch.step}"
+            message = change.message("the script" if change.line else name, place)
             if not epoch._stopped and not is_last:
-                raise Error(message)
+                self._stop(message, epoch.step, weights)
             warn(message)  # the training is complete
-        if name := next((name for name, value in present.items() if attributes.get(name, value) != value), None):
-            warn(f"on_epoch has changed the attribute {name}, {self._effect(name, step)}; call fit once for each stage")
-        if isinstance(result, bool) and not epoch._stopped:
-            warn("on_epoch has returned True or False, which has no effect; epoch.stop() ends the job")
 
-    def _effect(self, attribute: str, step: int) -> str:
-        """Say what follows if an attribute changes after a step."""
-        if self._preview and attribute.partition(".")[0] in {type(part).__name__ for part in parts_of(self._data)}:
-            return f"which applies from step {max(step, len(self._preview)) + 1} at the earliest, and is lost if the script starts again"
-        return "but the job keeps its first value"
+    def _check_end(self, step: int, weights: Path) -> None:
+        self._has_ended = True
+        self._schedule.advance(step - 1)  # as the last step has seen it
+        try:
+            self._monitor.check_loss()
+            if not self._preview:
+                self._monitor.check_records()
+        except Changed as change:
+            self._stop(change.message("the script", f"before step {self._start + step}"), self._start + step, weights)
 
-    def _loss_differs(self, before: float) -> bool:
-        if math.isnan(after := self._probe()):
-            warn("after on_epoch the loss fails or is NaN in PyTorch, so it cannot be checked for changes; the job keeps the first loss")
-        return abs(after - before) > _ROUNDING * abs(before)
+    def _stop(self, message: str, step: int, weights: Path) -> NoReturn:
+        """Raise an error, and keep the weights in a new file."""
+        for folder in (Path.cwd(), None):
+            with suppress(OSError):
+                prefix = f"{self._job.name()}-step-{step}-"
+                with tempfile.NamedTemporaryFile(prefix=prefix, suffix=".safetensors", dir=folder, delete=False) as kept, weights.open("rb") as file:
+                    shutil.copyfileobj(file, kept)
+                raise Error(f"{message}\n  lockstep.torch.load(module, {kept.name!r}) loads the weights after step {step}") from None
+        raise Error(message) from None
 
     def _load(self, file: File, step: int) -> None:
         if not self._first:
@@ -169,68 +196,26 @@ class Epochs:
             if counter in self._first and not value.equal(self._first[name]):
                 self._tensors[counter].copy_(self._first[counter] + calls * step)
 
-    def _recipe(self) -> dict[tuple[str, str], object]:
-        """Return what a callback must not change, by its name and a remedy."""
-        found: dict[tuple[str, str], object] = {}
-        for name, tensor in named_tensors(self._module, self._loss).items():
-            if isinstance(tensor, nn.Parameter):
-                found[name, "change a copy, or call fit once for each stage"] = (tensor.requires_grad, checksum(tensor))
-            elif name in self._first:
-                found[name, "call module.eval() before you evaluate"] = checksum(tensor)
-        states = [x for state in self._schedule.optimizer.state.values() for x in state.values()]
-        found["the optimizer's state", "call fit once for each stage"] = [checksum(x) if isinstance(x, Tensor) else repr(x) for x in states]
-        groups = [settings_of(group) for group in self._schedule.optimizer.param_groups]
-        remedy = "pass an LRScheduler as scheduler=, such as a LambdaLR with your formula, and do not step it yourself"
-        return found | {("the optimizer or its scheduler", remedy): (groups, getattr(self._schedule.scheduler, "last_epoch", None))}
 
-    def _attributes(self) -> dict[str, object]:
-        """Return the numbers and buffers that the graph may have taken as constants, and the attributes of the data. Some are only caches."""
-        owners: list[tuple[str, Any]] = [*self._module.named_modules(prefix="module")]
-        owners += self._loss.named_modules(prefix="loss") if isinstance(self._loss, nn.Module) else [("loss", self._loss)]
-        found: dict[str, object] = {}
-        for prefix, owner in owners:
-            found |= {f"{prefix}.{k}": repr(v) for k, v in getattr(owner, "__dict__", {}).items() if isinstance(v, int | float) and k != "training"}
-        for part in parts_of(self._data):
-            public = {k: v for k, v in getattr(part, "__dict__", {}).items() if k != "epoch" and not k.startswith("_")}
-            if hasattr(part, "set_epoch"):  # the callback may call it, as the loader's passes do
-                public = {k: v for k, v in public.items() if type(v) is not int}
-            found |= {f"{type(part).__name__}.{k}": _fingerprint(v) for k, v in public.items()}
-        tensors = named_tensors(self._module, self._loss).items()
-        return found | {name: checksum(t) for name, t in tensors if not isinstance(t, nn.Parameter) and name not in self._first}
+def callbacks_of(on_epoch: Callback | None, on_step: Callback | None, every: int | None) -> Callbacks:
+    """Check the arguments of fit."""
+    for name, callback in {"on_epoch": on_epoch, "on_step": on_step}.items():
+        if callback is not None:
+            _check_callback(name, callback)
+    if (on_step is None) != (every is None):
+        raise TypeError("on_step and on_step_every belong together, as in on_step=validate, on_step_every=500")
+    if every is not None and (not isinstance(every, int | np.integer) or every < 1):
+        raise TypeError(f"on_step_every: expected an integer of at least 1, got {every!r}")
+    return Callbacks(on_epoch, on_step, [int(every)] if every else [])
 
 
-def _fingerprint(value: Any, depth: int = 2) -> object:
-    """Return something that differs after a value is replaced, or after many of its items are changed in place."""
-    if isinstance(value, int | float | str):
-        return repr(value)
-
-    items: object = None
-    if type(value) in (list, tuple) and depth:
-        items = [_fingerprint(x, depth - 1) for x in value[:: 1 + len(value) // _SAMPLE]]
-    elif isinstance(value, np.ndarray):
-        items = value.flat[np.linspace(0, value.size - 1, min(value.size, _SAMPLE)).astype(int)].tobytes()
-    elif isinstance(value, Tensor) and value.dim() and value.layout == strided and not value.is_nested:
-        items = checksum(value[:: 1 + len(value) // _SAMPLE])
-    return _Same(value), items
-
-
-@dataclass(eq=False)
-class _Same:
-    """Compares by identity. It keeps the value alive, whose id could otherwise pass to its successor."""
-
-    value: object
-
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, _Same) and self.value is other.value
-
-
-def check_callback(callback: Callback) -> None:
+def _check_callback(name: str, callback: Callback) -> None:
     """Find a wrong signature before the first epoch is spent."""
     try:
         inspect.signature(callback).bind(None)
     except TypeError as error:
-        raise TypeError(f"on_epoch: expected a function of one argument, such as lambda epoch: validate(module); {error}") from None
+        raise TypeError(f"{name}: expected a function of one argument, such as lambda epoch: validate(module); {error}") from None
     except ValueError:  # some built-in functions have no signature
         pass
     if inspect.iscoroutinefunction(callback) or inspect.isgeneratorfunction(callback):
-        raise TypeError("on_epoch: expected a plain function, without async or yield")
+        raise TypeError(f"{name}: expected a plain function, without async or yield")

@@ -4,7 +4,6 @@ import copy
 import shutil
 from collections.abc import Mapping
 from contextlib import ExitStack, nullcontext
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +14,11 @@ from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._model import Model
 from lockstep._scratch import scratch
-from lockstep._train import Hooks, train_with
+from lockstep._train import train_with
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
-from lockstep.torch._epochs import Callback, Epochs, LoggingCallback
+from lockstep.torch._epochs import Callback, Callbacks, Epochs, callbacks_of
 from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._loader import Data
@@ -51,6 +50,8 @@ def fit(
     validation: Data | None = None,
     precision: Precision | None = None,
     on_epoch: Callback | None = None,
+    on_step: Callback | None = None,
+    on_step_every: int | None = None,
     cluster: Client | str | None = None,
     overrides: Mapping[str, Any] | None = None,
     out: StrPath | None = None,
@@ -83,16 +84,17 @@ def fit(
         validation: records that are evaluated after each epoch, for early stopping.
         precision: "mixed" computes wide layers in int8; by default if the step uses autocast, and otherwise "float32".
         on_epoch: is called with an Epoch after each one, while module, optimizer and scheduler are as it has left them.
+        on_step: is called in the same way after every on_step_every steps, and before on_epoch.
         cluster, overrides, out, progress, flags: as in lockstep.train, such as machines=8 or workers=2.
     """
     splits = {"train": data, "validation": validation, "test": test}
     recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size
+    callbacks = flags.pop("_callbacks", None) or callbacks_of(on_epoch, on_step, on_step_every)
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):
             raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
         options = {"draws": draws, "precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
-        with ExitStack() as loading:  # the Trainer evaluates and saves after its job
-            return _loop.train(module, partial(fit, _loading=loading), on_epoch, options | flags)
+        return _loop.train(module, fit, callbacks, options | flags)
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
 
@@ -101,41 +103,43 @@ def fit(
     restore = snapshot(*training.splits.values())
     try:
         with ExitStack() as loading, scratch() as folder, ExitStack() as exits:
-            return _train(Path(folder), training, Feeding(cluster, exits), on_epoch, out, trainer_loading or loading)
+            return _train(Path(folder), training, Feeding(cluster, exits), callbacks, out, trainer_loading or loading)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise
 
 
-def _train(folder: Path, training: Training, feeding: Feeding, on_epoch: Callback | None, out: StrPath | None, loading: ExitStack) -> Model:
+def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callbacks, out: StrPath | None, loading: ExitStack) -> Model:
     """Run the job of a training, and further ones if its loader needs them. loading is as for train_with."""
     cluster = feeding.cluster
 
     def prepare(job: Job) -> Feeder | None:
         job.write(local=cluster is None)
-        return job.feeder(supervised=on_epoch is not None)
+        return job.feeder(supervised=callbacks.on_epoch is not None)
 
     first = Job(folder, copy.copy(training), feeding)  # the job adds its precision
     feeder = prepare(first)
-    with explained(first.name(), cluster, training.flags), Relay(folder, training, first, out) as relay:
+    with explained(first.name(), cluster, training.flags), Relay(folder, training, first, out) as relay, ExitStack() as result:
         if relay.resume():
             feeder = prepare(relay.job)
 
         while True:
             if feeder:
                 feeder.on_request = relay.renew
-            model, complete = _run(folder / JOB_FILE, relay.job, relay.training, feeder, on_epoch, cluster, out, loading)
+            model, complete = _run(folder / JOB_FILE, relay.job, relay.training, feeder, callbacks, cluster, out, result)
             if complete:
                 break
             relay.keep_start()
             _load(training.module, first.step.loss, model)
             relay.hand_over(model._steps)
-            loading.close()  # the relay has the result now
+            result.close()  # the relay has the result now
             feeder = prepare(relay.job)
 
         _load(training.module, first.step.loss, model)
         relay.job.schedule.advance(model._steps)
         model._steps += relay.steps()
+        loading.push(relay.forget)
+        loading.push(result.pop_all())
     return model
 
 
@@ -144,21 +148,18 @@ def _run(
     job: Job,
     training: Training,
     feeder: Feeder | None,
-    on_epoch: Callback | None,
+    callbacks: Callbacks,
     cluster: Client | str | None,
     out: StrPath | None,
     loading: ExitStack,
 ) -> tuple[Model, bool]:
     """Train one job, and report whether the training ends with it."""
     flags = {**training.flags, **job.state.flags()}
-    data, logger = training.splits["train"], None
-    if isinstance(on_epoch, LoggingCallback) and not feeder:
-        logger, on_epoch = on_epoch.logger, None
-
-    with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.state, job.sample_loss, data, job.data.preview) as lent:
-        hooks = Hooks(lent.supervisor, feeder, logger)
-        model = train_with(hooks, file, None, cluster, training.overrides, out, training.progress, flags, temporary=True, loading=loading)
+    with Epochs(callbacks, job) as lent:
+        model = train_with(lent.hooks(feeder), file, None, cluster, training.overrides, out, training.progress, flags, temporary=True, loading=loading)
         job.state.finish(model._steps)
+        if not flags.get("unfinished"):
+            lent.finish(model)
 
         if feeder and not flags.get("unfinished"):
             if not lent.stopped and feeder.goes_on(model._steps):

@@ -1,6 +1,5 @@
 """Writes a module, its data and its optimizer as a job, and checks that job against PyTorch."""
 
-import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -19,10 +18,11 @@ from lockstep._warnings import warn
 from lockstep.torch import _weights
 from lockstep.torch._capture import _inspection
 from lockstep.torch._capture._batch import Sizes
-from lockstep.torch._capture._export import FunctionStep, Step, capture, has_one_size, origin, sample_for
+from lockstep.torch._capture._export import DependsOnTensor, FunctionStep, Step, capture, has_one_size, origin, sample_for
 from lockstep.torch._capture._modes import in_modes, modes_of, switch_parts
 from lockstep.torch._compare import _heap, _overrides, _step
-from lockstep.torch._compare._reference import reference, restored, seeded_loss
+from lockstep.torch._compare._constancy import Trials, explain_branch
+from lockstep.torch._compare._reference import reference, restored
 from lockstep.torch._compare._sample import Sampler
 from lockstep.torch._feed._arrays import Arrays
 from lockstep.torch._feed._feedback import noticing_feedback
@@ -39,6 +39,7 @@ from lockstep.torch._lower._operators import name_of
 from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._recipe._state import State
+from lockstep.torch._remedies import drop_last
 from lockstep.torch._training import Training
 from lockstep.torch._weights import Weight
 
@@ -111,12 +112,10 @@ class Job:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
 
-    def sample_loss(self) -> float:
-        """Return what the user's code now gives for the sample, after write; NaN if it fails, as on another device."""
-        buffers = {name: x for name, x in self._tensors.items() if not isinstance(x, nn.Parameter)}
-        with suppress(Exception), self.step.plainly(), in_modes(self._modes), restored(buffers):
-            return seeded_loss(self.step, self._sample)
-        return math.nan
+    def difference(self) -> str | None:
+        """Compare what the user's code now computes for the sample with the job, as Trace.difference does, after write."""
+        with self.step.plainly(), in_modes(self._modes):
+            return self._trials.difference()
 
     def feeder(self, *, supervised: bool) -> Feeder | None:
         """Return what gives the job its batches, after write; None if the folder has them all."""
@@ -140,7 +139,7 @@ class Job:
         """Refuse a step that reads a field which has proved not to be constant, or padding which has proved to be needed."""
         buffers = {name: x for name, x in self._tensors.items() if not isinstance(x, nn.Parameter)}
         with self.step.plainly(), in_modes(self._modes), restored(buffers), torch.random.fork_rng(devices=[]):
-            seeded_loss(self.step, self._sample)
+            self._trials.trace()
             for level in self._levels:
                 _step.check_padding(self.step, self._data, self._sampler, len(self._sample[0]), self._tensors, level)
 
@@ -160,7 +159,11 @@ class Job:
             self._modes = modes_of(self.step)
             if self._modes != modes:  # training may have further branches
                 self._find_trained()
-        program = capture(self.step, self._sampler.in_job(self._sample), max(2, sizes[0]), fixed=len(sizes) == 1)
+        try:
+            program = capture(self.step, self._sampler.in_job(self._sample), max(2, sizes[0]), fixed=len(sizes) == 1)
+        except DependsOnTensor as error:
+            explain_branch(self.step, self._sample, self._tensors, error.line)
+            raise
         if has_one_size(program):
             self._sample = self._sampler.records(sizes[0])
         return program
@@ -182,7 +185,8 @@ class Job:
             self._sample = self._sampler.records(self._sampler.full_count)
             network = self._network(program, lengths)
 
-        _inspection.check_stateless(self.step, self._sample, self._tensors)
+        self._trials = Trials(self.step, self._sample, self._tensors)
+        self._trials.check(self.schedule)
         if network.batch_sizes:
             self._check_batches(network.batch_sizes)
 
@@ -241,7 +245,7 @@ class Job:
                 want = reference(self.step, records := self._sampler.records(size), self._tensors).tensors
                 trained = all(name in want for name in self._trained)
                 if not trained or (any(want[name].any() for name in self._trained) and self._difference(network, records)):
-                    warn(f"the job differs from PyTorch in the last batch of each epoch, whose size is {size}; use drop_last")
+                    warn(f"the job differs from PyTorch in the last batch of each epoch, whose size is {size}; {drop_last()}")
 
     def _difference(self, network: Network, records: list[torch.Tensor]) -> str | None:
         with self._sample_job(network, records, len(records[0])) as job:

@@ -74,6 +74,13 @@ def declared_arguments(operator: Any) -> list[Any]:
     return operator._schema.arguments if hasattr(operator, "_schema") else []
 
 
+def written_arguments(operator: Any, args: tuple[Any, ...], options: dict[str, Any]) -> list[Any]:
+    """Return the arguments that a call of an operator changes in place."""
+    declared = declared_arguments(operator)
+    given = dict(zip((x.name for x in declared), args, strict=False)) | options
+    return [given.get(x.name) for x in declared if x.alias_info and x.alias_info.is_write]
+
+
 def decomposition(operator: OpOverload) -> Callable[..., Any] | None:
     """Return PyTorch's definition of an operator in terms of others, if there is one."""
     return decomposition_table.get(operator) or getattr(operator, "impl_aten", None)

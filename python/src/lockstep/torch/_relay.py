@@ -60,7 +60,10 @@ class Relay:
             if exception is not KeyboardInterrupt and self._store and self._file.exists():  # the next job may never be able to start
                 load = f"module.load_state_dict(torch.load({str(self._file)!r})['module'], strict=False)"
                 say(f"lockstep: for the weights of the last finished job, call {load}")
-        elif self._lengths and self._store and not self.training.flags.get("unfinished"):
+
+    def forget(self, exception: object, *_: object) -> None:
+        """Serve as __exit__ of the whole call, which for a Trainer outlasts the last job. Unless it fails, delete the saved state."""
+        if not exception and self._lengths and self._store and not self.training.flags.get("unfinished"):
             self._file.unlink(missing_ok=True)
 
     def steps(self) -> int:

@@ -10,6 +10,8 @@ from torch.nn import functional
 from lockstep.torch._capture._fixed import batch_axes
 from lockstep.torch._private import free_unbacked_symbols
 
+_UNIFORM = "_lockstep_uniform"  # marks a single number of torch.rand
+
 
 def on_cpu(
     function: Callable[..., Any], args: tuple[Any, ...], options: dict[str, Any]
@@ -26,6 +28,13 @@ def exportable(function: Callable[..., Any], args: tuple[Any, ...], options: dic
     """Call a function, or an equivalent where torch.export cannot follow it."""
     if function == Tensor.data.__get__:
         return args[0].detach()
+    if function is torch.rand:
+        result = function(*args, **options)
+        if not result.dim():
+            setattr(result, _UNIFORM, True)
+        return result
+    if function in (Tensor.lt, Tensor.__lt__) and hasattr(args[0], _UNIFORM) and isinstance(args[1], int | float) and args[1] <= 0:
+        return False  # LayerDrop that is turned off
     if function is torch.lstm:  # PyTorch 2.12 traces the last states as (layers, 1, records, units)
         output, *states = function(*args, **options)
         return output, *(x.flatten(0, -3) if x.dim() == 4 else x for x in states)

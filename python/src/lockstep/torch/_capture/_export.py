@@ -2,17 +2,13 @@
 
 import contextlib
 import inspect
-import linecache
 import logging
-import os
-import traceback
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from io import StringIO
-from itertools import islice, takewhile
-from pathlib import Path
-from types import FrameType
+from itertools import islice
+from types import CodeType
 from typing import Any, NamedTuple
 
 import torch
@@ -26,8 +22,9 @@ from torch.overrides import TorchFunctionMode
 from lockstep._errors import InvalidJob
 from lockstep.torch._capture._calls import exportable, on_cpu
 from lockstep.torch._capture._fixed import Remedies, Repeat
-from lockstep.torch._capture._flow import Call, Source
+from lockstep.torch._capture._flow import Source
 from lockstep.torch._capture._functional import functionalized
+from lockstep.torch._capture._lines import LIBRARIES, line_of, present_line, run_step, running_frames, stack
 from lockstep.torch._capture._metrics import Metrics, accumulates, readable, reads_elements
 from lockstep.torch._capture._variables import reachable, without_traces
 from lockstep.torch._capture._wrappers import bypassed
@@ -43,6 +40,7 @@ from lockstep.torch._private import (
     without_mask_detection,
     without_stack_traces,
 )
+from lockstep.torch._remedies import drop_last, remedy
 
 Loss = Callable[[Any, Tensor], Tensor]
 
@@ -52,7 +50,18 @@ ONE_SIZE = "works only for one size of the batch, as with a number in place of x
 
 HOOK = "a hook for gradients, which workers cannot run; remove it. The job's optimizer has fields for clipping"
 
-_LIBRARIES = (f"{Path(torch.__file__).parent}{os.sep}", f"{Path(__file__).parents[1]}{os.sep}", contextlib.__file__)
+_REPLACED = (
+    "the forward pass assigns to the attribute data of a parameter, as for a limit on its norm, but a job changes weights only by its optimizer; "
+    "compute with a changed copy, such as w * (limit / w.norm(dim=1, keepdim=True)).clamp(max=1)"
+)
+
+
+class DependsOnTensor(InvalidJob):
+    """Python code has read a tensor, and the loss depends on that."""
+
+    def __init__(self, line: str) -> None:
+        super().__init__(f"the conversion of a tensor to bool or int (aten.item) {DEPENDS_ON_DATA}{line}")
+        self.line = line
 
 
 class Origin(NamedTuple):
@@ -79,6 +88,12 @@ class Step(nn.Module):
         """Return the objects of the user that a call starts from."""
         return [getattr(self, "function", None) or self.loss, *list(self.modules())[1:]]
 
+    def named_roots(self) -> dict[str, Any]:
+        """Like roots, with the methods of the user's modules, which may read global variables."""
+        function, *modules = self.roots()
+        methods = {x.__qualname__: x for x in _methods(modules) if inspect.isfunction(x) and _is_users(x.__code__)}
+        return dict(list(self.named_modules())[1:]) | {"loss" if function is self.loss else "step": function} | methods
+
     @cached_property
     def metrics(self) -> Metrics:
         return Metrics(_source(*self.roots()))
@@ -95,7 +110,7 @@ class Step(nn.Module):
         mode.counters = {id(x) for name, x in self.named_buffers() if not x.dim() and not name.endswith("num_batches_tracked")}
         self.metrics.begin(capturing=self.remedies is not None)
         with mode:
-            loss = self._compute(batch, mode)
+            loss = run_step(self._compute, batch, mode)
         mode.check_size()
         return loss
 
@@ -106,12 +121,19 @@ class Step(nn.Module):
         return self.loss(output, batch[-1])
 
 
+def _methods(modules: Sequence[nn.Module]) -> list[Any]:
+    return [x for kind in dict.fromkeys(map(type, modules)) for base in kind.__mro__ for x in vars(base).values()]
+
+
+def _is_users(code: CodeType) -> bool:
+    return not code.co_filename.startswith((*LIBRARIES, "<frozen"))
+
+
 def _source(function: Any, *modules: nn.Module) -> Source:
     """Return the user's code behind a step or a loss, and behind some modules."""
     helpers = [x for _, x in reachable(function) if inspect.isfunction(x)]
-    methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]
-    codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *methods) if hasattr(x, "__code__")]
-    files = [code.co_filename for code in codes if not code.co_filename.startswith((*_LIBRARIES, "<frozen"))]
+    codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *_methods(modules)) if hasattr(x, "__code__")]
+    files = [code.co_filename for code in codes if _is_users(code)]
 
     attributes = {"training", "requires_grad", "param_groups", "running_mean", "running_var", "weight", "pos_weight"}
     for m in modules:
@@ -160,7 +182,8 @@ def _loss_in(result: Any) -> Tensor:
         scalars = [x for x in result if isinstance(x, Tensor) and not x.dim() and x.requires_grad]
         result = scalars[0] if len(scalars) == 1 else None
     if not isinstance(result, Tensor) or any(is_variable(length) or length != 1 for length in result.shape):
-        raise InvalidJob("the step must return one number, the loss; give loss, or a step such as lambda batch: model(**batch).loss")
+        advice = remedy("give loss, or a step such as lambda batch: model(**batch).loss", trainer="let compute_loss return a mean or a sum")
+        raise InvalidJob(f"the step must return one number, the loss; {advice}")
     return result
 
 
@@ -179,27 +202,27 @@ class _Annotating(TorchFunctionMode):
         self, function: Callable[..., Any], _: object, args: tuple[Any, ...] = (), options: dict[str, Any] | None = None
     ) -> Any:
         function, args, options = on_cpu(function, args, options or {})
-        if accumulates(function) and self._outlasts(args[0]) and self._metrics.drops(_stack()):
+        if accumulates(function) and self._outlasts(args[0]) and self._metrics.drops(stack()):
             return args[0]
         if self._remedies is None:
             if function is functional.batch_norm and options["training"] and args[1] is not None and id(args[1]) not in self.buffers:
                 raise InvalidJob("a batch norm outside the module updates its statistics; call eval() on a teacher, or add it to the module")
+            if function == Tensor.data.__set__ and isinstance(args[0], nn.Parameter) and not args[0].is_set_to(args[1]):
+                raise InvalidJob(_REPLACED + present_line())
             result = function(*args, **options)
-            if reads_elements(function):
-                self._metrics.record(_stack(), result)
-            return result
-        if reads_elements(function) and self._metrics.can_replay(_stack()):
-            return self._metrics.replay(_stack())
+            return self._metrics.record(stack(), result) if reads_elements(function) else result
+        if reads_elements(function) and self._metrics.can_replay(stack()):
+            return self._metrics.replay(stack())
         if function is set_grad_enabled:  # unrecorded, because the nodes of such a block would lose their annotations
             with DisableTorchFunction():
                 return function(*args)
-        line = _line(traceback.walk_stack(inspect.currentframe()))
+        line = present_line()
         if function is Tensor.register_hook:
             raise InvalidJob(f"the forward pass registers {HOOK}{line}")
         if getattr(function, "__name__", "").endswith("pack_padded_sequence"):
             raise InvalidJob(f"pack_padded_sequence is not supported; pass the padded batch, and select the outputs by length{line}")
         if function is Tensor.__len__ and args[0].dim() and is_variable(args[0].shape[0]):
-            for frame, _number in islice(_users_frames(traceback.walk_stack(inspect.currentframe())), 1):
+            for frame, _number in islice(running_frames(), 1):
                 self._remedies.replace_len(frame.f_globals)
         self._line = self._line or line
         self.check_size()
@@ -226,8 +249,8 @@ class _Annotating(TorchFunctionMode):
         """End a capture in which the size of the batch has become a number."""
         if self._remedies is not None and not all(map(is_variable, self._sizes)):
             self._remedies.escalate(self._calls)
-            remedy = "" if self._remedies.replaces else "; the last batch is shorter, so use drop_last"
-            raise InvalidJob(f"the module or the loss {ONE_SIZE}{remedy}{self._line}")
+            advice = "" if self._remedies.replaces else f"; the last batch is shorter, so {drop_last()}"
+            raise InvalidJob(f"the module or the loss {ONE_SIZE}{advice}{self._line}")
 
 
 def _overwrites(function: Callable[..., Any]) -> bool:
@@ -254,7 +277,7 @@ def sample_for(step: Step, sample: Callable[[int], list[Tensor]], count: int, si
         for size in set(sizes) - {max(sizes)}:
             step(*sample(size))
     except Exception as error:
-        raise InvalidJob(f"the module or the loss fails for the last batch, of {size} records; use drop_last: {_described(error)}") from error
+        raise InvalidJob(f"the module or the loss fails for the last batch, of {size} records; {drop_last()}: {_described(error)}") from error
     return sample(max(sizes))
 
 
@@ -281,21 +304,19 @@ def has_one_size(program: ExportedProgram) -> bool:
 
 def _export(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
     try:
-        with _quiet(), preserve_node_meta(), torch.enable_grad(), without_mask_detection(), without_stack_traces():
+        with quiet(), preserve_node_meta(), torch.enable_grad(), without_mask_detection(), without_stack_traces():
             program = torch.export.export(step, tuple(batch), dynamic_shapes=(tuple({0: Dim.DYNAMIC} for _ in batch),))
             return functionalized(program)
     except (InvalidJob, Repeat):
         raise
     except GuardOnDataDependentSymNode as error:
-        raise InvalidJob(f"the conversion of a tensor to bool or int (aten.item) {DEPENDS_ON_DATA}{_line_of(error)}") from None
+        raise DependsOnTensor(line_of(error)) from None
     except Exception as error:
-        if step.metrics.stop_skewing():
-            raise Repeat from error
         raise InvalidJob(f"torch.export cannot capture the module: {_described(error)}") from error
 
 
 @contextlib.contextmanager
-def _quiet() -> Iterator[None]:
+def quiet() -> Iterator[None]:
     """Hide what torch.export prints about its internals, and the step about tensors without elements."""
     level = logging.root.manager.disable
     logging.disable(logging.ERROR)
@@ -327,26 +348,5 @@ def refusal(node: Node, reason: object) -> InvalidJob:
     return InvalidJob(f"{getattr(node.target, 'overloadpacket', node.target)} {reason}{owner}{origin(node).line}")
 
 
-def _users_frames(frames: Iterable[tuple[FrameType, int]]) -> Iterator[tuple[FrameType, int]]:
-    """Yield the frames within the step that belong neither to torch nor to this package. They begin with the innermost."""
-    for frame, number in takewhile(lambda entry: entry[0].f_code is not Step.forward.__code__, frames):
-        if not frame.f_code.co_filename.startswith(_LIBRARIES):
-            yield frame, number
-
-
-def _stack() -> tuple[Call, ...]:
-    return tuple((frame.f_code, number) for frame, number in _users_frames(traceback.walk_stack(inspect.currentframe())))
-
-
-def _line(frames: Iterable[tuple[FrameType, int]]) -> str:
-    for frame, number in _users_frames(frames):
-        return f"\n  at {(file := frame.f_code.co_filename)}:{number}: {linecache.getline(file, number).strip()}"
-    return ""
-
-
 def _described(error: Exception) -> str:
-    return (str(error).strip() or type(error).__name__).splitlines()[0] + _line_of(error)
-
-
-def _line_of(error: Exception) -> str:
-    return _line(reversed(list(traceback.walk_tb(error.__traceback__))))
+    return (str(error).strip() or type(error).__name__).splitlines()[0] + line_of(error)

@@ -12,7 +12,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from types import CodeType
 
-Call = tuple[CodeType, int]  # a running function, and its line
+from lockstep.torch._capture._lines import Call
+
 _Function = ast.FunctionDef | ast.Lambda
 
 _LOGGING = re.compile(r"p?print|log|log_dict|log_metrics?|debug|info|warn|warning|error|add_scalars?|set_postfix|set_description")

@@ -1,11 +1,10 @@
 """Lets a capture pass the metrics and assertions of a step.
 
 They read tensors into Python, but the tensors of a capture have no elements. So each ordinary call of the step records what it
-reads, and the capture gets those values again wherever the source shows that they cannot reach the loss. Numbers are
-skewed, so that one which gets there unseen, through another name of an object, fails the comparison with PyTorch.
+reads, and the capture gets those values again wherever the source shows that they cannot reach the loss. Trial calls
+with scaled numbers find one that gets there unseen, as through a function or another name of an object.
 """
 
-import linecache
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -16,12 +15,13 @@ from torch import Tensor
 from torch.overrides import handle_torch_function, has_torch_function
 
 from lockstep._warnings import warn
-from lockstep.torch._capture._flow import Call, Source
+from lockstep.torch._capture._flow import Source
+from lockstep.torch._capture._lines import Call, quote
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._private import FakeTensor
+from lockstep.torch._remedies import remedy
 
 _READS = {"item", "tolist", "numpy", "__array__", "__bool__", "__int__", "__float__", "__format__", "equal", "allclose", "_assert"}
-_SKEW = 0.875
 _MAX_LISTED = 5  # lines in the warning
 
 
@@ -57,7 +57,7 @@ class Metrics:
         self._replayed: dict[Sequence[Call], int] = defaultdict(int)
         self._harmless: dict[Sequence[Call], bool] = {}
         self._dropped: dict[Call, None] = {}  # an ordered set
-        self._skews, self._has_skewed = True, False
+        self._scaled: float | None = None
 
     def begin(self, capturing: bool) -> None:
         """Prepare for a call of the step."""
@@ -65,8 +65,23 @@ class Metrics:
         if not capturing:
             self._values.clear()
 
-    def record(self, stack: Sequence[Call], value: Any) -> None:
+    def record(self, stack: Sequence[Call], value: Any) -> Any:
+        """Take what an ordinary call reads, and return what it gets."""
         self._values[stack].append(value)
+        return _times(value, self._scaled) if self._scaled and self._harmless.get(stack) else value
+
+    def dropped(self) -> list[Call]:
+        """Return the lines that the capture has left out."""
+        return list(self._dropped)
+
+    @contextmanager
+    def scaled(self, factor: float) -> Iterator[None]:
+        """Falsify the numbers that these lines read."""
+        self._scaled = factor
+        try:
+            yield
+        finally:
+            self._scaled = None
 
     def drops(self, stack: Sequence[Call]) -> bool:
         """Report whether the job can do without a call, and if so, remember it for the warning."""
@@ -83,31 +98,21 @@ class Metrics:
         values = self._values[stack]
         value = values[self._replayed[stack] % len(values)]  # a loop over the records is now longer
         self._replayed[stack] += 1
-        return self._skewed(value) if self._skews else value
-
-    def _skewed(self, value: Any) -> Any:
-        if isinstance(value, list):
-            return list(map(self._skewed, value))
-        if type(value) not in (int, float):
-            return value
-
-        self._has_skewed = True
-        if isinstance(value, float):
-            return value * _SKEW
-        return int(value * _SKEW) if abs(value) > 1 else value + 1
-
-    def stop_skewing(self) -> bool:
-        """Report whether a capture may have failed for a skewed value, as in an assertion. The next gets the true ones."""
-        skewed = self._has_skewed
-        self._skews = self._has_skewed = False
-        return skewed
+        return value
 
     def report(self) -> None:
         """Name the lines that the job leaves out."""
-        places = dict.fromkeys((code.co_filename, line) for code, line in self._dropped)
-        lines = [f"at {file}:{line}: {linecache.getline(file, line).strip()}" for file, line in places]
+        lines = list(dict.fromkeys(map(quote, self._dropped)))
         if len(lines) > _MAX_LISTED:
-            lines[_MAX_LISTED:] = [f"and {len(lines) - _MAX_LISTED} more"]
+            lines[_MAX_LISTED:] = [f"\n  and {len(lines) - _MAX_LISTED} more"]
         if lines:
-            message = "workers run no Python, so these metrics and assertions run only in the trial calls of fit; use on_epoch or validation="
-            warn("\n  ".join([message, *lines]))
+            advice = remedy("use on_epoch or validation=", trainer="use compute_metrics or a callback")
+            warn(f"workers run no Python, so these metrics and assertions run only in the trial calls of fit; {advice}{''.join(lines)}")
+
+
+def _times(value: Any, factor: float) -> Any:
+    if isinstance(value, list):
+        return [_times(x, factor) for x in value]
+    if type(value) is int:
+        return int(value * factor) if abs(value) > 1 else value + 1
+    return value * factor if type(value) is float else value

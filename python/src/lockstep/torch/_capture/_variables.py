@@ -1,16 +1,18 @@
 """Finds the Python variables that a step may read and write."""
 
 import inspect
+import math
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from lockstep.torch._private import is_traced, tree_leaves
 
 _DEPTH, _WIDTH = 4, 256  # bound the search: references that it follows in a row, and from one object
+_SETTINGS = 32  # a longer list is taken for data
 
 
 def references(x: Any, name: str) -> dict[str, Any]:
@@ -23,6 +25,8 @@ def references(x: Any, name: str) -> dict[str, Any]:
         return {name: x.func, "args": x.args, **x.keywords}
     if inspect.ismethod(x):
         return {name: x.__func__, "self": x.__self__}
+    if inspect.isbuiltin(x):
+        return {f"{name}.__self__": x.__self__}
     if isinstance(x, dict | list | tuple):
         return {f"{name}[{key!r}]": item for key, item in islice(x.items() if isinstance(x, dict) else enumerate(x), _WIDTH)}
     opaque = inspect.ismodule(x) or inspect.isclass(x)
@@ -31,12 +35,55 @@ def references(x: Any, name: str) -> dict[str, Any]:
 
 def reachable(*roots: object) -> Iterator[tuple[str, Any]]:
     """Yield the names and the values that some functions or objects refer to."""
-    level, seen = [("step", root) for root in roots], set[int]()
-    for _ in range(_DEPTH):
-        new = {id(x): (name, x) for name, x in level if id(x) not in seen}
-        seen |= new.keys()
-        level = [entry for name, x in new.values() for entry in references(x, name).items()]
-        yield from level
+    return ((path, x) for _, _, found in _walk([("step", root) for root in roots], _DEPTH) for path, x in found.items())
+
+
+def _walk(level: list[tuple[str, Any]], depth: int, longest: float = math.inf) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+    """Yield each object that some named ones lead to, with its name and its references. longest bounds the lists."""
+    seen: dict[int, object] = {}
+    for _ in range(depth):
+        owners, level = level, []
+        for name, x in owners:
+            if id(x) not in seen and not (type(x) in (list, tuple) and len(x) > longest):
+                seen[id(x)], found = x, references(x, name)
+                level += found.items()
+                yield name, x, found
+
+
+def instances(roots: Mapping[str, object], kinds: tuple[type, ...]) -> dict[str, Any]:
+    """Return the objects of some types that named roots lead to."""
+    return {path: x for _, _, found in _walk(list(roots.items()), _DEPTH) for path, x in found.items() if issubclass(type(x), kinds)}
+
+
+class Number(NamedTuple):
+    value: int | float
+    set: Callable[[Any], None] | None
+
+
+def numbers(roots: Mapping[str, object], depth: int = _DEPTH) -> dict[str, Number]:
+    """Return the Python numbers that named roots lead to."""
+    result: dict[str, Number] = {}
+    for name, owner, found in _walk(list(roots.items()), depth, _SETTINGS):
+        if own := {path: x for path, x in found.items() if issubclass(type(x), int | float)}:
+            setters = _setters(owner, name)
+            result |= {path: Number(x, setters.get(path)) for path, x in own.items() if path not in result}
+    return result
+
+
+def changes(before: Mapping[str, Number], after: Mapping[str, Number]) -> list[str]:
+    """Return the names of the numbers that have another value."""
+    return [name for name, x in after.items() if name in before and repr(x.value) != repr(before[name].value)]
+
+
+def _setters(x: Any, name: str) -> dict[str, Callable[[Any], None]]:
+    """Return the functions that replace the references of an object, by their names."""
+    if inspect.isfunction(x):
+        cells = zip(x.__code__.co_freevars, x.__closure__ or (), strict=True)
+        outer: dict[str, Callable[[Any], None]] = {key: partial(x.__globals__.__setitem__, key) for key in x.__code__.co_names}
+        return outer | {key: partial(setattr, cell, "cell_contents") for key, cell in cells} | {key: partial(setattr, x, key) for key in vars(x)}
+    if isinstance(x, dict | list):
+        return {f"{name}[{key!r}]": partial(x.__setitem__, key) for key in islice(x if isinstance(x, dict) else range(len(x)), _WIDTH)}
+    return {f"{name}.{key}": partial(vars(x).__setitem__, key) for key in getattr(x, "__dict__", {})}
 
 
 @contextmanager

@@ -48,23 +48,6 @@ class WithoutRandomness(TorchDispatchMode):
         return result.fill_(a or 0) if name in ("randn", "normal") and not isinstance(a, Tensor) else result
 
 
-class _DefaultGenerator(TorchDispatchMode):
-    """Draws from the default generator in place of the user's own."""
-
-    def __torch_dispatch__(
-        self, operator: OpOverload, _: object, args: tuple[Any, ...] = (), options: dict[str, Any] | None = None
-    ) -> Any:
-        return operator(*args, **{name: None if name == "generator" else x for name, x in (options or {}).items()})
-
-
-def seeded_loss(step: Step, batch: Sequence[Tensor]) -> float:
-    """Return the loss with the same random numbers in each call, so that it shows a level of noise. No generator advances."""
-    with torch.random.fork_rng(devices=[]):
-        torch.default_generator.manual_seed(0)
-        with torch.enable_grad(), _DefaultGenerator():
-            return step(*(x.clone() for x in batch)).item()
-
-
 @contextmanager
 def restored(tensors: Mapping[str, Tensor]) -> Iterator[None]:
     """Undo all changes of some tensors, and of PyTorch's random generator."""

@@ -29,6 +29,12 @@ _NEGLIGIBLE = 1e-6  # losing such a gradient, as of an improbable token, does no
 _MAX_LOST = 0.01  # the fraction of a gradient that may underflow without a warning
 
 
+class ReadsPadding(InvalidJob):
+    """The padding that a job adds changes the result. by_noise means that this needs random numbers other than their mean."""
+
+    by_noise = False
+
+
 @contextmanager
 def revealed(tensors: Mapping[str, Tensor]) -> Iterator[None]:
     """Vary the trained tensors whose elements are all equal. Zeros would hide the layers before them from the comparison."""
@@ -73,11 +79,13 @@ def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensor
         if difference:
             places, held = list(data.layout.axes), " and ".join(list(data.arrays)[1:])
             how = ", ".join(f"{describe(places[i])} to {list(data.train.shapes[i])} with {data.padding[i]}" for i in short)
-            raise InvalidJob(
+            error = ReadsPadding(
                 f"{data.arrays[split].what}: the batches differ in length, so the job would pad the records of {how}, but then {difference}; "
                 "mask the padding in the module and the loss, or let the collate_fn pad all batches to one length"
                 + (held and f". All splits get one shape; on_epoch can evaluate {held} data of another")
             )
+            error.by_noise = level != 0.5
+            raise error
 
 
 def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str]) -> str | None:

@@ -37,7 +37,7 @@ class Bookmarks:
     """The marks of one training. Nothing is stored before open, or for a loader that has other state than its generators."""
 
     def __init__(self, loader: Any) -> None:
-        self._usable = _restartable(loader)
+        self.usable = _restartable(loader)  # so reading it again changes no later batch
         self._folder: Path | None = None
         self._first: Mark | None = None
         self._expected: Mark | None = None
@@ -45,7 +45,7 @@ class Bookmarks:
 
     def open(self, job: bytes, steps: int) -> None:
         """Name the training after its first job."""
-        if not self._usable or not self._first or self._folder:
+        if not self.usable or not self._first or self._folder:
             return
 
         parent = Path(os.getenv("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "lockstep", "loaders")
@@ -58,7 +58,7 @@ class Bookmarks:
 
     def note(self, step: int, number: int, state: State, batch: list[Tensor]) -> None:
         """Take the start of a pass, with its first batch."""
-        if not self._usable:
+        if not self.usable:
             return
 
         mark = Mark(step, number, state, checksums(batch))

@@ -8,6 +8,7 @@ from torch import nn, optim
 from torch.nn.modules.module import register_module_forward_pre_hook
 
 from lockstep._warnings import warn
+from lockstep.torch._remedies import in_stages, remedy
 
 
 @contextmanager
@@ -25,5 +26,5 @@ def noticing_feedback(module: nn.Module, optimizer: optim.Optimizer) -> Iterator
         if called[0]:
             warn(
                 "the loader calls the module, which does not get the weights of each step, so the batches differ from those of your loop; "
-                "move that computation into step=, or call fit once for each round"
+                f"move that computation into {remedy('step=', trainer='compute_loss')}, or {in_stages()}"
             )

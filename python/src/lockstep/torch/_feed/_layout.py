@@ -10,6 +10,8 @@ import torch
 from torch import Tensor
 
 from lockstep._errors import InvalidJob
+from lockstep.torch._capture._lines import present_line
+from lockstep.torch._private import tree_leaves
 
 Place = tuple[Any, ...]  # the keys, indices and attributes that lead to a field of a batch
 
@@ -62,7 +64,8 @@ class _Absent:
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise InvalidJob(
             f"the step reads {describe(self._place)}, which is not a tensor with a row for each record; "
-            "let the dataset or the collate_fn make it one, as torch.full([len(x)], value) does; a loss that it weights then needs reduction='none'"
+            "let the dataset or the collate_fn make it one: pad targets of different lengths and add a mask, or repeat a number with "
+            f"torch.full([len(x)], value); a loss that it weights then needs reduction='none'{present_line()}"
         )
 
     def __getattr__(self, name: str) -> NoReturn:
@@ -75,7 +78,7 @@ class _Absent:
 
     @classmethod
     def __torch_function__(cls, _: Any, __: Any, args: Sequence[Any] = (), options: Mapping[str, Any] | None = None) -> Any:
-        absent = [x for x in (*args, *(options or {}).values()) if isinstance(x, cls)]
+        absent = [x for x in tree_leaves((args, options)) if isinstance(x, cls)]
         return absent[0]._refuse() if absent else NotImplemented
 
     __bool__ = __len__ = __iter__ = __getitem__ = __index__ = __float__ = __str__ = __hash__ = _refuse

@@ -47,6 +47,7 @@ class Source:
     batch_size: int | None = None
     batches: int | None = None  # of an epoch, if that is known
     records: int | None = None  # of an epoch, if a sampler tells
+    indices: Sequence[int] | None = None  # in the dataset, of the records that once returns
     loader: Any = None  # the object that draw reads
     collation: Collation = field(default_factory=Collation)
 
@@ -83,7 +84,7 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
     if indices and source.collation.repeats and shuffled == source.shuffled and not by_epoch:
         source.drop_last = batcher.drop_last and shuffled
         used = permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
-        source.once = lambda: _once(loader, used, batcher.batch_size)
+        source.once, source.indices = lambda: _once(loader, used, batcher.batch_size), used
     return source
 
 

@@ -7,7 +7,7 @@ import math
 import re
 import shutil
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -28,6 +28,7 @@ from lockstep.torch._feed._loader import Source
 from lockstep.torch._feed._preview import Preview
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._feed._stream import Stream
+from lockstep.torch._remedies import drop_last
 from lockstep.torch._training import Training
 
 _DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
@@ -49,6 +50,7 @@ class Splits:
         self.arrays: dict[str, Arrays] = {}  # by split
         self.order: dict[str, Any] = {}  # the fields shuffle, drop_last, draws and feed
         self.preview: Preview | None = None  # if the job is fed
+        self.indices: Sequence[int] | None = None  # in the dataset, of the training records if each is written once
         self._why_drawn = ""  # ends the messages about the limits of draws
         self.narrowest: dict[str, list[list[Tensor]]] = {}  # by split and tensor, the batch to which the job adds most padding
         self.partial = False  # the steps end within the first epoch, whose rest is not read
@@ -56,6 +58,7 @@ class Splits:
         source = self._source("train")
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
+        self.loader = training.splits["train"] if source.loader is None else source.loader  # without its wrappers
         self._pass_batches = source.batches or 0  # of one pass over the data; 0 if unknown
         if training.steps_per_epoch and not self.batched:
             raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
@@ -154,6 +157,7 @@ class Splits:
             self._draw(source)
             return
         self._write("train", source, source.once())
+        self.indices = source.indices
         self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
 
     def _read_periods(self, source: Source) -> None:
@@ -282,7 +286,7 @@ class Splits:
         if not 0 < sizes[-1] <= size or sizes[-2:-1] not in ([], [size]):
             raise _Uneven(
                 f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but of a written epoch only the last "
-                "may be short; use drop_last=True or a sampler with one batch size, and a collate_fn that gives one row for each record"
+                f"may be short; {drop_last()} or a sampler with one batch size, and a collate_fn that gives one row for each record"
                 + self._why_drawn
             )
 

@@ -4,7 +4,8 @@ import hashlib
 import pickle
 import random
 import zlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -74,6 +75,12 @@ class Generators:
         for generator, own in zip(self._torch, others, strict=True):
             generator.set_state(torch.as_tensor(own, dtype=torch.uint8))
 
+    def seed(self, seed: int) -> None:
+        random.seed(seed)
+        np.random.seed(seed)
+        for generator in self._torch:
+            generator.manual_seed(seed)
+
     def jump(self, key: int) -> None:
         """Move all generators to states that follow from their present ones and a key, and differ from those of branch_off."""
         random.seed(f"{random.getrandbits(64)} {key}")
@@ -87,6 +94,18 @@ def snapshot(*loaders: object) -> Callable[[], None]:
     """Return a function that takes the global generators, and those of some DataLoaders, back to their present state."""
     generators = Generators([*loaders, *(getattr(loader, "sampler", None) for loader in loaders)])
     return partial(generators.set, generators.get())
+
+
+@contextmanager
+def seeded(owners: Iterable[object]) -> Iterator[None]:
+    """For a while, give the Generators of some objects a fixed seed."""
+    generators = Generators(owners)
+    state = generators.get()
+    try:
+        generators.seed(0)
+        yield
+    finally:
+        generators.set(state)
 
 
 def branch_off() -> None:

@@ -13,6 +13,7 @@ from lockstep.torch._feed._bookmarks import Bookmarks
 from lockstep.torch._feed._loader import Source, parts_of
 from lockstep.torch._feed._seeds import Generators, State, branch_off
 from lockstep.torch._private import swap_persistent_workers
+from lockstep.torch._remedies import remedy
 
 Pieces = list[list[Tensor]]  # the flattened batches, or parts of them, that make up a step
 
@@ -149,4 +150,5 @@ def records_of(step: list[list[Any]]) -> int:
 def _ended(steps: int) -> str:
     if not steps:
         return "data: has no records, or no whole batch"
-    return f"data: has ended after {steps} steps, and its next epoch has 0 records; give a DataLoader, which can be read again, or steps={steps}"
+    advice = remedy(f"give a DataLoader, which can be read again, or steps={steps}", trainer="give a dataset that can be read again, or lower max_steps")
+    return f"data: has ended after {steps} steps, and its next epoch has 0 records; {advice}"

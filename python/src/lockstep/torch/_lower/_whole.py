@@ -21,6 +21,7 @@ from lockstep.torch._lower._evaluate import Values, blaming, joined, received, v
 from lockstep.torch._lower._graph import Layer, Traced, stored
 from lockstep.torch._lower._loss import Total
 from lockstep.torch._lower._operators import name_of
+from lockstep.torch._remedies import drop_last
 
 _ANY_SIZE = 0
 
@@ -103,5 +104,5 @@ class Tail:
                 if is_size(node) and not isinstance(count, int):
                     values[node] = count ** degree(node.meta["val"]) * values[node]
         if not isinstance(loss := values[self._result], Traced) or not loss.layer.differentiable:
-            raise InvalidJob("the loss of a batch depends on no parameter that the optimizer trains; if the last is too short, use drop_last")
+            raise InvalidJob(f"the loss of a batch depends on no parameter that the optimizer trains; if the last is too short, {drop_last()}")
         return stored(loss, [1])

@@ -14,9 +14,11 @@ from torch.optim import lr_scheduler
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._recipe._table import Curve
+from lockstep.torch._remedies import remedy
 
 _GANS = "for a GAN, write a job file with the recipe gan, as docs/guides/tasks.md shows"
 _PLATEAU = 'remove it, pass validation=, and add overrides={"schedule": {"plateau": {"gamma": 0.1, "patience": 2}}}'
+_FIXED_SCHEDULE = 'set lr_scheduler_type to a schedule that depends only on the step, such as "linear" or "cosine"'
 
 
 class Schedule:
@@ -43,7 +45,8 @@ class Schedule:
     ) -> None:
         self.peaks = peaks
         self.optimizer, self.scheduler = plain_optimizer(optimizer), _unwrapped(scheduler, "scheduler")
-        self.steps, self._every = steps, 1
+        self.steps, self.steps_per_epoch = steps, steps_per_epoch
+        self._every = 1
         self._calls = 0  # of the user's scheduler
         self._first: list[tuple[dict[str, Any], dict[str, Any]]] = []  # what those change, each with a copy
         if scheduler is None:
@@ -93,6 +96,21 @@ class Schedule:
 
         if not np.allclose(rates, self._values[first:last, :, 0], rtol=1e-6, atol=0):
             warn("scheduler: it now gives other rates than the job has used, which were recorded before training; let it depend only on the step")
+
+    @contextmanager
+    def ahead(self, steps: int) -> Iterator[None]:
+        """For a while, give the user's scheduler the counts and the rates that it would have after some steps. It is not stepped."""
+        calls, rates = steps // self._every, self.rates(steps + 1)
+        changes = [(group, {"lr": rate}) for group, rate in zip(self.optimizer.param_groups, rates, strict=True)]
+        for own in _attributes(self.scheduler):
+            changes.append((own, {name: own[name] + calls for name in ("last_epoch", "_step_count") if name in own}))
+            changes.append((own, {"_last_lr": rates} if "_last_lr" in own else {}))
+
+        with ExitStack() as undo:
+            for owner, values in changes if calls else ():
+                undo.callback(owner.update, {name: owner[name] for name in values})
+                owner.update(values)
+            yield
 
     def rewind(self) -> None:
         """Undo advance."""
@@ -145,7 +163,7 @@ def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, A
         raise InvalidJob(f"scheduler: expected an LRScheduler, got {name}; LambdaLR takes a function of the step, and ChainedScheduler several schedulers")
     arguments = inspect.signature(scheduler.step).parameters.values()
     if isinstance(scheduler, lr_scheduler.ReduceLROnPlateau) or any(a.name.startswith(("metric", "loss")) for a in arguments):
-        raise InvalidJob(f"scheduler: {name} reads metrics, so its rates cannot be recorded ahead; {_PLATEAU}")
+        raise InvalidJob(f"scheduler: {name} reads metrics, so its rates cannot be recorded ahead; {remedy(_PLATEAU, trainer=_FIXED_SCHEDULE)}")
     if _unwrapped(scheduler.optimizer, "optimizer") is not optimizer:
         raise InvalidJob("scheduler: it belongs to another optimizer; create it from the one that you pass")
     for key in overrides:

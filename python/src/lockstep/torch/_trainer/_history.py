@@ -1,6 +1,6 @@
 """Gives a Trainer the log, the best checkpoint and the callbacks' state of an interrupted call, whose job it continues.
 
-The output folder may also hold checkpoints of other trainings. So the newest gets a digest of its state and of the call that saved it.
+The output folder may also hold checkpoints of other trainings. So each gets a digest of its state and of the call that saved it.
 """
 
 import hashlib
@@ -10,6 +10,7 @@ from typing import Any
 
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._feed._seeds import job_seed
+from lockstep.torch._trainer._resuming import save_order
 
 _STATE, _DIGEST = "trainer_state.json", "lockstep.sha256"
 
@@ -22,15 +23,19 @@ class History:
         self._output = Path(trainer.args.output_dir)
         start = job_seed(x.float() for x in trainer.model.parameters() if x.requires_grad)
         self._call = f"{start} {trainer.args.to_json_string()}".encode()
+        self._own: set[Path] = set()  # the digests of this training
+        self.remaining: Any = None  # for the next checkpoint, as in _resuming.save_order
 
     def save(self, *args: Any, **options: Any) -> None:
         """Replace Trainer._save_checkpoint."""
         self._save(*args, **options)
 
         folder = self._output / f"checkpoint-{self._trainer.state.global_step}"
+        self._own.add(folder / _DIGEST)
         with suppress(FileNotFoundError):  # a subclass may save elsewhere
+            save_order(folder, self.remaining)
             (folder / _DIGEST).write_bytes(self._digest(folder))
-        for file in set(self._output.glob(f"checkpoint-*/{_DIGEST}")) - {folder / _DIGEST}:
+        for file in set(self._output.glob(f"checkpoint-*/{_DIGEST}")) - self._own:
             file.unlink()  # it may be from the same call with other data
 
     def restore(self, step: int) -> bool:
@@ -40,6 +45,7 @@ class History:
         for file in self._output.glob(f"checkpoint-*/{_DIGEST}"):
             with suppress(OSError):
                 if file.read_bytes() == self._digest(file.parent):
+                    self._own.add(file)
                     states.append(trainer.state.load_from_json(file.parent / _STATE))
 
         last = max((state for state in states if state.global_step <= step), key=lambda state: state.global_step, default=None)

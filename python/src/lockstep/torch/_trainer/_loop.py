@@ -1,8 +1,9 @@
-"""Runs Trainer.train, in which one job takes the place of all epochs.
+"""Runs Trainer.train, in which one job takes the place of all epochs. After a checkpoint from within an epoch, the rest of that is a job of its own.
 
 So the Trainer itself creates its loader, optimizer and scheduler, resumes, evaluates, saves, and loads the best model.
 """
 
+import warnings
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from functools import partial
@@ -12,23 +13,29 @@ from lockstep._errors import InvalidJob
 from lockstep._model import Model
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._epochs import Callback, Epoch, LoggingCallback, check_callback
+from lockstep.torch._compare._step import ReadsPadding
+from lockstep.torch._epochs import Callbacks, Epoch
 from lockstep.torch._interruption import qualified
 from lockstep.torch._recipe._schedule import Schedule
-from lockstep.torch._trainer import _batches, _review
+from lockstep.torch._remedies import for_trainer
+from lockstep.torch._trainer import _batches, _resuming, _review
 from lockstep.torch._trainer._history import History
 from lockstep.torch._trainer._loss import Loss
+from lockstep.torch._trainer._reports import Reports
+
+_NEFTUNE = (
+    "neftune_noise_alpha scales its noise by the width of each batch, but a job pads all batches to one width; "
+    "remove it, or let the collator pad all batches to one length"
+)
 
 
 def is_trainer(value: object) -> bool:
     return _review.ancestor(value, "transformers", "Trainer") is not None
 
 
-def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, options: Mapping[str, Any]) -> Model:
+def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options: Mapping[str, Any]) -> Model:
     """Do what trainer.train does. options are for fit, except resume_from_checkpoint. The model also has the fields of a TrainOutput."""
     _review.check(trainer)
-    if on_epoch is not None:
-        check_callback(on_epoch)
 
     options = dict(options)
     checkpoint = options.pop("resume_from_checkpoint", None)
@@ -37,8 +44,9 @@ def train(trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, op
     if not options.get("machines"):  # which chooses the lanes
         options["overrides"] = {**_batches.lanes(trainer), **(options.get("overrides") or {})}
 
-    loop = _Loop(trainer, fit, on_epoch, options)
-    with ExitStack() as stack:
+    with ExitStack() as loading, ExitStack() as stack:  # the result waits until the Trainer has evaluated and saved it
+        loop = _Loop(trainer, fit, callbacks, options, loading)
+        stack.enter_context(for_trainer())
         for name in loop.switched_off:
             stack.enter_context(replaced(trainer.args, name, False))
         stack.enter_context(replaced(trainer, "_run_epoch", loop.run))
@@ -64,122 +72,110 @@ def _remove_noise(trainer: Any) -> None:
 
 
 class _Loop:
-    def __init__(self, trainer: Any, fit: Callable[..., Model], on_epoch: Callback | None, options: Mapping[str, Any]) -> None:
-        self._trainer, self._fit = trainer, fit
-        self._on_epoch, self._options = on_epoch, options
+    def __init__(self, trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options: Mapping[str, Any], loading: ExitStack) -> None:
+        self._trainer, self._fit, self._loading = trainer, fit, loading
+        self._users, self._options = callbacks, options
         self.switched_off = [name for name in _review.SWITCHED_OFF if getattr(trainer.args, name, None)]
         self.model: Model | None = None
+        self._order: list[int] | None = None  # of the records of the present job, if a checkpoint has named them
 
     def run(self, *, epoch: int, train_dataloader: Any, num_update_steps_per_epoch: int, start_time: float, **more: Any) -> None:
-        """Replace Trainer._run_epoch: train to the end."""
-        trainer = self._trainer
-        self._per_epoch, self._start_time = num_update_steps_per_epoch, start_time
-        self._batches_per_epoch, self._is_stream = more["steps_in_epoch"], _review.length(train_dataloader) is None
-        self._first_step, self._passes = trainer.state.global_step, 0
-        steps = trainer.state.max_steps - self._first_step
+        """Replace Trainer._run_epoch: train to the end, or the rest of a resumed epoch."""
+        trainer, loader = self._trainer, train_dataloader
+        self._per_epoch, self._is_stream = num_update_steps_per_epoch, _review.length(loader) is None
+        checkpoint = None if self.model else more.get("resume_from_checkpoint")
+        if self.model is None:
+            self._reports = Reports(trainer, self._per_epoch, more["steps_in_epoch"], start_time, is_stream=self._is_stream)
+            if lines := list(_review.unhonored(trainer, loader, self.switched_off)):
+                warn("\n  ".join(["the job differs from the Trainer's own loop:", *lines, "grad_norm and total_flos are not measured"]))
 
-        if lines := list(_review.unhonored(trainer, train_dataloader, self._per_epoch, self.switched_off)):
-            warn("\n  ".join(["the job differs from the Trainer's own loop:", *lines, "grad_norm and total_flos are not measured"]))
-
-        trainer._load_rng_state(more.get("resume_from_checkpoint"))
+        self._loading.close()  # the Trainer has the result of an earlier job
+        trainer._load_rng_state(checkpoint)
         trainer.current_gradient_accumulation_steps = trainer.args.gradient_accumulation_steps  # a loss may read it
-        if hasattr(train_dataloader, "set_epoch"):
-            train_dataloader.set_epoch(epoch)
+        if hasattr(loader, "set_epoch"):
+            loader.set_epoch(epoch)
+
+        self._first_step, self._update_size = trainer.state.global_step, _batches.update_size(trainer, loader)
+        steps, self._order = trainer.state.max_steps - self._first_step, None
+        skipped = more.get("steps_trained_in_current_epoch", 0) if checkpoint and not trainer.args.ignore_data_skip else 0
+        if skipped and steps > 0:
+            self._order = _resuming.load_order(str(checkpoint), loader, more["steps_in_epoch"] - skipped)
+            loader = _resuming.rest_of_epoch(loader, skipped, self._order)
+            steps = min(steps, self._per_epoch - self._first_step % self._per_epoch)
+
         if steps > 0:
             self._history = History(trainer)
             caveat = "" if trainer.model_init or more.get("resume_from_checkpoint") else _review.late_seed(trainer)
             with qualified(caveat), replaced(trainer, "_save_checkpoint", self._history.save):
-                self._train(train_dataloader, steps)
-        trainer.control.should_training_stop = True
+                self._train(loader, steps)
+        trainer.control.should_training_stop |= not skipped or steps <= 0
 
     def _train(self, loader: Any, steps: int) -> None:
         trainer, args = self._trainer, self._trainer.args
-        schedule = Schedule(trainer.optimizer, trainer.lr_scheduler, "batch", steps=steps)
-        self.model = self._fit(
-            trainer.model.train(),
-            loader,
-            step=Loss(trainer),
-            optimizer=trainer.optimizer,
-            scheduler=trainer.lr_scheduler,
-            scheduler_step="batch",
-            steps=steps,
-            batch_size=_batches.update_size(trainer, loader),
-            clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
-            on_epoch=self._callback(schedule),
-            **self._options,
+        is_last = self._first_step + steps == trainer.state.max_steps
+        with warnings.catch_warnings():
+            if not is_last:
+                warnings.filterwarnings("ignore", "scheduler: it is made for")
+            callbacks = self._callbacks(Schedule(trainer.optimizer, trainer.lr_scheduler, "batch", steps=steps))
+            try:
+                self.model = self._fit(
+                    trainer.model.train(),
+                    loader,
+                    step=Loss(trainer),
+                    optimizer=trainer.optimizer,
+                    scheduler=trainer.lr_scheduler,
+                    scheduler_step="batch",
+                    steps=steps,
+                    batch_size=self._update_size,
+                    clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
+                    _callbacks=callbacks,
+                    _loading=self._loading,
+                    **(self._options if is_last else {**self._options, "out": None}),
+                )
+            except ReadsPadding as error:
+                if error.by_noise and args.neftune_noise_alpha:
+                    raise InvalidJob(_NEFTUNE) from None
+                raise
+        self._reports.end_epoch(self.model._steps, self.model.metrics)
+
+    def _callbacks(self, schedule: Schedule) -> Callbacks:
+        """Return the callbacks of the job, which waits for the script only where it must."""
+        trainer, first = self._trainer, self._first_step
+        every = [*_review.intervals(trainer, first, first + schedule.steps), *self._users.every]
+        has_epochs = self._users.on_epoch is not None or self._is_stream or schedule.steps > self._per_epoch
+        waits_for_epochs = has_epochs and any([self._users.on_epoch, self._is_stream, every, _review.needs_epochs(trainer)])
+        self._reports.begin(schedule, self._history, every, waits_for_epochs=waits_for_epochs)
+
+        overrides = self._options.get("overrides") or {}
+        return Callbacks(
+            on_epoch=self._after_epoch if has_epochs else None,
+            on_step=self._after_step if every else None,
+            every=every,
+            first_step=first,
+            logger=self._reports.log,
+            only_logs=not waits_for_epochs,
+            with_order=trainer.args.save_strategy != "no" and not any(key.startswith("data") for key in overrides),
         )
-        if not self._passes and self.model._steps > self._per_epoch:
-            self._catch_up(self.model._steps)
-        self._passes += 1
-        self._report(self.model._steps, self.model.metrics, schedule.rates(self.model._steps)[0])
 
-    def _callback(self, schedule: Schedule) -> Callback | None:
-        """Return on_epoch for the job, which waits for the script only if it must."""
-        if self._on_epoch is not None or self._is_stream:
-            return self._after_epoch
-        if schedule.steps <= self._per_epoch:
-            return None
-        if _review.needs_weights(self._trainer):
-            return self._after_epoch
-        return LoggingCallback(self._after_epoch, partial(self._log, schedule))
+    def _after_step(self, epoch: Epoch) -> object:
+        self._history.remaining = epoch._remaining
+        if self._order and (self._first_step + epoch.step) % self._per_epoch:
+            self._history.remaining = self._order[epoch.step * (self._update_size or self._trainer.args.train_batch_size) :]
+        self._reports.end_step(epoch.step, epoch.metrics)
 
-    def _log(self, schedule: Schedule, steps: int, metrics: Mapping[str, float]) -> None:
-        if steps < schedule.steps:  # the last epoch is reported with its weights
-            self._passes += 1
-            self._report(steps, metrics, schedule.rates(steps)[0])
+        is_due = any((self._first_step + epoch.step) % every == 0 for every in self._users.every)
+        return self._users_turn(self._users.on_step if is_due else None, epoch)
 
     def _after_epoch(self, epoch: Epoch) -> object:
-        trainer = self._trainer
-        if not self._passes and epoch.number > 1:
-            self._catch_up(epoch.step)
-        self._passes = epoch.number
-        self._report(epoch.step, epoch.metrics, epoch.lr[0])
-        result = self._on_epoch(epoch) if self._on_epoch else None
+        self._history.remaining = epoch._remaining
+        self._reports.end_epoch(epoch.step, epoch.metrics, epoch.number)
+        return self._users_turn(self._users.on_epoch, epoch)
 
-        if trainer.control.should_training_stop:
+    def _users_turn(self, callback: Callable[[Epoch], object] | None, epoch: Epoch) -> object:
+        """Run a callback of fit, and let job and Trainer stop together."""
+        trainer, step = self._trainer, self._first_step + epoch.step
+        result = callback(epoch) if callback else None
+        if trainer.control.should_training_stop and trainer.state.global_step <= step < trainer.state.max_steps:
             epoch.stop()
-        elif not epoch._stopped:
-            trainer.control = trainer.callback_handler.on_epoch_begin(trainer.args, trainer.state, trainer.control)
+        trainer.control.should_training_stop |= epoch._stopped
         return result
-
-    def _catch_up(self, steps: int) -> None:
-        """Restore what the Trainer knew in an interrupted call, whose job has now made some steps."""
-        trainer, step = self._trainer, self._first_step + steps
-        is_complete = self._history.restore(step) and step - trainer.state.global_step <= self._per_epoch
-        if is_complete or trainer.args.eval_strategy == "no":
-            return
-
-        trainer.args.save_total_limit = None  # it could delete the best checkpoint
-        warn(
-            f"the job continues an earlier call, but output_dir lacks its evaluations before step {step}, so early stopping and the "
-            "best model do without them, and save_total_limit deletes nothing; fresh=True starts from the beginning"
-        )
-
-    def _epochs(self, last_steps: int) -> float:
-        """Count the epochs as the Trainer does. last_steps are those of the present pass."""
-        trainer = self._trainer
-        whole, steps = (self._passes - 1, last_steps) if self._is_stream else divmod(trainer.state.global_step, self._per_epoch)
-        return whole + steps * trainer.args.gradient_accumulation_steps / self._batches_per_epoch
-
-    def _report(self, steps: int, metrics: Mapping[str, float], rate: float) -> None:
-        """Tell the Trainer that an epoch has ended after some steps of the job, and let it do all that has become due."""
-        trainer, state = self._trainer, self._trainer.state
-        if state.global_step == self._first_step + steps:
-            return
-
-        before, state.global_step = state.global_step, self._first_step + steps
-        state.epoch = self._epochs(state.global_step - before)
-        trainer._tr_loss += metrics.get("train_loss", float("nan")) * (state.global_step - before)
-
-        def due(kind: str) -> bool:
-            every = _review.interval(trainer, kind)
-            return every > 0 and state.global_step // every > before // every
-
-        trainer.control.should_log = due("logging")
-        trainer.control.should_evaluate = due("eval") and state.global_step >= trainer.args.eval_delay
-        trainer.control.should_save = due("save")
-        for event in (trainer.callback_handler.on_step_end, trainer.callback_handler.on_epoch_end):
-            trainer.control = event(trainer.args, state, trainer.control)
-            trainer._maybe_log_save_evaluate(
-                trainer._tr_loss, None, trainer.model, None, state.epoch, None, self._start_time, learning_rate=rate
-            )

@@ -5,7 +5,7 @@ Trial calls show how the loss depends on the number of records, and on the count
 
 import copy
 import math
-from contextlib import ExitStack, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -48,6 +48,13 @@ class Loss:
         loss = self._compute(batch, formula.counts)
         return loss if formula.factor == 1 else loss * formula.factor
 
+    def advance_trainer(self, steps: int) -> AbstractContextManager[None]:
+        """Return a context in which the Trainer has made some more steps."""
+        state = self._trainer.state
+        step = state.global_step + steps
+        epoch = min(step, state.num_train_epochs * step / state.max_steps)
+        return replaced(self._trainer, "state", replace(state, log_history=[], global_step=step, epoch=epoch))
+
     def _count(self, batch: Any) -> Tensor | None:
         return self._trainer._get_num_items_in_batch([batch], self._trainer.args.device)
 
@@ -63,12 +70,12 @@ class Loss:
         with replaced(self._sft, "compute_loss", _without_kernel) if self._sft and not original else nullcontext():
             return trainer.compute_loss(trainer.model, batch, num_items_in_batch=count)
 
-    def _trial(self, batch: Any, counts: int, *, original: bool = False, **state: Any) -> float:
-        """Like _compute, with other fields in the Trainer's state. The batch and the Trainer's logs stay as they are."""
+    def _trial(self, batch: Any, counts: int, *, original: bool = False) -> float:
+        """Like _compute, but the batch and the Trainer's logs stay as they are."""
         trainer = self._trainer
         with ExitStack() as stack:
             stack.enter_context(torch.random.fork_rng(devices=[]))
-            stack.enter_context(replaced(trainer, "state", replace(trainer.state, log_history=[], **state)))
+            stack.enter_context(replaced(trainer, "state", replace(trainer.state, log_history=[])))
             for name in {"_metrics", "_total_train_tokens"}.intersection(vars(trainer)):
                 stack.enter_context(replaced(trainer, name, copy.deepcopy(getattr(trainer, name))))
             return self._compute(tree_map_only(Tensor, Tensor.clone, dict(batch)), counts, original=original).item()
@@ -83,7 +90,6 @@ class Loss:
         counts = int(count is not None and self._needs_count(batch, loss))
         if self._sft and counts and not _same(self._trial(batch, 1), loss):
             raise InvalidJob("SFTTrainer computes another loss than the model itself; use the Trainer of transformers, with your own compute_loss")
-        self._check_constant(batch, loss)
 
         batches = trainer.args.gradient_accumulation_steps
         if batches == 1:
@@ -101,17 +107,6 @@ class Loss:
         with suppress(TypeError, AttributeError, RuntimeError, AssertionError, ValueError):  # the loss may not expect None
             return self._trainer.compute_loss_func is not None or not _same(self._trial(batch, 0), loss)
         return True
-
-    def _check_constant(self, batch: Any, loss: float) -> None:
-        """Refuse a loss that follows the progress of the training."""
-        trainer, state = self._trainer, self._trainer.state
-        if not overrides(trainer, "compute_loss") and trainer.compute_loss_func is None:
-            return
-
-        for step in (state.max_steps // 2, state.max_steps - 1):
-            epoch = min(step, state.num_train_epochs * step / state.max_steps)
-            if step > state.global_step and not _same(self._trial(batch, 1, global_step=step, epoch=epoch), loss):
-                raise InvalidJob("the Trainer's loss changes with the step or the epoch, which a job cannot follow; train each stage with a fixed loss")
 
     def _sum_of(self, batches: int, batch: Any, loss: float, counts: int) -> _Formula:
         """Return a formula for the sum of the losses of some batches."""

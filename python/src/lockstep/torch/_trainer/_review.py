@@ -15,7 +15,7 @@ SWITCHED_OFF = ("activation_checkpointing", "gradient_checkpointing", "use_liger
 _WITHOUT_EFFECT = (
     *SWITCHED_OFF,
     *("torch_compile", "tf32", "torch_empty_cache_steps", "activation_offloading"),
-    *("logging_first_step", "include_num_input_tokens_seen", "enable_jit_checkpoint"),
+    *("include_num_input_tokens_seen", "enable_jit_checkpoint"),
 )
 _REFUSED = ("deepspeed", "fsdp", "parallelism_config", "debug")
 _LOOP_METHODS = ("training_step", "get_batch_samples", "_clip_grad_norm", "_run_epoch", "_inner_training_loop")
@@ -87,34 +87,23 @@ def _check_trl(trainer: Any) -> None:
         raise InvalidJob(f"a job cannot keep packed texts apart in {min(layers)} layers; remove packing, since workers skip the padding")
 
 
-def unhonored(trainer: Any, loader: Any, per_epoch: int, switched_off: list[str]) -> Iterator[str]:
+def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[str]:
     """Yield a line for each argument and callback that has no effect, or another one. The trainer has begun to train."""
-    args, state = trainer.args, trainer.state
+    args = trainer.args
     if names := [name for name in _WITHOUT_EFFECT if name in switched_off or getattr(args, name, None) not in (None, False, "no")]:
         yield f"setting {' or '.join(names)} has no effect on the job"
 
-    for kind in ("logging", "eval", "save"):
-        every = interval(trainer, kind)
-        if every and every % per_epoch and every < state.max_steps:
-            yield f"{kind}_steps={every} waits for the end of the epoch, which has {per_epoch} steps"
     if length(loader) is None:
-        yield "the dataset has no length, so unless a pass is short, all steps are one epoch for logging, evaluation and saving"
-    if state.global_step % per_epoch:
-        yield "resume_from_checkpoint does not skip the batches that its epoch has had, and later epochs end at other steps"
-
+        yield "the dataset has no length, so unless a pass is short, all steps are one epoch"
     if args.data_seed is not None:
         yield "data_seed has no effect on fixed records, which the job shuffles by seed"
     if args.gradient_accumulation_steps > 1:
         yield from _of_accumulation(trainer, loader)
 
-    for loss in (trainer.compute_loss, trainer.compute_loss_func):
-        if hasattr(loss, "__code__") and {"global_step", "epoch"}.intersection(loss.__code__.co_names):
-            yield f"{loss.__name__} reads the step or the epoch, which keep their first values in the job"
-
     for callback in trainer.callback_handler.callbacks:
         for event in (*_STEP_EVENTS, "on_step_end"):
             if getattr(callback, event).__module__ not in _OWN_CALLBACKS:
-                outcome = "is not called" if event in _STEP_EVENTS else "is called only for the last step of each epoch"
+                outcome = "is not called" if event in _STEP_EVENTS else "is called only where the Trainer evaluates or saves, and at the end of an epoch"
                 yield f"{type(callback).__name__}.{event} {outcome}"
 
     if ancestor(trainer, "trl", "SFTTrainer"):
@@ -130,15 +119,21 @@ def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
         yield "dataloader_drop_last also drops the short last update of fixed, shuffled records, so their epochs end a step earlier"
 
 
-def needs_weights(trainer: Any) -> bool:
-    """Report whether a trainer may evaluate, save or run the user's code before its last step. It has begun to train."""
-    state = trainer.state
-    for kind in ("eval", "save"):
-        every = interval(trainer, kind)
-        if getattr(trainer.args, f"{kind}_strategy") == "epoch" or (every and (state.max_steps - 1) // every > state.global_step // every):
-            return True
+def is_built_in(callback: object) -> bool:
+    return _package(callback) == "transformers"
 
-    has_callbacks = any(_package(callback) != "transformers" for callback in trainer.callback_handler.callbacks)
+
+def intervals(trainer: Any, first: int, last: int) -> list[int]:
+    """Return the numbers of steps after which a trainer evaluates or saves, if it does so between two steps."""
+    found = [int(getattr(trainer.state, f"{kind}_steps")) for kind in ("eval", "save") if getattr(trainer.args, f"{kind}_strategy") == "steps"]
+    return [every for every in found if every > 0 and (last - 1) // every > first // every]
+
+
+def needs_epochs(trainer: Any) -> bool:
+    """Report whether a trainer may evaluate, save or run the user's code after an epoch."""
+    if "epoch" in (trainer.args.eval_strategy, trainer.args.save_strategy):
+        return True
+    has_callbacks = not all(map(is_built_in, trainer.callback_handler.callbacks))
     return has_callbacks or overrides(trainer, "log") or overrides(trainer, "_maybe_log_save_evaluate")
 
 
@@ -166,8 +161,3 @@ def length(loader: Any) -> int | None:
         return len(loader)
     except TypeError:
         return None
-
-
-def interval(trainer: Any, kind: str) -> int:
-    """Return the steps between two events of the kind logging, eval or save; 0 if they do not go by steps."""
-    return int(getattr(trainer.state, f"{kind}_steps")) if getattr(trainer.args, f"{kind}_strategy") == "steps" else 0

@@ -1,0 +1,82 @@
+"""Finds the lines of the user's source, for messages."""
+
+import contextlib
+import inspect
+import linecache
+import os
+import random
+import sys
+import traceback
+from collections.abc import Callable, Iterable, Iterator
+from itertools import takewhile
+from pathlib import Path
+from types import CodeType, FrameType
+from typing import Any
+
+import torch
+
+Call = tuple[CodeType, int]  # a running function, and its line
+
+LIBRARIES = (f"{Path(torch.__file__).parent}{os.sep}", f"{Path(__file__).parents[1]}{os.sep}", contextlib.__file__)
+
+
+def run_step(function: Callable[..., Any], *args: Any) -> Any:
+    """Call a function. The callers of this one are not part of the step."""
+    return function(*args)
+
+
+def users_frames(frames: Iterable[tuple[FrameType, int]]) -> Iterator[tuple[FrameType, int]]:
+    """Yield the frames within the step that belong neither to torch nor to this package. They begin with the innermost."""
+    for frame, number in takewhile(lambda entry: entry[0].f_code is not run_step.__code__, frames):
+        if not frame.f_code.co_filename.startswith(LIBRARIES):
+            yield frame, number
+
+
+def running_frames() -> Iterator[tuple[FrameType, int]]:
+    return users_frames(traceback.walk_stack(inspect.currentframe()))
+
+
+def stack() -> tuple[Call, ...]:
+    return tuple((frame.f_code, number) for frame, number in running_frames())
+
+
+def innermost(frames: Iterable[tuple[FrameType, int]]) -> Call | None:
+    return next(((frame.f_code, number) for frame, number in frames), None)
+
+
+def quote(call: Call | None) -> str:
+    """Return the end of a message, which shows a line."""
+    if call is None:
+        return ""
+    file, number = call[0].co_filename, call[1]
+    return f"\n  at {file}:{number}: {linecache.getline(file, number).strip()}"
+
+
+def present_line() -> str:
+    return quote(innermost(running_frames()))
+
+
+def line_of(error: Exception) -> str:
+    return quote(innermost(users_frames(reversed(list(traceback.walk_tb(error.__traceback__))))))
+
+
+def line_that_changes(state: Callable[[], object], run: Callable[[], object]) -> str:
+    """Call run, and quote the line after which state first gives another value. It is slow, and so only for refusals."""
+    first, last, found = state(), None, list[Call | None]()
+
+    def watch(frame: FrameType, _event: str, _arg: object) -> Any:
+        nonlocal last
+        if found or frame.f_code.co_filename.startswith((*LIBRARIES, random.__file__)):
+            return None
+        if state() != first:
+            found.append(last)
+        last = frame.f_code, frame.f_lineno
+        return watch
+
+    previous = sys.gettrace()
+    sys.settrace(watch)
+    try:
+        run()
+    finally:
+        sys.settrace(previous)
+    return quote(found[0]) if found else ""

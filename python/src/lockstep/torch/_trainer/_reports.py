@@ -1,0 +1,142 @@
+"""Tells a Trainer of the steps that a job has made, so that it logs, evaluates and saves as in its own loop.
+
+Losses arrive while the job trains on, and are logged at once. Whatever needs the weights happens while the job waits.
+"""
+
+import math
+from collections.abc import Mapping
+from contextlib import nullcontext
+from typing import Any
+
+from lockstep._warnings import warn
+from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._recipe._schedule import Schedule
+from lockstep.torch._trainer import _review
+from lockstep.torch._trainer._history import History
+
+
+class Reports:
+    """Serves one call of Trainer.train. Arguments count the steps of the present job."""
+
+    def __init__(self, trainer: Any, per_epoch: int, batches_per_epoch: int, start_time: float, *, is_stream: bool) -> None:
+        self._trainer, self._start_time = trainer, start_time
+        self._per_epoch, self._batches_per_epoch, self._is_stream = per_epoch, batches_per_epoch, is_stream
+        self._losses: dict[int, float] = {}  # of the steps that the Trainer has not seen
+        self._sum, self._count = 0.0, 0  # of the known losses since the last log
+        self._passes, self._pass_start = 0, 0  # of a stream
+        self._owed = {"should_evaluate": False, "should_save": False}  # from steps whose weights were not there
+
+    def begin(self, schedule: Schedule, history: History, every: list[int], *, waits_for_epochs: bool) -> None:
+        """Prepare for a job, which waits after the multiples of every."""
+        self._schedule, self._history = schedule, history
+        self._every, self._waits_for_epochs = every, waits_for_epochs
+        self._first = self._epoch_end = self._trainer.state.global_step
+        self._last = self._first + schedule.steps
+        self._has_met = False  # the job has waited for this call, or the call has caught up with it
+
+    def log(self, losses: Mapping[int, float]) -> None:
+        """Take the losses of some steps. The Trainer sees them, up to one for which the job will bring its weights."""
+        state = self._trainer.state
+        self._losses |= {self._first + step: loss for step, loss in losses.items() if self._first + step > state.global_step}
+        if latest := max(self._losses, default=0):
+            self._catch_up(latest)
+            self._pass_steps(latest - (self._next_wait(latest - 1) == latest))
+
+    def end_step(self, steps: int, metrics: Mapping[str, float]) -> None:
+        """Do all that has become due. The model has the weights after some steps."""
+        trainer, step = self._trainer, self._first + steps
+        self._catch_up(step)
+        self._has_met = True
+        if step <= trainer.state.global_step:  # in an earlier call
+            return
+
+        self._pass_steps(step - 1)
+        if step not in self._losses and not self._count:
+            self._losses[step] = metrics.get("train_loss", math.nan)
+        self._advance()
+        self._fire("on_step_end", has_weights=True)
+
+    def end_epoch(self, steps: int, metrics: Mapping[str, float], number: int = 0) -> None:
+        """Like end_step, at the end of an epoch. Its number may be 0 if that is unknown."""
+        step = self._first + steps
+        if number > 1:
+            self._catch_up(step, is_sure=True)
+            self._passes = number - 1
+        self.end_step(steps, metrics)
+        if step == self._trainer.state.global_step and step > self._epoch_end:
+            self._close_epoch(has_weights=True)
+
+    def _next_wait(self, step: int) -> int:
+        """Return the first step after one at which the job shows its weights."""
+        intervals = [*self._every, self._per_epoch] if self._waits_for_epochs else self._every
+        return min([self._last, *((step // every + 1) * every for every in intervals)])
+
+    def _catch_up(self, step: int, *, is_sure: bool = False) -> None:
+        """Restore what the Trainer knew in an interrupted call, if the job has passed a wait without this one."""
+        trainer = self._trainer
+        if self._has_met or not (is_sure or step > self._next_wait(self._first)):
+            return
+
+        self._has_met = True
+        if restored := self._history.restore(step):
+            self._epoch_end = trainer.state.global_step
+            self._losses = {step: loss for step, loss in self._losses.items() if step > self._epoch_end}
+            self._sum, self._count = 0.0, 0
+        if (restored and step <= self._next_wait(trainer.state.global_step)) or trainer.args.eval_strategy == "no":
+            return
+
+        trainer.args.save_total_limit = None  # it could delete the best checkpoint
+        warn(
+            f"the job has gone on without this call, as after an interruption, but output_dir lacks its evaluations before step {step}, so "
+            "early stopping and the best model do without them, and save_total_limit deletes nothing; fresh=True starts from the beginning"
+        )
+
+    def _pass_steps(self, last: int) -> None:
+        """Show the Trainer the steps up to one, without their weights."""
+        state = self._trainer.state
+        while state.global_step < last:
+            self._advance()
+            self._fire("on_step_end", has_weights=False)
+            if not self._waits_for_epochs and state.global_step % self._per_epoch == 0:
+                self._close_epoch(has_weights=False)
+
+    def _advance(self) -> None:
+        trainer, state = self._trainer, self._trainer.state
+        state.global_step += 1
+        whole, steps = (self._passes, state.global_step - self._pass_start) if self._is_stream else divmod(state.global_step, self._per_epoch)
+        state.epoch = whole + steps * trainer.args.gradient_accumulation_steps / self._batches_per_epoch
+
+        if (loss := self._losses.pop(state.global_step, None)) is not None:
+            self._sum, self._count = self._sum + loss, self._count + 1
+        if self._count:  # their mean stands in for unknown ones
+            trainer._tr_loss.fill_(self._sum / self._count * (state.global_step - trainer._globalstep_last_logged))
+
+    def _close_epoch(self, *, has_weights: bool) -> None:
+        trainer = self._trainer
+        self._fire("on_epoch_end", has_weights=has_weights)
+        self._epoch_end = self._pass_start = trainer.state.global_step
+        self._passes += 1
+        if self._epoch_end < self._last and not trainer.control.should_training_stop:
+            trainer.control = trainer.callback_handler.on_epoch_begin(trainer.args, trainer.state, trainer.control)
+
+    def _fire(self, event: str, *, has_weights: bool) -> None:
+        """Send an event, and let the Trainer do what its callbacks ask for. The user's own get it only with the weights."""
+        trainer, handler, was_stopping = self._trainer, self._trainer.callback_handler, self._trainer.control.should_training_stop
+        with nullcontext() if has_weights else replaced(handler, "callbacks", list(filter(_review.is_built_in, handler.callbacks))):
+            control = trainer.control = getattr(handler, event)(trainer.args, trainer.state, trainer.control)
+
+        for name in self._owed:
+            is_due = self._owed[name] or getattr(control, name)
+            self._owed[name] = is_due and not has_weights
+            setattr(control, name, is_due and has_weights)
+
+        control.should_log = control.should_log and self._count > 0
+        if control.should_log:
+            self._sum, self._count = 0.0, 0
+        step = trainer.state.global_step
+        rate = self._schedule.rates(step - self._first)[0]
+        trainer._maybe_log_save_evaluate(trainer._tr_loss, None, trainer.model, None, trainer.state.epoch, None, self._start_time, learning_rate=rate)
+        trainer.control.should_log = False
+
+        if trainer.control.should_training_stop and not was_stopping and not has_weights:
+            warn(f"a callback has asked to stop after step {step}, but the job does not wait for logs, and stops after step {self._next_wait(step)}")

@@ -1,0 +1,79 @@
+"""Finds the batches that an epoch has left, for a checkpoint from within it.
+
+A job shuffles fixed records in its own way, so its checkpoints list the rest. For any other, the loader's first batches are skipped.
+"""
+
+import math
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import count, islice
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from torch.utils.data import BatchSampler, DataLoader, IterableDataset
+
+from lockstep.torch._feed._collation import worker_options
+
+_ORDER = "lockstep_remaining.npy"
+
+
+def save_order(checkpoint: Path, remaining: Any) -> None:
+    """Store the indices of the records that the epoch has left. With None, they are those of the Trainer's own order."""
+    if remaining is None:
+        (checkpoint / _ORDER).unlink(missing_ok=True)
+    else:
+        np.save(checkpoint / _ORDER, remaining)
+
+
+def load_order(checkpoint: str, loader: Any, batches: int) -> list[int] | None:
+    """Return what save_order has stored, if that fits a loader with some batches left."""
+    base = _base(loader)
+    with suppress(OSError, ValueError, EOFError):
+        order = np.load(Path(checkpoint, _ORDER))
+        if _size(base) and math.ceil(len(order) / _size(base)) == batches and order.max() < len(base.dataset):
+            return order.tolist()
+    return None
+
+
+def rest_of_epoch(loader: Any, skipped: int, order: Sequence[int] | None) -> Any:
+    """Return a loader of the records in order, or else of the batches after the skipped ones. Those of a stream do not end with its pass."""
+    base = _base(loader)
+    if not isinstance(base, DataLoader) or isinstance(base.dataset, IterableDataset) or base.batch_sampler is None:
+        return _Skipping(loader, skipped)
+
+    options = {"collate_fn": base.collate_fn, **worker_options(base)}
+    batches = [] if order else list(islice(base.batch_sampler, skipped, None))
+    if not _size(base):
+        return DataLoader(base.dataset, batch_sampler=batches, **options)
+    return DataLoader(base.dataset, _size(base), sampler=list(order or (i for batch in batches for i in batch)), **options)
+
+
+def _base(loader: Any) -> Any:
+    return getattr(loader, "base_dataloader", loader)  # without the wrapper of Accelerate
+
+
+def _size(loader: Any) -> int:
+    """Return the size of a loader's batches, or 0 if it forms them in a way of its own."""
+    batcher = getattr(loader, "batch_sampler", None)
+    return batcher.batch_size if type(batcher) is BatchSampler and not isinstance(loader.dataset, IterableDataset) else 0
+
+
+class _Skipping:
+    def __init__(self, loader: Any, skipped: int) -> None:
+        self._passes = lambda: _passes(loader)  # an attribute would show the loader's set_epoch to fit
+        self._skipped = skipped
+
+    def __iter__(self) -> Iterator[Any]:
+        return islice(self._passes(), self._skipped, None)
+
+
+def _passes(loader: Any) -> Iterator[Any]:
+    for epoch in count():
+        if hasattr(loader, "set_epoch"):
+            loader.set_epoch(epoch)
+        batch = None
+        for batch in loader:
+            yield batch
+        if batch is None:
+            return

@@ -1,0 +1,258 @@
+"""A script whose training changes as it goes on is stopped, with the line that causes it."""
+
+import random
+import re
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any
+
+import numpy as np
+import pytest
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+from torch.optim import lr_scheduler
+from torch.utils.data import DataLoader, Dataset, TensorDataset
+
+import lockstep.torch
+
+X = torch.randn(64, 4, generator=torch.Generator().manual_seed(0))
+Y = 2 * X[:, :1] + X[:, 1:2]
+Batch = tuple[Tensor, Tensor]
+
+
+class Script:
+    def __init__(self, module: nn.Module | None = None) -> None:
+        torch.manual_seed(0)
+        self.module = module or nn.Linear(4, 1)
+        self.optimizer = torch.optim.SGD(self.module.parameters(), 0.1)
+        self.arguments = {"data": DataLoader(TensorDataset(X, Y), 16), "optimizer": self.optimizer, "epochs": 3, "step": self.loss}
+
+    def loss(self, batch: Batch) -> Tensor:
+        return F.mse_loss(self.module(batch[0]), batch[1])
+
+    def save(self, **more: Any) -> None:
+        lockstep.torch.save("job", self.module, **self.arguments | more)
+
+    def fit(self, **more: Any) -> lockstep.Model:
+        return lockstep.torch.fit(self.module, **self.arguments | more, workers=1, threads=1)
+
+
+def refused(message: str) -> Any:
+    return pytest.raises(lockstep.InvalidJob, match=f"(?s){message}")
+
+
+@pytest.mark.parametrize("weight", [lambda s: min(1, s.last_epoch / 6), lambda s: float(s.last_epoch > 9), lambda s: s.get_last_lr()[0]])
+def test_a_term_that_follows_the_scheduler(weight: Callable[[Any], float]) -> None:
+    def step(batch: Batch) -> Tensor:
+        penalty = weight(scheduler) * script.module(batch[0]).square().mean()
+        return script.loss(batch) + penalty
+
+    script = Script()
+    scheduler = lr_scheduler.CosineAnnealingLR(script.optimizer, 12)
+    first = scheduler.state_dict()
+    with refused("follows the scheduler.*penalty = weight"):
+        script.save(step=step, scheduler=scheduler, scheduler_step="batch")
+    assert scheduler.state_dict() == first and script.optimizer.param_groups[0]["lr"] == 0.1
+
+
+def test_stages_may_follow_the_scheduler() -> None:
+    script = Script()
+    scheduler = lr_scheduler.StepLR(script.optimizer, 1)
+    script.fit(step=lambda batch: script.loss(batch) * (1 + scheduler.last_epoch), scheduler=scheduler, scheduler_step="epoch", epochs=1)
+    assert scheduler.last_epoch == 1
+
+
+class LightningModule(nn.Linear):
+    __module__ = "lightning.pytorch.core.module"
+    global_step = current_epoch = property(lambda _: 0)
+
+
+def test_a_term_that_follows_lightnings_step() -> None:
+    script = Script(module := LightningModule(4, 1))
+    with refused("follows global_step.*module.global_step > 5"):
+        script.save(step=lambda batch: script.loss(batch) * (2 if module.global_step > 5 else 1))
+    assert module.global_step == 0
+
+
+def test_a_counter_in_a_container() -> None:
+    def step(batch: Batch) -> Tensor:
+        state["calls"] += 1
+        return script.loss(batch) * (1 if state["calls"] < 1000 else 2)
+
+    script, state = Script(), {"calls": 0}
+    with refused("follows state.'calls'.*< 1000 else"):
+        script.save(step=step, epochs=500)
+
+
+def staged(script: Script, read: Callable[[Tensor], object]) -> Callable[[Batch], Tensor]:
+    phase = SimpleNamespace(gentle=False)
+
+    def enter(gentle: object) -> None:
+        phase.gentle = gentle
+
+    def step(batch: Batch) -> Tensor:
+        loss = script.loss(batch)
+        enter(read(loss))
+        return loss * (0.5 if phase.gentle else 1)
+
+    return step
+
+
+@pytest.mark.filterwarnings("ignore:workers run no Python")
+def test_a_flag_that_a_function_stores() -> None:
+    script = Script()
+    with refused("depends on the data.*loss.item.*phase.gentle"):
+        script.save(step=staged(script, lambda loss: loss.item() < 1))
+
+
+@pytest.mark.filterwarnings("ignore:workers run no Python")
+def test_what_shows_only_at_the_end_keeps_the_weights() -> None:
+    script, plain = Script(), Script()
+    with pytest.raises(lockstep.Error, match="(?s)before step 12.*phase.gentle") as error:
+        script.fit(step=staged(script, lambda loss: bool(loss < 1)))
+    assert script.module.weight.equal(plain.module.weight)
+
+    plain.fit()
+    lockstep.torch.load(script.module, re.findall(r"module, '(.*)'", str(error.value))[0])
+    assert script.module.weight.equal(plain.module.weight)
+
+
+class Bounded(nn.Linear):
+    def forward(self, x: Tensor) -> Tensor:
+        self.weight.data = self.weight.data.renorm(2, 0, 100)
+        return super().forward(x)
+
+
+class Rescaled(nn.Linear):
+    def forward(self, x: Tensor) -> Tensor:
+        self.bias.data = self.bias.data.to(x.device)  # this changes nothing
+        w, limit = self.weight, 0.1
+        return F.linear(x, w * (limit / w.norm(dim=1, keepdim=True)).clamp(max=1), self.bias)
+
+
+def test_a_limit_on_the_weights_and_its_remedy() -> None:
+    with refused("attribute data.*self.weight.data = "):
+        Script(Bounded(4, 1)).save()
+    Script(Rescaled(4, 1)).save()
+
+
+SHARED = np.random.default_rng(1)
+
+
+class Rare(nn.Linear):
+    def forward(self, x: Tensor) -> Tensor:
+        return super().forward(x.roll(1, 1) if SHARED.random() < 1e-9 else x)
+
+
+@pytest.mark.parametrize("generator", [np.random.default_rng(1), np.random.RandomState(1), random.Random(1), random])
+def test_a_rare_branch_on_a_generator(generator: Any) -> None:
+    def step(batch: Batch) -> Tensor:
+        loss = script.loss(batch)
+        if generator.random() < 1e-9:
+            loss = 2 * loss
+        return loss
+
+    script = Script()
+    with refused("draws from random.*if generator.random"):
+        script.save(step=step)
+
+
+def test_a_rare_branch_on_a_global_generator() -> None:
+    with refused("draws from random.*SHARED.random"):
+        Script(Rare(4, 1)).save()
+
+
+class LayerDrop(nn.Linear):
+    def __init__(self, rate: float) -> None:
+        super().__init__(4, 1)
+        self.block, self.layerdrop = nn.Linear(4, 4), rate
+
+    def forward(self, x: Tensor) -> Tensor:
+        if not (self.training and torch.rand([]) < self.layerdrop):
+            x = x + self.block(x)
+        return super().forward(x)
+
+
+def test_layer_drop_and_its_remedy() -> None:
+    with refused("a random number decides.*layerdrop=0.*torch.rand"):
+        Script(LayerDrop(0.1)).save()
+    Script(LayerDrop(0.0)).save()
+
+
+def test_targets_of_different_lengths() -> None:
+    def collate(indices: list[int]) -> dict[str, Any]:
+        return {"x": X[indices], "targets": [{"marks": torch.ones(1 + i % 3)} for i in indices]}
+
+    def step(batch: dict[str, Any]) -> Tensor:
+        marks = torch.cat([target["marks"] for target in batch["targets"]])
+        return (script.module(batch["x"]) - marks).square().mean()
+
+    script = Script()
+    with refused("'targets'.*pad targets.*torch.cat"):
+        script.save(data=DataLoader(range(64), 16, collate_fn=collate), step=step)
+
+
+class Noise:
+    def __init__(self, is_random: bool) -> None:
+        self.is_random, self.strength = is_random, 0.1
+
+    def __call__(self, x: Tensor) -> Tensor:
+        return x + self.strength * (torch.randn(4) if self.is_random else 1)
+
+
+class Curriculum(Dataset):
+    def __init__(self, is_random: bool = False) -> None:
+        self.epoch, self.transforms = 0, [Noise(is_random)]
+
+    def __len__(self) -> int:
+        return len(X)
+
+    def __getitem__(self, i: int) -> Batch:
+        return self.transforms[0](X[i]) * (torch.arange(4) <= self.epoch), Y[i]
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_a_dataset_that_follows_the_epoch(workers: int) -> None:
+    def on_epoch(epoch: lockstep.torch.Epoch) -> None:
+        print(epoch.metrics)
+        records.epoch = epoch.number
+
+    records = Curriculum()
+    with pytest.raises(lockstep.Error, match=r"(?s)data \(Curriculum.epoch\) after epoch 1.*set_epoch.*records.epoch = .*torch.load"):
+        Script().fit(data=DataLoader(records, 16, shuffle=True, num_workers=workers), on_epoch=on_epoch)
+
+
+@pytest.mark.parametrize("draws", [None, 3])
+def test_a_transform_that_was_read_ahead(draws: int | None) -> None:
+    records = Curriculum(is_random=True)
+    with pytest.raises(lockstep.Error, match="data .*strength.* after epoch 1"):
+        Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records.transforms[0], "strength", 1.0), draws=draws)
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_transform_that_changes_between_long_epochs_follows_pytorch() -> None:
+    def strengthen(_: object) -> None:
+        records.transforms[0].strength *= 2
+
+    want, records = Script(), Curriculum(is_random=True)
+    for _ in range(3):
+        for batch in DataLoader(records, 2):
+            want.optimizer.zero_grad()
+            want.loss(batch).backward()
+            want.optimizer.step()
+        strengthen(None)
+
+    got, records = Script(), Curriculum(is_random=True)
+    got.fit(data=DataLoader(records, 2), on_epoch=strengthen)
+    torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-4, rtol=0)
+
+
+def test_checking_a_random_loader_changes_no_bit() -> None:
+    def train(**callbacks: Any) -> str:
+        loader = DataLoader(Curriculum(is_random=True), 4, shuffle=True, generator=torch.Generator().manual_seed(1))
+        return Script().fit(data=loader, **callbacks).weights_sha256
+
+    steps: list[int] = []
+    assert train() == train(on_step=lambda epoch: steps.append(epoch.step), on_step_every=10)
+    assert steps == [10, 20, 30, 40]
