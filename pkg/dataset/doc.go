@@ -79,5 +79,5 @@
 // # Cost
 //
 // Preparing takes time in proportion to the size of the files. bench/results/table-start.md
-// and photos.md have measurements.
+// and datasets.md have measurements.
 package dataset
