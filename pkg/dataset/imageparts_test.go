@@ -70,6 +70,8 @@ func TestImagesInParts(t *testing.T) {
 		want  string
 	}{
 		"natural order":      {"p", files{"p/10.tar": tarOf(t, "c/1.png"), "p/2.tgz": packed(ab), "p/.cache/1.tar": nil, "p/logo.png": nil}, "[a b c]"},
+		"zstd":               {"p", files{"p/1.tar.zst": zstdPacked(web), "p/2.tar.zstd": zstdPacked(web)}, "[0 1 0 1]"},
+		"single zstd":        {"1.tar.zst", files{"1.tar.zst": zstdPacked(ab)}, "[a b]"},
 		"pattern":            {"p/train-*", files{"p/train-0.tar": web, "p/train-1.tar": web, "p/test-0.tar": ab}, "[0 1 0 1]"},
 		"under in archives":  {map[string]any{"path": "p", "under": "x"}, one("x/a/1.png x/b/1.png y/c/1.png"), "[a b]"},
 		"under in folder":    {map[string]any{"path": "p", "under": "x"}, files{"p/x/1.tar": ab, "p/y/1.tar": web}, "[a b]"},

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
@@ -108,10 +110,15 @@ func TestArchivesOfSplits(t *testing.T) {
 	archive, zip := tar.NewWriter(&plain), gzip.NewWriter(&packed)
 	err := errors.Join(archive.AddFS(folderOf("top/train/ top/test/")), archive.Close())
 	_, zipErr := zip.Write(plain.Bytes())
-	if err := errors.Join(err, zipErr, zip.Close(), os.WriteFile("d.tar", plain.Bytes(), 0o600), os.WriteFile("d.tgz", packed.Bytes(), 0o600)); err != nil {
+	z, zstdErr := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	if err := errors.Join(err, zipErr, zip.Close(), zstdErr); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"d.tar", "d.tgz"} {
+
+	for name, content := range map[string][]byte{"d.tar": plain.Bytes(), "d.tgz": packed.Bytes(), "d.tar.zst": z.EncodeAll(plain.Bytes(), nil)} {
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
 		if got, want := splitsOf(t, &File{Path: name, Auto: &Auto{}}), fmt.Sprintf("[%s/top/train||%[1]s/top/test]", name); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}

@@ -2,8 +2,6 @@ package layout
 
 import (
 	"archive/tar"
-	"bufio"
-	"compress/gzip"
 	"context"
 	"io"
 	"io/fs"
@@ -14,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/compressed"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
@@ -95,12 +94,11 @@ func (f *Folder) addArchive(ctx context.Context, name string) error {
 		return err
 	}
 	defer file.Close()
-	archive := tar.NewReader(file) // it seeks past the contents
-	if unzipped, err := gzip.NewReader(bufio.NewReaderSize(file, 1<<16)); err == nil {
-		archive = tar.NewReader(unzipped)
-	} else if _, err := file.Seek(0, io.SeekStart); err != nil {
+	archive, err := readTar(file)
+	if err != nil {
 		return err
 	}
+
 	for ctx.Err() == nil {
 		switch h, err := archive.Next(); {
 		case err == io.EOF:
@@ -112,6 +110,20 @@ func (f *Folder) addArchive(ctx context.Context, name string) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// readTar starts to read an archive. Unless that is compressed, the reader seeks past the contents.
+func readTar(file *os.File) (*tar.Reader, error) {
+	kind, err := compressed.KindOf(file)
+	if err != nil || kind == "" {
+		return tar.NewReader(file), err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	unpacked, err := compressed.NewReader(kind, file, info.Size())
+	return tar.NewReader(unpacked), err
 }
 
 // maxDepth bounds the outline of an archive, whose paths may have any length.

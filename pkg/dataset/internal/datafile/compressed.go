@@ -1,8 +1,6 @@
 package datafile
 
 import (
-	"bufio"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -10,31 +8,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
+	"github.com/lockstep-ml/lockstep/internal/format/compressed"
 )
-
-// A zstd file may unpack to smallFile bytes, or to maxRatio times its size, which is the most
-// that gzip can reach. maxWindow is that of zstd --long.
-const (
-	smallFile = 256 << 20
-	maxRatio  = 1032
-	maxWindow = 128 << 20
-)
-
-var errTooLarge = fmt.Errorf("unpacks to more than %d times its size; unpack it first if that is right", maxRatio)
-
-// compressionOf names the compression of a file that begins with head, or returns "".
-func compressionOf(head string) string {
-	switch {
-	case strings.HasPrefix(head, "\x1f\x8b"):
-		return "gzip"
-	case head == "\x28\xb5\x2f\xfd", len(head) == 4 && head[0]&0xf0 == 0x50 && head[1:] == "\x2a\x4d\x18": // pzstd begins with a skippable frame
-		return "zstd"
-	}
-	return ""
-}
 
 // Uncompressed returns a file name in lower case, without the extension of its compression.
 func Uncompressed(name string) string {
@@ -43,34 +19,6 @@ func Uncompressed(name string) string {
 		name = strings.TrimSuffix(name, extension)
 	}
 	return name
-}
-
-func (s *File) decompress(raw io.Reader) (io.Reader, error) {
-	raw = bufio.NewReaderSize(raw, 1<<16)
-	if s.Compression == "gzip" {
-		return gzip.NewReader(raw)
-	}
-	limit := max(smallFile, maxRatio*s.Size)
-	var frame zstd.Header
-	if frame.Decode(s.rawHead()) == nil && frame.FrameContentSize > uint64(limit) {
-		return nil, errTooLarge
-	}
-	z, err := zstd.NewReader(raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow)) // starts no goroutine
-	return &limitedReader{z, limit}, err
-}
-
-// limitedReader fails after too many bytes.
-type limitedReader struct {
-	r    io.Reader
-	left int64
-}
-
-func (l *limitedReader) Read(p []byte) (int, error) {
-	n, err := l.r.Read(p)
-	if l.left -= int64(n); l.left < 0 {
-		return 0, errTooLarge
-	}
-	return n, err
 }
 
 // headSize is the number of bytes that tell the kind of a file.
@@ -90,7 +38,7 @@ func (s *File) Head() string {
 	if s.Compression == "" {
 		return string(s.rawHead())
 	}
-	r, err := s.decompress(io.NewSectionReader(s.OS, 0, s.Size))
+	r, err := compressed.NewReader(s.Compression, io.NewSectionReader(s.OS, 0, s.Size), s.Size)
 	if err != nil {
 		return ""
 	}

@@ -15,9 +15,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/format/compressed"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -61,13 +60,10 @@ func (e Dir) Open(field, name string) (*File, error) {
 		return nil, s.cannotOpen(full, err)
 	}
 	s.OS, s.Size = f, info.Size()
-	var magic [4]byte
-	n, err := f.ReadAt(magic[:], 0)
-	if err != nil && err != io.EOF {
+	if s.Compression, err = compressed.KindOf(f); err != nil {
 		f.Close()
 		return nil, s.cannotOpen(full, err)
 	}
-	s.Compression = compressionOf(string(magic[:n]))
 	return s, nil
 }
 
@@ -100,7 +96,7 @@ func (s *File) Reader(ctx context.Context) (*bufio.Reader, error) {
 	if s.Compression == "" {
 		return bufio.NewReaderSize(raw, int(min(max(1<<16, s.Size+1), 1<<18))), nil // small files are read often
 	}
-	z, err := s.decompress(raw)
+	z, err := compressed.NewReader(s.Compression, raw, s.Size)
 	if err != nil {
 		return nil, s.Unreadable(err)
 	}
@@ -114,10 +110,10 @@ func (s *File) Unreadable(err error) error {
 	}
 	e := s.Errorf("cannot be read: %v", err)
 	switch {
-	case errors.Is(err, errTooLarge):
+	case errors.Is(err, compressed.ErrTooLarge):
 		e.Msg = err.Error()
-	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		e.Msg = fmt.Sprintf("needs a zstd window of more than %d MiB; compress it with --long=27 or less", maxWindow>>20)
+	case errors.Is(err, compressed.ErrWindow):
+		e.Msg = compressed.ErrWindow.Error()
 	case s.Compression != "":
 		e.Msg = fmt.Sprintf("is not a whole %s file (%v); copy it again", s.Compression, err)
 	}
