@@ -62,6 +62,7 @@ func TestImagesInParts(t *testing.T) {
 	one := func(entries string) files { return files{"p/1.tar": tarOf(t, entries)} }
 	ab, web := tarOf(t, "a/1.png b/1.png"), tarOf(t, "1.png 1.cls=0 2.cls=1 2.png")
 	two := func(a, b string) files { return files{"p/1.tar": tarOf(t, a), "p/2.tar": tarOf(t, b)} }
+	keyed := two("train/1.png train/1.cls=0 train/2.png train/2.cls=1", "test/3.png test/3.cls=0")
 	padded := func(size int) []byte { return slices.Concat(ab, make([]byte, size-len(ab))) }
 	rows := goldenPart(t, "hub/data/train-00000-of-00003.parquet")
 	for name, c := range map[string]struct {
@@ -113,6 +114,12 @@ func TestImagesInParts(t *testing.T) {
 		"subclasses":         {"p", two("a/x/1.png a/y/1.png", "b/z/1.png"), "[a a b]…a/x are not read as classes"},
 		"flat, per class":    {"p", two("1.png", "2.png"), "if each archive is a class"},
 		"splits within":      {"p", two("d/train/a/1.png", "d/test/a/1.png"), "the splits d/train and d/test"},
+		"splits in keys":     {"p", keyed, `the splits train and test…under: "train"`},
+		"one of these":       {map[string]any{"path": "p", "under": "train"}, keyed, "[0 1]"},
+		"both of these":      {map[string]any{"path": "p/*", "under": "."}, keyed, "[0 1 0]"},
+		"splits above keys":  {"p", one("d/train/a/1.png d/train/a/1.cls=0 d/val/a/1.png d/val/a/1.cls=0"), "the splits d/train and d/val"},
+		"splits and others":  {"p", one("train/1.png train/1.cls=0 train/2.png train/2.cls=1 test/1.png test/1.cls=0 x/1.png x/1.cls=0"), "the splits train and test"},
+		"a train is a class": {"p", one("train/1.png train/1.cls=0 test/1.png test/1.cls=1 x/1.png x/1.cls=2"), "[0 1 2]"},
 		"other JSON key":     {"p", two(`x/1.png x/1.json={"id":1}`, "y/1.png"), `[x y]…keys ["id"]…rename`},
 		"cut Parquet":        {"p", files{"p/0.parquet": rows, "p/1.parquet": rows[:900]}, "p/1.parquet: is an incomplete"},
 		"unlabeled Parquet":  {"p", files{"p/0.parquet": goldenPart(t, "hub/data/test-00000-of-00001.parquet")}, "p/0.parquet: record 0: has no class"},

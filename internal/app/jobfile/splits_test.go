@@ -125,6 +125,39 @@ func TestArchivesOfSplits(t *testing.T) {
 	}
 }
 
+func TestSplitsInTheKeysOfWebDataset(t *testing.T) {
+	const flat = "train/1.jpg train/1.cls test/2.cls test/2.jpg"
+	for _, c := range []struct{ path, archives, want, warning string }{
+		{"d", flat, "[d/train||d/test]", ""},
+		{"d/0.tar", flat, "[d/0.tar/train||d/0.tar/test]", ""},
+		{"d", "x/train/1.jpg x/train/1.json | x/val/1.input.jpg x/val/1.json", "[d/x/train|d/x/val|]", ""},
+		{"d", "train/cat/1.jpg train/cat/1.cls | test/dog/2.jpg test/dog/2.cls", "[d/train||d/test]", ""},
+		{"d", "train/1.jpg train/1.cls test/2.jpg test/notes.json", "[d/train||]", "d/test is left out"},
+		{"d", "train/1.jpg train/1.cls test/1.jpg test/1.cls car/1.jpg car/1.cls", "[d||]", ""},
+		{"d", "train/1.jpg train/1.cls", "[d||]", ""},
+		{"d", "train/1.jpg | test/2.jpg", "d: has the splits test, train, but no training split", ""},
+	} {
+		files := fstest.MapFS{}
+		for i, names := range strings.Split(c.archives, "|") {
+			var content bytes.Buffer
+			archive := tar.NewWriter(&content)
+			if err := errors.Join(archive.AddFS(folderOf(names)), archive.Close()); err != nil {
+				t.Fatal(err)
+			}
+			files[fmt.Sprintf("d/%d.tar", i)] = &fstest.MapFile{Data: content.Bytes()}
+		}
+		root := t.TempDir()
+		if err := os.CopyFS(root, files); err != nil {
+			t.Fatal(err)
+		}
+
+		got := splitsOf(t, &File{Path: c.path, DataRoot: root, Auto: &Auto{}})
+		if !strings.HasPrefix(got, c.want) || !strings.Contains(got, c.warning) || c.warning == "" && strings.Contains(got, "warning") {
+			t.Errorf("%s with %s: got %s\nwant %s %s", c.path, c.archives, got, c.want, c.warning)
+		}
+	}
+}
+
 func TestDataThatAreLeftOutAreGuarded(t *testing.T) {
 	for _, c := range []struct{ target, read, leftOut, others string }{
 		{"", "train/", "test/1.png extra/1.png", "plot.png test/out.csv"},

@@ -28,17 +28,28 @@ func (f *Folder) unwrapped(known []string) *Folder {
 }
 
 // Images returns the splits of a folder of images. A subfolder is the training split if it is named so, holds classes,
-// and lies beside another split or alone: a train is also a vehicle.
+// and lies beside another split or alone: a train is also a vehicle. With label files it needs no classes, if only splits lie beside it.
 func (f *Folder) Images() Layout {
+	return f.images(func(split *Folder) bool { return split.hasLabelFiles && len(split.classes()) == 0 }) // the folders of a single archive win
+}
+
+// images is Images with a function that reports whether label files give the classes of a split.
+func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	top := f.unwrapped(nil)
 	groups := bySplit(top.classes(), path.Base)
-	trains := slices.DeleteFunc(slices.Clone(groups[splitname.Train]), func(name string) bool { return len(top.folders[name].unwrapped(nil).classes()) < 2 })
-	switch several := countSplits(groups) > 1; {
+	several := countSplits(groups) > 1
+	onlySplits := several && len(groups[""]) == 0
+	trains := slices.DeleteFunc(slices.Clone(groups[splitname.Train]), func(name string) bool {
+		train := top.folders[name].unwrapped(nil)
+		return len(train.classes()) < 2 && !(onlySplits && byLabel(train))
+	})
+
+	switch {
 	case several && len(trains) == 1:
-		return top.imageSplits(trains[0])
+		return top.imageSplits(trains[0], byLabel)
 	case several && len(trains) > 1:
 		return severalTrains(trains)
-	case several && len(groups[""]) == 0:
+	case onlySplits:
 		return Layout{Ambiguous: fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
 			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", "))}
 	}
@@ -53,7 +64,7 @@ func (f *Folder) Images() Layout {
 }
 
 // imageSplits assigns the subfolders beside that of the training split.
-func (f *Folder) imageSplits(trainName string) Layout {
+func (f *Folder) imageSplits(trainName string, byLabel func(*Folder) bool) Layout {
 	train := f.folders[trainName].unwrapped(nil)
 	l, classes := Layout{Splits: map[string]string{splitname.Train: train.path}}, train.classes()
 	for _, name := range shortestFirst(f.classes()) {
@@ -62,6 +73,8 @@ func (f *Folder) imageSplits(trainName string) Layout {
 		case name == trainName:
 		case split == "" || l.Splits[split] != "":
 			l.Unused = append(l.Unused, f.folders[name].path)
+		case byLabel(train) && byLabel(inner):
+			l.Splits[split] = inner.path
 		case !slices.ContainsFunc(classes, func(class string) bool { return inner.folders[class] != nil }):
 			l.Unlabeled = append(l.Unlabeled, f.folders[name].path)
 		default:

@@ -84,9 +84,9 @@ func (f *Folder) splitsInArchives(ctx context.Context) Layout {
 		}
 	}
 
-	l := inner.Images()
+	l := inner.images(func(split *Folder) bool { return split.hasLabelFiles })
 	if len(l.Splits)+len(l.Unlabeled) < 2 {
-		return Layout{}
+		return Layout{Ambiguous: l.Ambiguous}
 	}
 	l.InArchives = true
 	return l

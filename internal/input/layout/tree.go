@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,8 @@ type Folder struct {
 	tables  []string // the names of its own
 	// hasImages and hasTables also cover the subfolders.
 	hasImages, hasTables bool
+	// hasLabelFiles means that an image in it, or in a subfolder, has a .cls or .json file as in WebDataset. Only archives have these.
+	hasLabelFiles bool
 
 	// Only the top has these.
 	root              string
@@ -99,17 +102,50 @@ func (f *Folder) addArchive(ctx context.Context, name string) error {
 		return err
 	}
 
+	images, labels := map[string]bool{}, map[string]bool{} // by sampleKey
 	for ctx.Err() == nil {
-		switch h, err := archive.Next(); {
-		case err == io.EOF:
+		h, err := archive.Next()
+		if err == io.EOF {
 			return nil
-		case err != nil:
+		}
+		if err != nil {
 			return err
-		case h.Typeflag != tar.TypeDir && imagefile.IsName(h.Name):
-			f.add(path.Clean(h.Name), true)
+		}
+
+		member := path.Clean(h.Name)
+		key := sampleKey(member)
+		switch {
+		case h.Typeflag == tar.TypeDir:
+		case imagefile.IsName(member):
+			f.add(member, true)
+			images[key] = true
+		case labelName.MatchString(member):
+			labels[key] = true
+		}
+		if images[key] && labels[key] {
+			f.noteLabelFile(member)
 		}
 	}
 	return ctx.Err()
+}
+
+var labelName = regexp.MustCompile(`(?i)\.(cls|json)$`)
+
+// sampleKey returns the key of WebDataset: a name up to the first dot of its last element.
+func sampleKey(name string) string {
+	folder, base := path.Split(name)
+	key, _, _ := strings.Cut(base, ".")
+	return folder + key
+}
+
+// noteLabelFile sets hasLabelFiles in the folders above a file.
+func (f *Folder) noteLabelFile(name string) {
+	for part := range strings.SplitSeq(path.Dir(name), "/") {
+		if f = f.folders[part]; f == nil {
+			return
+		}
+		f.hasLabelFiles = true
+	}
 }
 
 // readTar starts to read an archive. Unless that is compressed, the reader seeks past the contents.

@@ -74,7 +74,12 @@ func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
 	case s.Unlabelled:
 	case l.byLabel && l.badEnd != nil: // release 0.8 reads no labels
 		return nil, l.badEnd
-	case !l.byLabel && !l.single && l.under == "" && s.Files.Under != ".":
+	case l.single || l.under != "" || s.Files.Under == ".":
+	case l.byLabel:
+		if err := checkKeys(l.members, s); err != nil {
+			return nil, err
+		}
+	default:
 		if l.nesting, err = findNesting(l.members, s); err != nil {
 			return nil, err
 		}

@@ -12,6 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
+// maxDepth bounds the search through the folders of an archive.
+const maxDepth = 32
+
 // nesting says where the class folders are within the archives of a split.
 type nesting struct {
 	depth   int    // the number of folders above them
@@ -21,13 +24,11 @@ type nesting struct {
 // findNesting descends while each archive has only one folder, as in part0/CLASS. If these folders differ, they are
 // the classes themselves, unless they have a subfolder in common.
 func findNesting(parts [][]member, s core.Split) (n nesting, err error) {
-	const maxDepth = 32
 	folders, onePerPart := foldersAt(parts, 0)
 	for depth := 1; depth < maxDepth; depth++ {
 		inner, innerOnePerPart := foldersAt(parts, depth)
-		if train, other := splitFolders(inner); train != "" && other != "" {
-			return n, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("its archives have the splits %s and %s; "+
-				"name each in the job, as in {path: %q, under: %[1]q}, or unpack them into one folder", train, other, s.Files.Path)}
+		if train, other := splitFolders(inner, path.Dir); train != "" && other != "" {
+			return n, splitsError(s, train, other, "unpack them into one folder")
 		}
 		if !onePerPart || countDistinct(inner, path.Dir) < len(folders) {
 			break
@@ -45,6 +46,41 @@ func findNesting(parts [][]member, s core.Split) (n nesting, err error) {
 		folders, onePerPart = inner, innerOnePerPart
 	}
 	return n, nil
+}
+
+// checkKeys returns an error if the keys of labeled images lie in the folders of several splits. Beside other folders, one
+// that is named train and has a single label is a class.
+func checkKeys(parts [][]member, s core.Split) error {
+	for depth := range maxDepth {
+		folders, _ := foldersAt(parts, depth)
+		if len(folders) == 0 {
+			break
+		}
+
+		train, other := splitFolders(folders, path.Clean)
+		onlySplits := !slices.ContainsFunc(folders, func(folder string) bool { return splitname.Of(path.Base(folder)) == "" })
+		if train != "" && other != "" && (onlySplits || hasSeveralLabels(parts, train)) {
+			return splitsError(s, train, other, "to read them as one split, use "+remedy.Set(s.Path+".under", "."))
+		}
+	}
+	return nil
+}
+
+func hasSeveralLabels(parts [][]member, folder string) bool {
+	labels := map[string]bool{}
+	for _, members := range parts {
+		for _, m := range members {
+			if m.label != "" && strings.HasPrefix(m.name, folder+"/") {
+				labels[m.label] = true
+			}
+		}
+	}
+	return len(labels) > 1
+}
+
+func splitsError(s core.Split, train, other, alternative string) error {
+	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("its archives have the splits %s and %s; "+
+		"name each in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
 }
 
 // foldersAt returns the paths of the folders with images that lie below depth others, in order.
@@ -75,14 +111,14 @@ func folderAt(name string, depth int) (folder string, ok bool) {
 	return name[:len(name)-len(rest)-1], true
 }
 
-// splitFolders returns a training split and another split among the parents of folders, or "" for each.
-func splitFolders(folders []string) (train, other string) {
+// splitFolders returns a training split and another split among the candidates of some folders, or "" for each.
+func splitFolders(folders []string, candidate func(folder string) string) (train, other string) {
 	for _, folder := range folders {
-		switch parent := path.Dir(folder); splitname.Of(path.Base(parent)) {
+		switch name := candidate(folder); splitname.Of(path.Base(name)) {
 		case splitname.Train:
-			train = parent
+			train = name
 		case splitname.Test, splitname.Validation:
-			other = parent
+			other = name
 		}
 	}
 	return train, other
