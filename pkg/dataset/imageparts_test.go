@@ -133,6 +133,20 @@ func TestImagesInParts(t *testing.T) {
 	}
 }
 
+func TestWarningOfTopFoldersNamesItsSplit(t *testing.T) {
+	root := folder(t, map[string][]byte{"1.tar": tarOf(t, "a/1.png b/1.png"), "p/1.tar": tarOf(t, "x/a/1.png x/b/1.png"), "p/2.tar": tarOf(t, "y/a/1.png")})
+	for _, train := range []string{"1.tar", "p"} {
+		spec := decodeSpec(t, map[string]any{"format": "images", "train": train, "test": "p", "size": 2})
+		_, seen, err := Inspect(t.Context(), spec, root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(seen.Warnings); !strings.Contains(got, "data.test.under") || strings.Contains(got, "data.train.under") != (train == "p") {
+			t.Errorf("training on %s: %s", train, got)
+		}
+	}
+}
+
 func TestLayoutsOfPartsGiveTheSameShards(t *testing.T) {
 	section := map[string]any{"format": "images", "train": "json/train-*", "size": 4, "test": map[string]any{"fraction": 0.25}}
 	_, want, wantTest := build(t, section, "testdata/parts")

@@ -35,7 +35,7 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		if err != nil {
 			return err
 		}
-		for _, message := range l.warnings(!s.Unlabelled) {
+		for _, message := range l.warnings(s.Path, !s.Unlabelled) {
 			p.warnings = append(p.warnings, core.Warning{Field: s.Path, File: s.Files.Path, Message: message})
 		}
 	}

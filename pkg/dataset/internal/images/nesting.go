@@ -17,8 +17,20 @@ const maxDepth = 32
 
 // nesting says where the class folders are within the archives of a split.
 type nesting struct {
-	depth   int    // the number of folders above them
-	warning string // if the folders of another depth may be meant
+	depth int // the number of folders above them
+	// If the folders of another depth may be meant, doubtful is a class folder, or deeper is a folder within one.
+	doubtful, deeper string
+}
+
+// warning returns the warning for the split in a field of the job, or "". Several splits may share a listing.
+func (n nesting) warning(field string) string {
+	switch {
+	case n.deeper != "":
+		return fmt.Sprintf("folders such as %s are not read as classes; if they are, unpack them into one folder", n.deeper)
+	case n.doubtful != "":
+		return fmt.Sprintf("the classes are folders such as %s; if they are the top folders instead, use %s", n.doubtful, remedy.Set(field+".under", "."))
+	}
+	return ""
 }
 
 // findNesting descends while each archive has only one folder, as in part0/CLASS. If these folders differ, they are
@@ -39,9 +51,9 @@ func findNesting(parts [][]member, s core.Split) (n nesting, err error) {
 		case len(folders) == 1:
 			n = nesting{depth: depth}
 		case classes < len(inner):
-			n = nesting{depth, fmt.Sprintf("the classes are folders such as %s; if they are the top folders instead, use %s", inner[0], remedy.Set("data.train.under", "."))}
+			n = nesting{depth: depth, doubtful: inner[0]}
 		default:
-			n.warning = fmt.Sprintf("folders such as %s are not read as classes; if they are, unpack them into one folder", inner[0])
+			n.deeper = inner[0]
 		}
 		folders, onePerPart = inner, innerOnePerPart
 	}

@@ -74,13 +74,13 @@ func warnImages(p *core.Part, field string, l *listing) {
 		}
 	}
 
-	for _, message := range l.warnings(true) {
+	for _, message := range l.warnings(field, true) {
 		warn(message)
 	}
 }
 
-// warnings says what may be lost or misread. l may be nil.
-func (l *listing) warnings(labeled bool) (all []string) {
+// warnings says what may be lost or misread of the split in a field of the job. l may be nil.
+func (l *listing) warnings(field string, labeled bool) (all []string) {
 	if l == nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (l *listing) warnings(labeled bool) (all []string) {
 	if !l.single {
 		all = append(all, l.partSet.warnings()...)
 	}
-	return slices.DeleteFunc(append(all, l.nesting.warning, l.unusedLabels()), func(message string) bool { return message == "" })
+	return slices.DeleteFunc(append(all, l.nesting.warning(field), l.unusedLabels()), func(message string) bool { return message == "" })
 }
 
 // unusedLabels returns a warning if folders give the classes although there are label files, or "".
