@@ -20,8 +20,9 @@ func (s Spec) ShardBytes(files, bytes int64) int64 {
 	return estimate(files, bytes)
 }
 
-// TableBytes returns a low estimate of the size of the shards that the training files of format csv make, or 0.
-// It counts the rows of CSV, TSV and Parquet files, and parses only the first ones.
+// TableBytes returns a low estimate of the size of the shards that the training files of format csv make, or 0: four bytes
+// for each column that is not ignored, so complete an automatic job first. It counts the rows of CSV, TSV and Parquet files,
+// and parses only the first ones, unless the job skips rows with missing values.
 func TableBytes(ctx context.Context, spec Spec, root string) (int64, error) {
 	o, ok := spec.Options.(*CSV)
 	if !ok || spec.Train.Skip > 0 || spec.Train.Take > 0 {

@@ -17,12 +17,14 @@ func TestTableBytesAreALowEstimate(t *testing.T) {
 	}
 	short := table("x", "3")
 	root := folder(t, map[string][]byte{"1.csv": short, "2.csv": short, "t.csv.gz": packed(short), "gaps.csv": table("x", ""),
-		"long.csv": table(`"`+strings.Repeat("some words\n", 9)+`"`, "3"), "t.parquet": tableFile(t, "same-v2.parquet")})
+		"unlabeled.csv": append(table("x", "3"), strings.Repeat("1,2,x,\n", 3000)...),
+		"long.csv":      table(`"`+strings.Repeat("some words\n", 9)+`"`, "3"), "t.parquet": tableFile(t, "same-v2.parquet")})
 
 	for train, options := range map[string]map[string]any{
 		"1.csv": nil, "?.csv": nil, "t.csv.gz": nil, "long.csv": nil, "gaps.csv": {"missing": "drop"},
-		"2.csv":     {"inputs": map[string]any{"x": []any{"a"}}},
-		"t.parquet": {"missing": "mean", "columns": map[string]any{"count": "number", "price": "number", "city": "ignore", "member": "ignore", "day": "ignore"}},
+		"unlabeled.csv": {"missing": "median"},
+		"2.csv":         {"inputs": map[string]any{"x": []any{"a"}}},
+		"t.parquet":     {"missing": "mean", "columns": map[string]any{"count": "number", "price": "number", "city": "ignore", "member": "ignore", "day": "ignore"}},
 	} {
 		section := map[string]any{"format": "csv", "train": train, "target": "y", "columns": map[string]any{"note": "ignore"}}
 		maps.Copy(section, options)

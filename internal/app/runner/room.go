@@ -31,7 +31,7 @@ func packedImages(ctx context.Context, spec *job.Spec, root string, paths []stri
 
 // tableBytes estimates the shards of a job's training table, or returns 0.
 func tableBytes(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (n int64) {
-	if spec.Data.Format != "csv" || spec.Data.Name != "" || spec.Auto != nil && spec.Auto.Finetune != "" { // fine-tuning ignores numbers
+	if spec.Data.Format != "csv" || spec.Data.Name != "" || spec.Auto != nil { // until it is completed, any column may be ignored
 		return 0
 	}
 	display.During(warn, "counting the rows", func() {

@@ -27,82 +27,79 @@ func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64
 	o = Sniffing(o)
 	o.Totals = tablefile.KeepTotals // finding them takes a pass
 	s.Part = partition.Part{}
-	perLine, err := csvSource{WithDefaults(&o), e, s}.bytesPerLine(ctx)
-	if err != nil || perLine == 0 {
-		return 0, err
-	}
-
-	var lines int64
-	for _, f := range files {
-		n, err := countLines(ctx, e.Dir, s.Path, f.Name)
-		if err != nil {
-			return 0, err
-		}
-		lines += n
-	}
-	return int64(perLine * float64(lines)), nil
-}
-
-// bytesPerLine estimates what a line of the first file adds to the shards: four bytes for each column that is read. A column
-// without a stated type counts only if its numbers both rise and fall, since an automatic job ignores constants and row numbers.
-func (s csvSource) bytesPerLine(ctx context.Context) (float64, error) {
-	const sampleRows, numberBytes = 1000, 4
-
-	rows, err := s.namedRows(ctx, "sampling")
+	filled := WithDefaults(&o)
+	rows, err := csvSource{filled, e, s}.namedRows(ctx, "counting")
 	if err != nil {
 		return 0, err
 	}
 	defer rows.Close()
 
-	o, file := s.opts, rows.FileName()
-	columns := make([]trend, len(rows.Names))
-	var records, lines int
-	for range sampleRows {
+	const numberBytes = 4
+	var recordBytes int64
+	var required []int // the columns that a record must have
+	for at, name := range rows.Names {
+		if name == "" || ColumnType(filled, name) == core.ColIgnore {
+			continue
+		}
+		recordBytes += numberBytes
+		if filled.skipsRow(name) {
+			required = append(required, at)
+		}
+	}
+
+	var records int64
+	if len(required) > 0 { // a sample would miss unlabeled rows at the end
+		records, err = countComplete(filled, rows, required)
+	} else {
+		records, err = estimateRows(ctx, e.Dir, s.Path, files, rows)
+	}
+	return records * recordBytes, err
+}
+
+// countComplete counts the rows that have a value in each of some columns.
+func countComplete(o *CSV, rows *tablefile.Rows, columns []int) (records int64, _ error) {
+	kinds := make([]string, len(rows.Names))
+	for _, at := range columns {
+		kinds[at] = ColumnType(o, rows.Names[at])
+	}
+	missing := func(at int) bool { return isMissing(rows, at, kinds[at]) }
+
+	for err := rows.Next(); err != io.EOF; err = rows.Next() {
+		if err != nil {
+			return 0, err
+		}
+		if !slices.ContainsFunc(columns, missing) {
+			records++
+		}
+	}
+	return records, nil
+}
+
+// estimateRows counts the lines of some files, and scales them by the rows per line at the start of the first.
+func estimateRows(ctx context.Context, dir datafile.Dir, field string, files []datafile.TableFile, rows *tablefile.Rows) (int64, error) {
+	const sampleRows = 1000
+
+	var sampled, sampledLines int
+	for first := rows.FileName(); sampled < sampleRows; sampled++ {
 		err := rows.Next()
-		if err == io.EOF || rows.FileName() != file {
+		if err == io.EOF || rows.FileName() != first {
 			break
 		}
 		if err != nil {
 			return 0, err
 		}
-
-		dropped := false
-		for at, name := range rows.Names {
-			if ColumnType(o, name) == core.ColIgnore {
-				continue
-			}
-			if v, ok := rows.Plain(at); ok {
-				columns[at].add(v)
-			} else if o.Missing == "drop" || IsTarget(o, name) {
-				dropped = dropped || rows.Missing(at, rows.Field(at))
-			}
-		}
-		if !dropped {
-			records++
-		}
-		lines = max(lines+1, rows.Line)
+		sampledLines = max(sampledLines+1, rows.Line)
 	}
 
-	width := 0
-	for at, name := range rows.Names {
-		stated := o.Columns[name] != "" || IsTarget(o, name)
-		if columns[at].rises && columns[at].falls || stated && ColumnType(o, name) != core.ColIgnore {
-			width++
+	var lines int64
+	for _, f := range files {
+		n, err := countLines(ctx, dir, field, f.Name)
+		if err != nil {
+			return 0, err
 		}
+		lines += n
 	}
-	return float64(numberBytes*width) * float64(records) / float64(max(lines, 1)), nil
-}
-
-// trend records how the numbers of a column change from row to row.
-type trend struct {
-	last                float64
-	begun, rises, falls bool
-}
-
-func (t *trend) add(v float64) {
-	t.rises = t.rises || t.begun && v > t.last
-	t.falls = t.falls || t.begun && v < t.last
-	t.last, t.begun = v, true
+	return lines * int64(sampled) / int64(max(sampledLines, 1)), nil
 }
 
 // countLines counts the lines of a text, or the rows of a Parquet file.
