@@ -69,32 +69,37 @@ func TestShardBytesCountOnlyTheData(t *testing.T) {
 	}
 	r := &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {format: images, train: photos, size: 100}\nmodel: auto")}
 	in := New(nn.Kinds{}, child.Config{}, time.Minute, zap.NewNop())
-	got := in.ShardBytes(t.Context(), r, list, 100e6)
+	got := in.ShardBytes(t.Context(), r, list, list)
 	if pixels := int64(1000 * 100 * 100); got < pixels || got > 3*pixels+4000 {
 		t.Errorf("got %d bytes for %d pixels", got, pixels)
 	}
 
-	r.PackedImages = 20_000
-	if packed := in.ShardBytes(t.Context(), r, list, 100e6); packed != 10*got {
+	r.PackedImages = 10_000
+	if packed := in.ShardBytes(t.Context(), r, list, list); packed != 10*got {
 		t.Errorf("got %d bytes for files of ten images each, and %d for files of one", packed, got)
 	}
 
 	r.Upload = &pb.Upload{}
 	for train, want := range map[string]int64{"photos": 10 * got, "{path: photos, under: a}": got} {
 		r.Overrides = []string{"data.train=" + train}
-		if packed := in.ShardBytes(t.Context(), r, list, 100e6); packed != want {
+		if packed := in.ShardBytes(t.Context(), r, list, list); packed != want {
 			t.Errorf("%s: got %d bytes from a count of whole archives, want %d", train, packed, want)
 		}
 	}
 }
 
 func TestShardBytesOfATableComeFromTheClient(t *testing.T) {
-	list := &blobstore.List{Root: "/", Files: []blobstore.Entry{{Path: "/parts/1.csv", File: blobstore.File{Size: 1000}}}}
+	whole := &blobstore.List{Root: "/", Files: []blobstore.Entry{
+		{Path: "/parts/1.csv", File: blobstore.File{Size: 1000}},
+		{Path: "/parts/2.csv", File: blobstore.File{Size: 1000}},
+		{Path: "/weights.safetensors", File: blobstore.File{Size: 50_000}},
+	}}
+	some := &blobstore.List{Root: "/", Files: whole.Files[1:]}
 	in := New(nn.Kinds{}, child.Config{}, time.Minute, zap.NewNop())
 	for claimed, want := range map[int64]int64{6000: 3000, -6000: 0} {
 		job := &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {format: csv, train: parts, target: price}\nmodel: auto"), TableBytes: claimed}
 		r := new(blobstore.Upload).RoomRequest(blobstore.WithJob(t.Context(), job))
-		if got := in.ShardBytes(t.Context(), r, list, 2000); got != want {
+		if got := in.ShardBytes(t.Context(), r, some, whole); got != want {
 			t.Errorf("got %d bytes for half of %d, want %d", got, claimed, want)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ShardBytes estimates the size of the shards that a job makes of some files, without reading them. whole is the size of its upload.
+// ShardBytes estimates the size of the shards that a job makes of some files of its whole upload, without reading them.
 // It returns 0 for a job with mistakes, which Check reports.
-func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, list *blobstore.List, whole int64) int64 {
+func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, some, whole *blobstore.List) int64 {
 	if len(j.JobYaml) == 0 {
 		return 0
 	}
@@ -23,24 +23,31 @@ func (in *Intake) ShardBytes(ctx context.Context, j *pb.SubmitRequest, list *blo
 	}
 
 	for i, name := range head.Data {
-		head.Data[i] = pathscope.UploadPath(list.Root, name)
+		head.Data[i] = pathscope.UploadPath(whole.Root, name)
 	}
-	for _, f := range list.Files {
-		if ctx.Err() == nil && slices.ContainsFunc(head.Data, func(name string) bool { return covers(name, f.Path) }) {
-			r.DataFiles++
-			r.DataBytes += f.Size
-		}
-	}
+	r.DataFiles, r.DataBytes = countData(ctx, some, head.Data)
 
 	var table int64
-	if whole > 0 { // the list may have only some of the parts
+	if _, all := countData(ctx, whole, head.Data); all > 0 { // the client has counted all parts
+		fraction := float64(r.DataBytes) / float64(all)
 		const maxBytes = 1 << 60 // it is the sender's claim
-		table = int64(min(max(float64(j.TableBytes)*float64(r.DataBytes)/float64(whole), 0), maxBytes))
-		r.PackedImages = int64(float64(j.PackedImages) * float64(r.DataBytes) / float64(whole))
+		table = int64(min(max(float64(j.TableBytes)*fraction, 0), maxBytes))
+		r.PackedImages = int64(float64(j.PackedImages) * fraction)
 		r.WholeArchives = j.Upload != nil // such a client does not read the job
 	}
 	bytes, _ := shardBytesStep().call(ctx, in, in.quick, r)
 	return bytes + table
+}
+
+// countData counts the files of a list that belong to the splits with some paths, unlike weights and tokenizers.
+func countData(ctx context.Context, list *blobstore.List, paths []string) (files, bytes int64) {
+	for _, f := range list.Files {
+		if ctx.Err() == nil && slices.ContainsFunc(paths, func(name string) bool { return covers(name, f.Path) }) {
+			files++
+			bytes += f.Size
+		}
+	}
+	return files, bytes
 }
 
 func shardBytesStep() step[int64] {

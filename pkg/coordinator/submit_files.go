@@ -102,7 +102,7 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	}
 	required = labels.Union(required, copied)
 
-	release := c.files.MakeRoomForShards(ctx, r.DataRoot, func(l *blobstore.List, whole int64) int64 { return c.intake.ShardBytes(ctx, r, l, whole) })
+	release := c.files.MakeRoomForShards(ctx, r.DataRoot, func(some, whole *blobstore.List) int64 { return c.intake.ShardBytes(ctx, r, some, whole) })
 	defer release()
 	tree, err := c.files.Blobs.Open(ctx, r.DataRoot)
 	if err != nil {

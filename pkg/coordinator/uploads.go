@@ -29,7 +29,7 @@ func (s *uploads) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.Che
 		return nil, refusal(err)
 	}
 
-	if err := s.c.files.CheckUploadRoom(ctx, id, func(l *blobstore.List, whole int64) int64 { return s.c.intake.ShardBytes(ctx, r, l, whole) }); err != nil {
+	if err := s.c.files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return s.c.intake.ShardBytes(ctx, r, some, whole) }); err != nil {
 		return nil, refusal(err)
 	}
 	return &pb.CheckRoomResponse{}, nil

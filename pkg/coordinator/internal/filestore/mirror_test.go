@@ -81,7 +81,7 @@ func TestRoomIsCheckedBeforeAnUpload(t *testing.T) {
 		} {
 			id, err := c1.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "old", File: g.describe(kept)}, {Path: "new", File: g.describe(strings.Repeat("n", kib<<10))}})
 			g.must(err)
-			err = c1.CheckUploadRoom(t.Context(), id, func(l *blobstore.List, _ int64) int64 { return l.Files[len(l.Files)-1].Size })
+			err = c1.CheckUploadRoom(t.Context(), id, func(l, _ *blobstore.List) int64 { return l.Files[len(l.Files)-1].Size })
 			if want == "" && err != nil || want != "" && (!errors.Is(err, blobstore.ErrFull) || !strings.Contains(err.Error(), want)) {
 				t.Errorf("%d KiB: got %v, want %q", kib, err, want)
 			}

@@ -49,7 +49,7 @@ func (s *Store) PreparingIn(ctx context.Context) (done func()) {
 
 // MakeRoomForShards frees the disk space that CheckUploadRoom has counted for the shards of an upload. They are written
 // outside the blob store, where nothing evicts its files. The upload is held until release is called.
-func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes func(some *blobstore.List, whole int64) int64) (release func()) {
+func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes func(some, whole *blobstore.List) int64) (release func()) {
 	list, err := s.Blobs.FetchList(ctx, id, nil, 0)
 	if err != nil { // opening the upload reports it
 		return func() {}
@@ -60,7 +60,7 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 		return release
 	}
 
-	need := max(s.estimates.get(id), shardBytes(fresh, listBytes(list)))
+	need := max(s.estimates.get(id), shardBytes(fresh, list))
 	if need <= 0 || need > s.Blobs.Room()+s.reclaimable() {
 		return release
 	}
@@ -69,13 +69,6 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 		s.log.Warn("cannot evict unused files", zap.Error(err))
 	}
 	return release
-}
-
-func listBytes(list *blobstore.List) (bytes int64) {
-	for _, f := range list.Files {
-		bytes += f.Size
-	}
-	return bytes
 }
 
 // reclaimable returns the bytes that reclaim can add to the room of the blob store.

@@ -36,7 +36,7 @@ func TestCheckingRoomOnlyCountsThePreparedCache(t *testing.T) {
 			t.Helper()
 			id, err := c1.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "a", File: g.describe(strings.Repeat("a", size))}})
 			g.must(err)
-			if err := c1.CheckUploadRoom(t.Context(), id, func(*blobstore.List, int64) int64 { return 0 }); !errors.Is(err, want) {
+			if err := c1.CheckUploadRoom(t.Context(), id, func(_, _ *blobstore.List) int64 { return 0 }); !errors.Is(err, want) {
 				t.Errorf("%d bytes: got %v, want %v", size, err, want)
 			}
 			_, err = os.Stat(shard)
@@ -58,7 +58,7 @@ func TestUnusedUploadsMakeRoomForAPreparation(t *testing.T) {
 		c1.setDisk(510_000, 10_000_000)
 
 		for _, shards := range []int64{5000, 40_000, 25_000} { // they fit anyway, never, and after eviction
-			c1.MakeRoomForShards(t.Context(), id, func(*blobstore.List, int64) int64 { return shards })()
+			c1.MakeRoomForShards(t.Context(), id, func(_, _ *blobstore.List) int64 { return shards })()
 			if evicted := !c1.Blobs.HasFile(unused); evicted != (shards == 25_000) || !c1.Blobs.Has(id) {
 				t.Errorf("%d bytes: evicted %v, and kept the job's upload %v", shards, evicted, c1.Blobs.Has(id))
 			}

@@ -79,20 +79,20 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 
 // CheckUploadRoom returns blobstore.ErrFull unless a quorum has room for the files of a list and for their shards, besides
 // the models of the jobs that have not ended. Only the list must have been sent. A refusal deletes nothing.
-func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(some *blobstore.List, whole int64) int64) error {
+func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(some, whole *blobstore.List) int64) error {
 	list, err := s.Blobs.FetchList(ctx, id, s.sources(nil), 0)
 	if err != nil {
 		return err
 	}
-	whole, inChunks := listBytes(list), len(list.Files) >= blobstore.MaxAnnounced
-	list, files := s.Blobs.Unreserved(list)
+	inChunks := len(list.Files) >= blobstore.MaxAnnounced
+	fresh, files := s.Blobs.Unreserved(list)
 	if files == 0 {
 		return nil
 	}
 
 	_, promised := s.reserved(&cluster.Submit{}, "")
 	need, what := files, "the upload needs "+blobstore.Bytes(files)
-	if shards := shardBytes(list, whole); shards > 0 && !s.conf.SharedCache {
+	if shards := shardBytes(fresh, list); shards > 0 && !s.conf.SharedCache {
 		s.estimates.put(id, shards)
 		need += shards
 		what = fmt.Sprintf("the job needs %s (%s for its files, and about %s for their shards)", blobstore.Bytes(need), blobstore.Bytes(files), blobstore.Bytes(shards))
