@@ -116,6 +116,25 @@ func TestAttachOnlyAfterTheClientIsGone(t *testing.T) {
 	})
 }
 
+func TestAttachToAnEarlierJobWarns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		first, second := g.program(client.Config{}), g.program(client.Config{})
+		leased := func(r *pb.SubmitRequest) { r.WantsLease = true }
+		id := first.submit(leased).JobId
+		first.watch(id)
+		later := second.submit(leased).JobId
+		second.cancel(later)
+		first.Close()
+
+		time.Sleep(2 * calls.Grace)
+		answer := second.submit(leased)
+		if answer.JobId != id || !strings.Contains(strings.Join(answer.Notes, "\n"), "has started "+later+" after "+id) {
+			t.Errorf("got %v", answer)
+		}
+	})
+}
+
 func TestAttachDespiteTheStreamOfASilentClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newGroup(t, 1).program(client.Config{})

@@ -150,6 +150,7 @@ func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, tried []st
 		return nil, err
 	}
 	if id != "" {
+		answer.Notes = slices.Concat(op.Notes, advice)
 		return s.accepted(ctx, op, id, !retry, answer)
 	}
 	if planned.borrowed && op.Resumes == nil { // that job has other data, or a client

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"time"
 
@@ -16,6 +17,10 @@ import (
 // that run side by side get a job each, because either may stop or cancel its own.
 //
 // A call is identified by its user, its attach key, its data and its resolved settings, except the number of workers.
+//
+// fresh=True ends the earlier jobs that the call could attach to, but not those that have a client, another
+// value of Supervised or another plan. The state does not record that a job was fresh, so any later job of a call
+// may supersede an earlier one. A call that still attaches to an earlier job gets a warning.
 
 // Key returns an attach key or a call's digest as the state keeps it, with a fixed length.
 func Key(given string) string {
@@ -28,6 +33,31 @@ func Key(given string) string {
 
 // isOpen reports whether a job is unfinished, or its result waits.
 func isOpen(j *cluster.Job) bool { return !j.Phase.Ended() || j.AwaitsCollection() }
+
+// mayContinue reports whether a call could attach to a job, or resume it.
+func mayContinue(j *cluster.Job) bool { return isOpen(j) || j.Phase == cluster.Cancelled }
+
+// supersedes reports whether no call gets a job any more, because of a later job of the same call.
+func supersedes(later, j *cluster.Job) bool {
+	return later.Call.Leased && (later.Call.Collected || j.LacksModel() || later.Supervised != j.Supervised || later.Call.Scale != j.Call.Scale)
+}
+
+// isSuperseded reports whether a later job supersedes j. all are the jobs of its caller, oldest first, and twins are
+// those that are known to be of the same call.
+func isSuperseded(j *cluster.Job, all, twins []*cluster.Job) bool {
+	return slices.ContainsFunc(all[slices.Index(all, j)+1:], func(later *cluster.Job) bool {
+		return supersedes(later, j) && (slices.Contains(twins, later) || sameDigest(later, j))
+	})
+}
+
+// sameDigest reports whether two jobs are of one call with "machines: all", whatever their plans are. The digest alone
+// does not tell folds apart, nor data that only the cluster has.
+func sameDigest(a, b *cluster.Job) bool {
+	return a.Call.Digest != "" && a.Call.Digest == b.Call.Digest &&
+		slices.EqualFunc(a.TextFields(), b.TextFields(), func(x, y cluster.TextField) bool {
+			return x.Inline == &a.Spec || x.Inline == &a.About || x.Blob() == y.Blob()
+		})
+}
 
 // MayAttach reports whether a request may turn out to need no new job.
 func MayAttach(s *cluster.State, user, attachKey string) bool {
@@ -45,11 +75,13 @@ type Request interface {
 // It skips the scales that were tried.
 func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster.Job {
 	digest, newest := Key(r.GetCallDigest()), true
-	for _, j := range slices.Backward(s.OfCaller(user, Key(r.GetAttachKey()))) {
+	all := s.OfCaller(user, Key(r.GetAttachKey()))
+	for _, j := range slices.Backward(all) {
 		if digest == "" || j.Call.Digest != digest || j.Call.Scale == "" || slices.Contains(tried, j.Call.Scale) {
 			continue
 		}
-		if isOpen(j) && (newest || !j.LacksModel()) || newest && r.GetResumeCancelled() && j.Phase == cluster.Cancelled {
+		continues := isOpen(j) && (newest || !j.LacksModel()) || newest && r.GetResumeCancelled() && j.Phase == cluster.Cancelled
+		if continues && !isSuperseded(j, all, nil) {
 			return j
 		}
 		newest = false
@@ -62,7 +94,7 @@ func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster
 func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelled bool) (id string, retry bool, err error) {
 	compared, lost := map[string]bool{}, map[string]bool{}
 	for {
-		twins := c.twins(ctx, op, compared)
+		all, twins := c.twins(ctx, op, compared)
 		if ctx.Err() != nil {
 			return "", false, ctx.Err()
 		}
@@ -70,17 +102,20 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 			return twins[i].ID, true, nil
 		}
 
-		open := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool { return !canServe(op, j) || c.isLost(ctx, op, j, lost) })
+		open := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool {
+			return !canServe(op, j) || isSuperseded(j, all, twins) || c.isLost(ctx, op, j, lost)
+		})
 		if ctx.Err() != nil {
 			return "", false, ctx.Err()
 		}
 
 		claimed, inDoubt := c.claim(open, time.Now())
 		if claimed != nil {
+			warnOfLater(op, claimed, twins[0])
 			return claimed.ID, false, c.propose(op.AttachTo(claimed.ID))
 		}
 		if !inDoubt {
-			if resumeCancelled && len(twins) > 0 && twins[0].Phase == cluster.Cancelled {
+			if resumeCancelled && len(twins) > 0 && twins[0].Phase == cluster.Cancelled && !isSuperseded(twins[0], all, twins) {
 				op.Resumes = c.Resumption(twins[0])
 			}
 			return "", false, nil
@@ -89,6 +124,14 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 		if err := ctxtime.Sleep(ctx, Grace/10); err != nil {
 			return "", false, err
 		}
+	}
+}
+
+// warnOfLater notes in op that the call attaches to another job than its newest.
+func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
+	if claimed != newest && newest.Call.Leased {
+		op.Notes = append(op.Notes, fmt.Sprintf("warning: the same call has started %s after %s; if that was to start over with fresh=True, "+
+			"cancel %[2]s or discard its result, and repeat the call", newest.ID, claimed.ID))
 	}
 }
 
@@ -117,25 +160,34 @@ func canServe(op *cluster.Submit, j *cluster.Job) bool {
 // takes a child process, and most have other settings.
 const maxRespelled = 8
 
-// twins returns the jobs of the same call, newest first. compared caches sameSettings by the ids of jobs.
-func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[string]bool) (twins []*cluster.Job) {
-	var all, exact []*cluster.Job
+// twins returns all jobs of the caller, oldest first, and those of the same call, newest first. compared caches
+// sameSettings by the ids of jobs.
+func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[string]bool) (all, twins []*cluster.Job) {
+	var exact []*cluster.Job
 	c.Read(func(s *cluster.State) { all, exact = s.OfCaller(op.Owner, op.AttachKey), s.Twins(op) })
-
-	for _, j := range slices.Backward(all) {
-		same, known := compared[j.ID]
-		switch {
-		case slices.Contains(exact, j):
-			same = true
-		case !known && (isOpen(j) || j.Phase == cluster.Cancelled) && sameData(op, j):
-			same = c.sameSettings(ctx, op, j, len(compared) < maxRespelled)
-			compared[j.ID] = same
+	isTwin := func(j *cluster.Job) bool {
+		if slices.Contains(exact, j) {
+			return true
 		}
-		if same {
+		if _, known := compared[j.ID]; !known && sameData(op, j) {
+			compared[j.ID] = c.sameSettings(ctx, op, j, len(compared) < maxRespelled)
+		}
+		return compared[j.ID]
+	}
+
+	oldest := len(all)
+	for i, j := range slices.Backward(all) {
+		if mayContinue(j) && isTwin(j) {
+			oldest = i
+		}
+	}
+
+	for i, j := range slices.Backward(all) { // a closed job is worth a comparison only if it may hide an earlier one
+		if slices.Contains(exact, j) || i >= oldest && isTwin(j) {
 			twins = append(twins, j)
 		}
 	}
-	return twins
+	return all, twins
 }
 
 // sameData reports whether a job has the name, the lanes and the manifests of op.
