@@ -31,6 +31,7 @@ func (g *generation) optimizerStore() func(context.Context) error {
 	return func(ctx context.Context) error {
 		err := store(ctx)
 		if !errors.Is(err, blobstore.ErrFull) {
+			fullSince = time.Time{}
 			return err
 		}
 

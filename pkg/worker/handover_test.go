@@ -57,8 +57,18 @@ func TestHandoverNeedsNoClient(t *testing.T) {
 }
 
 func TestOnlyALastingLackOfRoomCostsTheOptimizersState(t *testing.T) {
-	for failure, givesUp := range map[error]bool{blobstore.ErrFull: true, errors.New("no leader"): false} {
+	noLeader := errors.New("no leader")
+	for name, c := range map[string]struct {
+		failures []error // each lasts 0.6 of the limit
+		givesUp  bool
+	}{
+		"full":              {[]error{blobstore.ErrFull}, true},
+		"no leader":         {[]error{noLeader}, false},
+		"an outage between": {[]error{blobstore.ErrFull, noLeader}, false},
+	} {
 		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			failure := func() error { return c.failures[int(time.Since(began)/(maxOptimizerWait*6/10))%len(c.failures)] }
 			s := &supervisedPair{t: t}
 			var models atomic.Int32
 			for _, w := range newSimulation(t, 2).workers {
@@ -67,7 +77,7 @@ func TestOnlyALastingLackOfRoomCostsTheOptimizersState(t *testing.T) {
 				a.prepare = func(ctx context.Context, want *pb.Assignment) (*task, error) {
 					job, err := p.prepare(ctx, want)
 					job.saveOptimizer = func([]nn.Tensor) func(context.Context) error {
-						return func(context.Context) error { return failure }
+						return func(context.Context) error { return failure() }
 					}
 					return job, err
 				}
@@ -87,11 +97,11 @@ func TestOnlyALastingLackOfRoomCostsTheOptimizersState(t *testing.T) {
 
 			time.Sleep(maxOptimizerWait / 2)
 			if models.Load() != 1 || s.done() != nil {
-				t.Errorf("%v: the model was stored %d times; done: %v", failure, models.Load(), s.done())
+				t.Errorf("%s: the model was stored %d times; done: %v", name, models.Load(), s.done())
 			}
 			time.Sleep(maxOptimizerWait)
-			if done := s.done(); (done != nil) != givesUp {
-				t.Errorf("%v: done: %v", failure, done)
+			if done := s.done(); (done != nil) != c.givesUp {
+				t.Errorf("%s: done: %v", name, done)
 			}
 		})
 	}

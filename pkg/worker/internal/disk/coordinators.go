@@ -39,9 +39,6 @@ func (c coordinators) inTurn(do func(blobstore.Source) error) error {
 			return err
 		}
 		first = cmp.Or(first, fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message()))
-		if status.Code(err) == codes.ResourceExhausted && !errors.Is(first, blobstore.ErrFull) {
-			first = fullError{address, status.Convert(err).Message()}
-		}
 	}
 	return first
 }
@@ -63,13 +60,16 @@ func (c coordinators) store(ctx context.Context, job string, at *pb.Cursor, f bl
 	return c.commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}, output{f, content})
 }
 
-// commit sends what a coordinator lacks of some files, and then the request.
+// commit sends what a coordinator lacks of some files, and then the request. The error is blobstore.ErrFull
+// only if so many coordinators have refused the files that the others are not a quorum.
 func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, files ...output) error {
-	return c.inTurn(func(to blobstore.Source) error {
+	var full []fullError
+	err := c.inTurn(func(to blobstore.Source) error {
 		storage := pb.NewStorageClient(to.Conn)
 		for _, f := range files {
 			_, err := blobstore.Output(f.File, f.content).Send(ctx, to.Conn, func(int64, int64) { progress.Advance(ctx) })
 			if status.Code(err) == codes.ResourceExhausted {
+				full = append(full, fullError{to.Address, status.Convert(err).Message()})
 				ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 				defer cancel()
 				_, _ = storage.MakeRoom(ctx, &pb.CommitRequest{JobId: request.JobId, File: f.Part(), Cursor: request.Cursor}) // for the next attempt
@@ -86,6 +86,11 @@ func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, fil
 		}
 		return err
 	})
+
+	if all := len(c.Coordinators()); err != nil && len(full) > 0 && all-len(full) <= all/2 {
+		return full[0]
+	}
+	return err
 }
 
 // storeCheckpoint is the send of a replicator.
