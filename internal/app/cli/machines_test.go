@@ -103,6 +103,7 @@ func TestAllMachinesNeedANewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := grpc.NewServer()
+	pb.RegisterJobsServer(old, &fileless{})
 	go func() { _ = old.Serve(listener) }() // until Stop
 	defer old.Stop()
 	if _, err := typed(t, "submit", machinesJob, "--machines", "all", "-c", listener.Addr().String()); err == nil || !strings.Contains(err.Error(), "upgrade all coordinators") {

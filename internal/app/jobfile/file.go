@@ -37,8 +37,8 @@ type File struct {
 	// copies are settings that name the copies of remote files; Fetched says that there are some.
 	copies  []string
 	Fetched bool
-	// Permit asks the cluster that the job is for whether it would take it, before any data are
-	// read. It is nil if the job is for this machine, which has no named datasets.
+	// Permit asks the cluster that the job is for whether it would take it, before the data are fetched,
+	// hashed or prepared. It is nil if the job is for this machine, which has no named datasets.
 	Permit func(context.Context, *pb.SubmitRequest) error
 	// Survey asks that cluster for the workers that a job may use; nil if there is none. Workers is its
 	// answer, once Load has replaced "machines: all".
@@ -107,17 +107,17 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 	if err := spec.Data.Local(); err != nil && f.Permit == nil {
 		return nil, nil, "", usererr.Usage(spec.Explain(err))
 	}
+	if f.Permit != nil {
+		if err := f.Permit(ctx, f.Redacted(spec, text)); err != nil {
+			return nil, nil, "", err
+		}
+	}
 	if spec.AllMachines() {
 		if spec, text, err = f.expandMachines(ctx, spec); err != nil {
 			return nil, nil, "", err
 		}
 	}
-	if f.Permit != nil {
-		err = f.Permit(ctx, f.Redacted(spec, text))
-	}
-	if err == nil {
-		err = f.fetch(ctx, spec)
-	}
+	err = f.fetch(ctx, spec)
 	if err == nil && len(f.copies) > 0 {
 		spec, text, err = f.Decode()
 	}

@@ -46,7 +46,7 @@ type Target struct {
 }
 
 // Read loads a job for this target, and returns it with the request that submits it. A running
-// cluster is asked whether it would take the job before any data are read.
+// cluster is asked whether it would take the job before the data are fetched, hashed or prepared.
 func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	if t.Remote {
 		f.Survey, f.EarlierScale = t.Session.Survey, t.earlierScale
