@@ -186,7 +186,7 @@ func TestCalls(t *testing.T) {
 		tier.From(t, tier.CI)
 	}
 	calm := map[callKind]callResult{}
-	for seed := *part; seed <= cmp.Or(*clientSeeds, tier.Pick[uint64](3, 40)); seed += *parts {
+	for seed := *part; seed <= cmp.Or(*clientSeeds, tier.Pick[uint64](4, 40)); seed += *parts {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			random, kind := rand.New(rand.NewPCG(seed, 10)), []callKind{pollingCall, callbackCall, fedCall, plainCall}[seed%4]
 			if calm[kind].model == "" {
