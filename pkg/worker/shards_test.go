@@ -1,17 +1,49 @@
 package worker
 
 import (
+	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/shardcache"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
+// smallCache returns a cache of one byte, and the name of a shard that it lists.
+func smallCache(t *testing.T) (_ *disk.Shards, name string) {
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "shard")
+	content := []byte("records")
+	name = fmt.Sprintf("%x", sha256.Sum256(content))
+	large, err := blobstore.NewStore(dir, 0, nil)
+	if err := errors.Join(err, os.WriteFile(file, content, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	list, release, err := large.PutShards(t.Context(), []string{name}, func(string) string { return file })
+	if err != nil {
+		t.Fatal(err)
+	}
+	release()
+
+	small, err := blobstore.NewStore(dir, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := shardcache.New(t.Context(), shardcache.Config{List: list, Store: small, From: func() []blobstore.Source { return nil }})
+	t.Cleanup(source.Close)
+	return &disk.Shards{Source: source}, name
+}
+
 func TestSmallCacheAdvisesPreshuffleWhereItHelps(t *testing.T) {
+	cache, name := smallCache(t)
 	for i, c := range []struct {
 		spec   *job.Spec
 		window int64
@@ -24,8 +56,9 @@ func TestSmallCacheAdvisesPreshuffleWhereItHelps(t *testing.T) {
 		{&job.Spec{Lanes: 4, InOrder: true}, 10_000, false},
 	} {
 		m := &shard.Manifest{Records: 10_000, Window: c.window, Planes: []shard.Plane{{Type: shard.U8, Count: 3 * 224 * 224}}}
-		s := jobShards{preshuffleHelps: preshuffleHelps(&prepare.Job{Spec: c.spec, Train: &prepare.Split{Manifest: m}})}
-		err := s.advise(shardcache.ErrTooSmall)
+		s := jobShards{Shards: cache, work: new(activity), preshuffleHelps: preshuffleHelps(&prepare.Job{Spec: c.spec, Train: &prepare.Split{Manifest: m}})}
+		s.generation.Store(new(context.Background()))
+		_, err := s.Open(t.Context(), name)
 		if !errors.Is(err, shardcache.ErrTooSmall) || strings.Contains(err.Error(), "`--set preshuffle=true`") != c.want || s.advise(nil) != nil {
 			t.Errorf("case %d: %v", i, err)
 		}
