@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
@@ -108,12 +110,50 @@ func TestArchivesOfSplits(t *testing.T) {
 	archive, zip := tar.NewWriter(&plain), gzip.NewWriter(&packed)
 	err := errors.Join(archive.AddFS(folderOf("top/train/ top/test/")), archive.Close())
 	_, zipErr := zip.Write(plain.Bytes())
-	if err := errors.Join(err, zipErr, zip.Close(), os.WriteFile("d.tar", plain.Bytes(), 0o600), os.WriteFile("d.tgz", packed.Bytes(), 0o600)); err != nil {
+	z, zstdErr := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	if err := errors.Join(err, zipErr, zip.Close(), zstdErr); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"d.tar", "d.tgz"} {
+
+	for name, content := range map[string][]byte{"d.tar": plain.Bytes(), "d.tgz": packed.Bytes(), "d.tar.zst": z.EncodeAll(plain.Bytes(), nil)} {
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
 		if got, want := splitsOf(t, &File{Path: name, Auto: &Auto{}}), fmt.Sprintf("[%s/top/train||%[1]s/top/test]", name); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestSplitsInTheKeysOfWebDataset(t *testing.T) {
+	const flat = "train/1.jpg train/1.cls test/2.cls test/2.jpg"
+	for _, c := range []struct{ path, archives, want, warning string }{
+		{"d", flat, "[d/train||d/test]", ""},
+		{"d/0.tar", flat, "[d/0.tar/train||d/0.tar/test]", ""},
+		{"d", "x/train/1.jpg x/train/1.json | x/val/1.input.jpg x/val/1.json", "[d/x/train|d/x/val|]", ""},
+		{"d", "train/cat/1.jpg train/cat/1.cls | test/dog/2.jpg test/dog/2.cls", "[d/train||d/test]", ""},
+		{"d", "train/1.jpg train/1.cls test/2.jpg test/notes.json", "[d/train||]", "d/test is left out"},
+		{"d", "train/1.jpg train/1.cls test/1.jpg test/1.cls car/1.jpg car/1.cls", "[d||]", ""},
+		{"d", "train/1.jpg train/1.cls", "[d||]", ""},
+		{"d", "train/1.jpg | test/2.jpg", "d: has the splits test, train, but no training split", ""},
+	} {
+		files := fstest.MapFS{}
+		for i, names := range strings.Split(c.archives, "|") {
+			var content bytes.Buffer
+			archive := tar.NewWriter(&content)
+			if err := errors.Join(archive.AddFS(folderOf(names)), archive.Close()); err != nil {
+				t.Fatal(err)
+			}
+			files[fmt.Sprintf("d/%d.tar", i)] = &fstest.MapFile{Data: content.Bytes()}
+		}
+		root := t.TempDir()
+		if err := os.CopyFS(root, files); err != nil {
+			t.Fatal(err)
+		}
+
+		got := splitsOf(t, &File{Path: c.path, DataRoot: root, Auto: &Auto{}})
+		if !strings.HasPrefix(got, c.want) || !strings.Contains(got, c.warning) || c.warning == "" && strings.Contains(got, "warning") {
+			t.Errorf("%s with %s: got %s\nwant %s %s", c.path, c.archives, got, c.want, c.warning)
 		}
 	}
 }
