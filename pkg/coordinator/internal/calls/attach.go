@@ -152,8 +152,8 @@ func canServe(op *cluster.Submit, j *cluster.Job) bool {
 	if !isOpen(j) || j.Phase.Ended() && !op.Call.Leased {
 		return false
 	}
-	upgraded := op.Call.Leased && !j.Call.Leased // release 0.8 also supervised scripts that need no callback
-	return j.Supervised == op.Supervised || j.Supervised && upgraded
+	upgraded := op.Call.Leased && !j.Call.Leased // release 0.8 also supervised scripts that need no callback, and none for its steps
+	return j.Supervised == op.Supervised || upgraded && (j.Supervised || len(op.Callbacks.Every) > 0)
 }
 
 // maxRespelled bounds the jobs with the same data and workers but another text that a request is compared with. Each
