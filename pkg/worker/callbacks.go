@@ -49,15 +49,15 @@ func (g *generation) callBack(ctx, softStop context.Context) (ended bool, err er
 	return true, g.endEpoch(ctx, softStop, true)
 }
 
-// recordsFrom returns the training records of an epoch from a position on.
-func recordsFrom(sampler *shard.Dealer, at position) []int32 {
+// recordsFrom returns the training records of an epoch from a position on, by their places in the files.
+func recordsFrom(sampler *shard.Dealer, m *shard.Manifest, at position) []int32 {
 	var all []int32
 	var own []int64
 	for step := at.Step; step < sampler.StepsPerEpoch(); step++ {
 		for lane := range sampler.Lanes() {
 			own = sampler.MicroBatch(own, at.Epoch, step, lane)
 			for _, record := range own {
-				all = append(all, int32(record))
+				all = append(all, int32(m.FileIndex(record)))
 			}
 		}
 	}

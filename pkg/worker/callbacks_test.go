@@ -58,10 +58,10 @@ func TestCallbacksWithinEpochsChangeNoBit(t *testing.T) {
 				}
 			}
 
-			if diff := cmp.Diff([][]int64{{2, 7, 8}, {5, 10}}, [][]int64{partial, whole}); diff != "" {
+			if diff := cmp.Diff([][]int64{{2, 7, 8}, {5, 9}}, [][]int64{partial, whole}); diff != "" {
 				s.t.Errorf("the steps of the callbacks within and after epochs:\n%s", diff)
 			}
-			if !regroups && !slices.Equal(points, []int64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}) {
+			if !regroups && !slices.Equal(points, []int64{1, 2, 3, 4, 5, 6, 7, 8, 9}) {
 				s.t.Errorf("the points of the steps %v", points)
 			}
 			if got := s.done().GetWeightsSha256(); got != want {
@@ -72,7 +72,7 @@ func TestCallbacksWithinEpochsChangeNoBit(t *testing.T) {
 }
 
 func TestCallbackStopsWithinAnEpochWithoutItsFirstRank(t *testing.T) {
-	for _, step := range []int64{3, 9} { // in the first and in the last epoch
+	for _, step := range []int64{3, 6} { // in the first and in the last epoch
 		withSupervisedPair(t, func(s *supervisedPair) {
 			steps := &pb.StepCallbacks{Every: []int64{3}}
 			s.assignSteps(1, steps)

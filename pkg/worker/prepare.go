@@ -270,8 +270,8 @@ func (s *split) supply(t *task, j *prepare.Job) {
 	}
 	single := s.set.BatchReader(s.Dealer)
 	t.batch = func(lanes []int, at position) (*nn.Batch, error) { return single.Read(lanes, at.Epoch, at.Step) }
-	if !s.Manifest.Preshuffled && s.Dealer.Records() <= math.MaxInt32 {
-		t.remaining = func(from position) []int32 { return recordsFrom(s.Dealer, from) }
+	if s.Dealer.Records() <= math.MaxInt32 {
+		t.remaining = func(from position) []int32 { return recordsFrom(s.Dealer, s.Manifest, from) }
 	}
 	if t.meanTokens = meanTokens(j); !moves(j) {
 		return

@@ -119,7 +119,7 @@ type task struct {
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.
 	batch func(lanes []int, at position) (*nn.Batch, error)
-	// remaining returns the training records of an epoch from a position on; nil if a client could not tell them by their numbers.
+	// remaining returns the training records of an epoch from a position on; it is nil in a fed job.
 	remaining func(from position) []int32
 	// feed replaces train and batch if the client sends the batches; otherwise it is nil.
 	feed *fedData

@@ -404,7 +404,8 @@ type SubmitRequest struct {
 	StepCallbacks *StepCallbacks `protobuf:"bytes,37,opt,name=step_callbacks,json=stepCallbacks,proto3" json:"step_callbacks,omitempty"`
 	// If not empty, the request attaches to an unfinished job instead of queueing another, if that has the same owner,
 	// attach_key, resolved job, data and value of supervised, and has lost its client: see WatchRequest.attends.
-	// The jobs may differ in workers.min, workers.max and workers.prefer.
+	// The jobs may differ in workers.min, workers.max and workers.prefer. A job is passed over once a later one of the same call
+	// was collected, or has another plan or value of supervised.
 	AttachKey string `protobuf:"bytes,31,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
 	// With attach_key: if the newest such job was cancelled, it continues from its checkpoint, supervised as this request says.
 	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`

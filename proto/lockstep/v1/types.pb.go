@@ -522,8 +522,8 @@ type StepCallbacks struct {
 	Offset int64   `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	// If true, Watch sends the point of every step to a caller that keeps up, also in a long job.
 	WithLosses bool `protobuf:"varint,3,opt,name=with_losses,json=withLosses,proto3" json:"with_losses,omitempty"`
-	// If true, the weights within an epoch include the int32 tensor lockstep.remaining_records, unless the job is fed
-	// or preshuffled. It numbers the training records of the epoch's further steps, in their order.
+	// If true, the weights within an epoch include the int32 tensor lockstep.remaining_records, unless the job is fed.
+	// It has the training records of the epoch's further steps, by their places in the files.
 	WithOrder     bool `protobuf:"varint,4,opt,name=with_order,json=withOrder,proto3" json:"with_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
-from torch.utils.data import DataLoader, Dataset, TensorDataset
+from torch.utils.data import DataLoader, Dataset, Subset, TensorDataset
 
 import lockstep.torch
 
@@ -158,9 +158,42 @@ def test_a_rare_branch_on_a_generator(generator: Any) -> None:
         script.save(step=step)
 
 
-def test_a_rare_branch_on_a_global_generator() -> None:
+class Jittered:
+    generator = random.Random(0)
+
+    def __call__(self, output: Tensor, target: Tensor) -> Tensor:
+        return F.mse_loss(output, target) * (2 if self.generator.random() < 1e-9 else 1)
+
+
+def with_default(output: Tensor, target: Tensor, generator: random.Random = random.Random(0)) -> Tensor:  # noqa: B008
+    return F.mse_loss(output, target) * (2 if generator.random() < 1e-9 else 1)
+
+
+def test_a_rare_branch_on_a_generator_elsewhere() -> None:
     with refused("draws from random.*SHARED.random"):
         Script(Rare(4, 1)).save()
+    for loss in (Jittered(), with_default):
+        with refused("draws from random.*generator.random"):
+            Script().save(step=None, loss=loss)
+
+
+class Cached(nn.Linear):
+    offset = torch.zeros(0)
+
+    def forward(self, x: Tensor) -> Tensor:
+        if len(self.offset) != x.shape[-2 if x.dim() > 2 else -1]:
+            self.offset = torch.empty(x.shape[-2 if x.dim() > 2 else -1]).fill_(0.5)
+        return super().forward(x) + self.offset.sum()
+
+
+@pytest.mark.filterwarnings("error")
+def test_rebuilt_caches_and_reshuffled_records_are_not_changes() -> None:
+    def on_epoch(_: object) -> None:
+        script.module(X.view(8, 8, 4))
+        random.shuffle(records.indices)
+
+    script, records = Script(Cached(4, 1)), Subset(TensorDataset(X, Y), list(range(64)))
+    script.fit(data=DataLoader(records, 16, shuffle=True), on_epoch=on_epoch)
 
 
 class LayerDrop(nn.Linear):
@@ -256,3 +289,20 @@ def test_checking_a_random_loader_changes_no_bit() -> None:
     steps: list[int] = []
     assert train() == train(on_step=lambda epoch: steps.append(epoch.step), on_step_every=10)
     assert steps == [10, 20, 30, 40]
+
+
+class Paced(Curriculum):
+    def set_epoch(self, epoch: int) -> None:
+        self.epoch = epoch
+
+
+def test_a_dataset_without_a_loader_is_read_once() -> None:
+    records = Paced()
+    with pytest.raises(lockstep.Error, match="DataLoader; so pass one"):
+        Script().fit(data=records, batch_size=16, on_epoch=lambda epoch: records.set_epoch(epoch.number))
+
+
+def test_data_that_cannot_be_read_again_get_a_warning() -> None:
+    records = Paced(is_random=True)
+    with pytest.warns(UserWarning, match="attribute Paced.transforms"):
+        Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "transforms", [Noise(True)]))

@@ -99,13 +99,14 @@ def test_an_interrupted_call_keeps_its_steps() -> None:
     def interrupt(epoch: lockstep.torch.Epoch) -> None:
         raise KeyboardInterrupt
 
-    theirs, first, ours = (classifier(folder, **BY_STEPS) for folder in ("theirs", "ours", "ours"))
+    theirs, first, ours = (classifier(folder, **BY_STEPS | {"num_train_epochs": 2}) for folder in ("theirs", "ours", "ours"))
     theirs.train()
     with pytest.raises(KeyboardInterrupt):
-        lockstep.torch.fit(first, on_step=interrupt, on_step_every=8, workers=1, checkpoint_dir="checkpoints")
+        lockstep.torch.fit(first, on_step=interrupt, on_step_every=20, workers=1, checkpoint_dir="checkpoints")
     lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
     torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
     assert logged(ours, "eval_loss") == pytest.approx(logged(theirs, "eval_loss"), rel=1e-4)
+    assert sorted(os.listdir("ours")) == sorted(os.listdir("theirs"))
 
 
 class Counting(nn.Module):
@@ -120,15 +121,27 @@ class Counting(nn.Module):
         return {"loss": self.uses(record).mean()}
 
 
-def test_resuming_own_checkpoints_uses_each_shuffled_record_once() -> None:
+@pytest.mark.parametrize("overrides", [{}, {"preshuffle": True, "edition": 11}], ids=str)
+def test_resuming_own_checkpoints_uses_each_shuffled_record_once(overrides: dict[str, Any]) -> None:
     def uses(folder: str, checkpoint: str | None) -> Counter[float]:
         recipe = {"optim": "sgd", "learning_rate": 2, "lr_scheduler_type": "constant", "max_grad_norm": 0, "use_cpu": True, "report_to": "none"}
         args = transformers.TrainingArguments(folder, **BY_STEPS | recipe | {"eval_strategy": "no", "num_train_epochs": 2})
         trainer = transformers.Trainer(Counting(), args, train_dataset=[{"record": row} for row in torch.eye(24)])
-        lockstep.torch.fit(trainer, resume_from_checkpoint=checkpoint, workers=1)
+        lockstep.torch.fit(trainer, resume_from_checkpoint=checkpoint, overrides=overrides, workers=1)
         return Counter(trainer.model.uses.weight.detach().neg().round(decimals=3).flatten().tolist())
 
     assert uses("first", None) == {2: 24}
     assert uses("second", "first/checkpoint-4") == {2: 24}
     shutil.rmtree("first")
     assert uses("third", "second/checkpoint-8") == {2: 24}
+
+
+def test_stopping_within_a_resumed_epoch_writes_the_model() -> None:
+    classifier("first", **BY_STEPS | {"num_train_epochs": 2}).train()
+    trainer = classifier(**BY_STEPS | {"num_train_epochs": 2})
+    more = {"on_step": lockstep.torch.Epoch.stop, "on_step_every": 7, "out": "out.safetensors"}
+    lockstep.torch.fit(trainer, resume_from_checkpoint="first/checkpoint-4", workers=1, **more)
+
+    lockstep.torch.load(loaded := classifier().model, "out.safetensors")
+    assert trainer.state.global_step == 7
+    torch.testing.assert_close(loaded.state_dict(), trainer.model.state_dict())

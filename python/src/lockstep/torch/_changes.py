@@ -6,7 +6,7 @@ The records and the loss are checked by their behavior: the same few are read ag
 import inspect
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
 from torch import Tensor, nn
@@ -25,6 +25,7 @@ from lockstep.torch._weights import named_tensors
 
 _FRACTION = 0.02  # of the time that checks may take
 _FREE_SECONDS = 1.0  # beyond that
+_LARGE, _STRIDE = 1 << 18, 251  # elements
 _DATA_DEPTH = 6  # references from a loader to a number, as in loader.dataset.transform.transforms[1].std
 
 
@@ -44,6 +45,8 @@ class Monitor:
     def __init__(self, job: Job) -> None:
         self._job, self._data = job, job.data.loader
         self._began, self._spent = time.monotonic(), 0.0
+        self.is_behind = False  # a callback was not checked, to save time
+        self._orders: list[tuple[list[Any], list[Any]]] = []  # the lists of data that the job shuffles, each with a copy
         self._records: object = None  # the result of probe that the job's batches agree with
 
         preview = job.data.preview
@@ -64,7 +67,8 @@ class Monitor:
     def check_records(self) -> None:
         """Compare the records with those before the first callback. Records that differ in every reading show nothing."""
         if self._records is not None and (now := self._probe()) not in (None, self._records) and now == self._probe():
-            advice = "give the dataset a method set_epoch(epoch) that makes the change, since fit calls that before each pass"
+            advice = "give the dataset a method set_epoch(epoch) that makes the change, which fit calls before each pass of a DataLoader"
+            advice += "" if self._job.data.batched else "; so pass one in place of the Dataset"
             raise Changed("the training data", f"{advice}, or {in_stages()}")
 
     @contextmanager
@@ -76,6 +80,8 @@ class Monitor:
         if is_fed:  # its loader has run since the last callback
             self._records = self._probe() if watches_data and is_due else None
         elif self._records is None and watches_data:
+            parts = parts_of(self._data) if self._job.data.shuffled else []
+            self._orders = [(x, x.copy()) for part in parts for x in getattr(part, "__dict__", {}).values() if type(x) is list]
             self._records = self._probe()
 
         modes, recipe = modes_of(module), self._recipe(loaded)
@@ -93,6 +99,7 @@ class Monitor:
             self._check_data(callback, names)
         if names and self._records is None:
             warn(f"a callback has changed the attribute {names[0]}, but batches that were read ahead keep its old value; {in_stages()}")
+        self.is_behind = not is_due
         if is_due:
             self.check_loss()
 
@@ -114,19 +121,28 @@ class Monitor:
 
     def _probe(self) -> object:
         """Return None if the data cannot be read again."""
-        with self._timed(), suppress(Exception):  # the user's code need not accept these batches
+        with self._timed(), suppress(Exception), ExitStack() as undo:  # the user's code need not accept these batches
+            for items, first in self._orders:
+                if sorted(map(id, items)) == sorted(map(id, first)):  # shuffling them once more changes nothing
+                    undo.callback(items.__setitem__, slice(None), items.copy())
+                    items[:] = first
             return probe(self._data) if self._can_probe else None
         return None
 
     def _attributes(self) -> dict[str, Number]:
-        """Return the numbers of the data. They name the cause of a change, and stand in for records that cannot be read again."""
+        """Return the numbers of the data, and the identities of their parts. They name the cause of a change, and stand in for records that cannot be read again."""
         parts = parts_of(self._data)
         if isinstance(self._data, list | tuple):
             return {}
 
         found = numbers({type(part).__name__: part for part in parts}, _DATA_DEPTH)
-        counted = tuple(f"{type(part).__name__}." for part in parts if hasattr(part, "set_epoch"))  # the callback may call that
-        return {name: x for name, x in found.items() if "._" not in name and not (name.startswith(counted) and type(x.value) is int)}
+        if self._job.data.batched:  # the callback may call set_epoch, as each pass does
+            counted = tuple(f"{type(part).__name__}." for part in parts if hasattr(part, "set_epoch"))
+            found = {name: x for name, x in found.items() if not (name.startswith(counted) and type(x.value) is int)}
+
+        held = {f"{type(part).__name__}.{name}": x for part in parts for name, x in getattr(part, "__dict__", {}).items()}
+        found |= {name: Number(id(x), None) for name, x in held.items() if not isinstance(x, int | float)}
+        return {name: x for name, x in found.items() if "._" not in name}
 
     def _recipe(self, loaded: Collection[str]) -> dict[tuple[str, str], object]:
         """Return what a callback must not change, by its name and a remedy."""
@@ -134,7 +150,7 @@ class Monitor:
         step, schedule = self._job.step, self._job.schedule
         for name, tensor in named_tensors(step.module, step.loss).items():
             if isinstance(tensor, nn.Parameter):
-                found[name, f"change a copy, or {in_stages()}"] = (tensor.requires_grad, checksum(tensor))
+                found[name, f"change a copy, or {in_stages()}"] = (tensor.requires_grad, checksum(_sampled(tensor)))
             elif name in loaded:
                 found[name, "call module.eval() before you evaluate"] = checksum(tensor)
 
@@ -145,6 +161,11 @@ class Monitor:
         how = remedy("pass an LRScheduler as scheduler=", trainer="give the Trainer an LRScheduler in optimizers=")
         advice = f"{how}, such as a LambdaLR with your formula, and do not step it yourself"
         return found | {("the optimizer or its scheduler", advice): (groups, getattr(schedule.scheduler, "last_epoch", None))}
+
+
+def _sampled(x: Tensor) -> Tensor:
+    """Return enough of a parameter to show a change of a long row, if it is large and frozen."""
+    return x if x.requires_grad or x.numel() < _LARGE or not x.is_contiguous() else x.view(-1)[::_STRIDE]
 
 
 def _check_modes(module: nn.Module, before: dict[nn.Module, bool]) -> None:

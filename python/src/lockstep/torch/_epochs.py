@@ -144,6 +144,11 @@ class Epochs:
             if callback and not epoch._stopped:
                 self._run(name, callback, epoch, weights, is_last=is_last, ends_epoch=ends_epoch)
         self.stopped = epoch._stopped
+        if self.stopped and not is_last and self._monitor.is_behind:
+            try:
+                self._check()
+            except Changed as change:  # perhaps only in this callback
+                warn(change.message("the script", f"by step {epoch.step}"))
         return self.stopped
 
     def _run(self, name: str, callback: Callback, epoch: Epoch, weights: Path, *, is_last: bool, ends_epoch: bool) -> None:
@@ -161,13 +166,16 @@ class Epochs:
                 self._stop(message, epoch.step, weights)
             warn(message)  # the training is complete
 
+    def _check(self) -> None:
+        self._monitor.check_loss()
+        if not self._preview:  # a fed loader has run since its records were read
+            self._monitor.check_records()
+
     def _check_end(self, step: int, weights: Path) -> None:
         self._has_ended = True
         self._schedule.advance(step - 1)  # as the last step has seen it
         try:
-            self._monitor.check_loss()
-            if not self._preview:
-                self._monitor.check_records()
+            self._check()
         except Changed as change:
             self._stop(change.message("the script", f"before step {self._start + step}"), self._start + step, weights)
 

@@ -3,6 +3,7 @@
 import contextlib
 import inspect
 import logging
+import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
@@ -26,7 +27,7 @@ from lockstep.torch._capture._flow import Source
 from lockstep.torch._capture._functional import functionalized
 from lockstep.torch._capture._lines import LIBRARIES, line_of, present_line, run_step, running_frames, stack
 from lockstep.torch._capture._metrics import Metrics, accumulates, readable, reads_elements
-from lockstep.torch._capture._variables import reachable, without_traces
+from lockstep.torch._capture._variables import reachable, references, without_traces
 from lockstep.torch._capture._wrappers import bypassed
 from lockstep.torch._private import (
     DisableTorchFunction,
@@ -89,10 +90,15 @@ class Step(nn.Module):
         return [getattr(self, "function", None) or self.loss, *list(self.modules())[1:]]
 
     def named_roots(self) -> dict[str, Any]:
-        """Like roots, with the methods of the user's modules, which may read global variables."""
+        """Like roots, with what their classes define, and the user's classes of the objects that the function refers to."""
         function, *modules = self.roots()
-        methods = {x.__qualname__: x for x in _methods(modules) if inspect.isfunction(x) and _is_users(x.__code__)}
-        return dict(list(self.named_modules())[1:]) | {"loss" if function is self.loss else "step": function} | methods
+        roots = dict(list(self.named_modules())[1:]) | {"loss" if function is self.loss else "step": function}
+        kinds = dict.fromkeys(map(type, [*modules, function, *references(function, "").values()]))
+        for base in {base: None for kind in kinds for base in kind.__mro__ if issubclass(base, nn.Module) or not _is_installed(base)}:
+            own = {name: getattr(x, "__func__", x) if isinstance(x, staticmethod | classmethod) else x for name, x in vars(base).items()}
+            roots |= {x.__qualname__: x for x in own.values() if inspect.isfunction(x) and _is_users(x.__code__)}
+            roots[f"class {base.__qualname__}"] = {name: x for name, x in own.items() if not name.startswith("__") and not callable(x)}
+        return roots
 
     @cached_property
     def metrics(self) -> Metrics:
@@ -121,8 +127,10 @@ class Step(nn.Module):
         return self.loss(output, batch[-1])
 
 
-def _methods(modules: Sequence[nn.Module]) -> list[Any]:
-    return [x for kind in dict.fromkeys(map(type, modules)) for base in kind.__mro__ for x in vars(base).values()]
+def _is_installed(kind: type) -> bool:
+    """Report whether a class belongs to Python or to a package."""
+    file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
+    return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
 
 
 def _is_users(code: CodeType) -> bool:
@@ -132,7 +140,8 @@ def _is_users(code: CodeType) -> bool:
 def _source(function: Any, *modules: nn.Module) -> Source:
     """Return the user's code behind a step or a loss, and behind some modules."""
     helpers = [x for _, x in reachable(function) if inspect.isfunction(x)]
-    codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *_methods(modules)) if hasattr(x, "__code__")]
+    methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]
+    codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *methods) if hasattr(x, "__code__")]
     files = [code.co_filename for code in codes if _is_users(code)]
 
     attributes = {"training", "requires_grad", "param_groups", "running_mean", "running_var", "weight", "pos_weight"}

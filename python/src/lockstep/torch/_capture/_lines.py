@@ -4,7 +4,6 @@ import contextlib
 import inspect
 import linecache
 import os
-import random
 import sys
 import traceback
 from collections.abc import Callable, Iterable, Iterator
@@ -64,13 +63,16 @@ def line_that_changes(state: Callable[[], object], run: Callable[[], object]) ->
     """Call run, and quote the line after which state first gives another value. It is slow, and so only for refusals."""
     first, last, found = state(), None, list[Call | None]()
 
-    def watch(frame: FrameType, _event: str, _arg: object) -> Any:
+    def watch(frame: FrameType, event: str, _: object) -> Any:
         nonlocal last
-        if found or frame.f_code.co_filename.startswith((*LIBRARIES, random.__file__)):
+        is_standard = frame.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names
+        if found or is_standard or frame.f_code.co_filename.startswith(LIBRARIES):
             return None
         if state() != first:
             found.append(last)
-        last = frame.f_code, frame.f_lineno
+
+        running = frame.f_back if event == "return" else frame
+        last = innermost(users_frames(traceback.walk_stack(running))) if running else None
         return watch
 
     previous = sys.gettrace()

@@ -20,7 +20,8 @@ def references(x: Any, name: str) -> dict[str, Any]:
     if inspect.isfunction(x):
         with suppress(ValueError):  # a variable has no value yet
             outer = inspect.getclosurevars(x)
-            return {**outer.nonlocals, **outer.globals, **vars(x)}
+            defaults = {f"{name}.__defaults__": x.__defaults__} if x.__defaults__ else {}
+            return {**outer.nonlocals, **outer.globals, **defaults, **(x.__kwdefaults__ or {}), **vars(x)}
     if isinstance(x, partial):
         return {name: x.func, "args": x.args, **x.keywords}
     if inspect.ismethod(x):

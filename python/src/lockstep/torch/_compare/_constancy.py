@@ -45,9 +45,9 @@ class Trials:
             return Trace(self._step, self._batch, self._tensors)
 
     def difference(self) -> str | None:
-        """Compare the step with the job, as Trace.difference does. What a metric reads may matter only in the next call."""
+        """Compare the step with the job, as Trace.difference does. One call may rebuild a cache, or store what a metric reads."""
         line = self.first.difference(self.trace())
-        return self.first.difference(self.trace()) if line is None and self._step.metrics.dropped() else line
+        return self.first.difference(self.trace()) if line is not None or self._step.metrics.dropped() else None
 
     def check(self, schedule: Schedule) -> None:
         """Raise InvalidJob unless all trials have one trace. The step must be captured, and so have filled its caches."""

@@ -17,12 +17,12 @@ _BATCHES = 8  # of a list
 
 
 def can_probe(data: Any) -> bool:
-    """Report whether records can be read by their indices. Reading a stream would use it up, and a callback may call set_epoch."""
-    sampler = getattr(getattr(data, "batch_sampler", None), "sampler", None)
-    if any(hasattr(part, "set_epoch") and part is not sampler for part in parts_of(data)):
-        return False
+    """Report whether records can be read by their indices. Reading a stream would use it up, and each pass of a loader calls set_epoch."""
     if isinstance(data, DataLoader):
-        return type(data.batch_sampler) is BatchSampler and not isinstance(data.dataset, IterableDataset)
+        batcher: Any = data.batch_sampler
+        if type(batcher) is not BatchSampler or isinstance(data.dataset, IterableDataset) or not isinstance(batcher.sampler, Sized):
+            return False
+        return not any(hasattr(part, "set_epoch") and part is not batcher.sampler for part in parts_of(data))
     return isinstance(data, Sized) and hasattr(type(data), "__getitem__") and not isinstance(data, IterableDataset)
 
 
@@ -35,7 +35,8 @@ def probe(data: Any) -> object:
             return len(data), checksums(default_collate([data[i] for i in _spread(len(data), _RECORDS)]))
 
         batcher: Any = data.batch_sampler
-        is_plain = type(batcher.sampler).__module__.startswith(("torch.", "builtins")) and not hasattr(batcher.sampler, "set_epoch")
+        kind = type(batcher.sampler)
+        is_plain = kind in (list, tuple, range) or (kind.__module__.startswith("torch.") and not hasattr(kind, "set_epoch"))
         drawn = [int(i) for i in islice(batcher.sampler, _RECORDS)] if is_plain else []  # any other may have a state
         indices = _spread(len(data.dataset), _RECORDS) if not drawn or len(batcher.sampler) == len(data.dataset) else drawn
         batches = BatchSampler(indices, batcher.batch_size, drop_last=False)

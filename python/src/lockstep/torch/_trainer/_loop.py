@@ -3,6 +3,7 @@
 So the Trainer itself creates its loader, optimizer and scheduler, resumes, evaluates, saves, and loads the best model.
 """
 
+import math
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
@@ -54,6 +55,8 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
         stack.callback(setattr, trainer.args, "save_total_limit", trainer.args.save_total_limit)  # the loop may lift it
         stack.callback(_remove_noise, trainer)
         output = trainer.train(resume_from_checkpoint=checkpoint)
+        if loop.model and options.get("out") and not loop.is_last:  # it has stopped within the resumed epoch
+            loop.model.save(options["out"])
 
     if loop.model is None:
         raise InvalidJob(f"the checkpoint has all {trainer.state.max_steps} steps; raise num_train_epochs or max_steps to train further")
@@ -77,6 +80,7 @@ class _Loop:
         self._users, self._options = callbacks, options
         self.switched_off = [name for name in _review.SWITCHED_OFF if getattr(trainer.args, name, None)]
         self.model: Model | None = None
+        self.is_last = False  # the present job has all remaining steps
         self._order: list[int] | None = None  # of the records of the present job, if a checkpoint has named them
 
     def run(self, *, epoch: int, train_dataloader: Any, num_update_steps_per_epoch: int, start_time: float, **more: Any) -> None:
@@ -99,9 +103,10 @@ class _Loop:
         steps, self._order = trainer.state.max_steps - self._first_step, None
         skipped = more.get("steps_trained_in_current_epoch", 0) if checkpoint and not trainer.args.ignore_data_skip else 0
         if skipped and steps > 0:
-            self._order = _resuming.load_order(str(checkpoint), loader, more["steps_in_epoch"] - skipped)
+            self._order = _resuming.load_order(str(checkpoint), loader)
             loader = _resuming.rest_of_epoch(loader, skipped, self._order)
-            steps = min(steps, self._per_epoch - self._first_step % self._per_epoch)
+            left = math.ceil(len(self._order) / self._step_records()) if self._order else self._per_epoch - self._first_step % self._per_epoch
+            steps = min(steps, left)
 
         if steps > 0:
             self._history = History(trainer)
@@ -112,16 +117,16 @@ class _Loop:
 
     def _train(self, loader: Any, steps: int) -> None:
         trainer, args = self._trainer, self._trainer.args
-        is_last = self._first_step + steps == trainer.state.max_steps
+        self.is_last, self._last_step = self._first_step + steps == trainer.state.max_steps, 0
         with warnings.catch_warnings():
-            if not is_last:
+            if not self.is_last:
                 warnings.filterwarnings("ignore", "scheduler: it is made for")
             callbacks = self._callbacks(Schedule(trainer.optimizer, trainer.lr_scheduler, "batch", steps=steps))
             try:
                 self.model = self._fit(
                     trainer.model.train(),
                     loader,
-                    step=Loss(trainer),
+                    step=Loss(trainer, self._per_epoch),
                     optimizer=trainer.optimizer,
                     scheduler=trainer.lr_scheduler,
                     scheduler_step="batch",
@@ -130,7 +135,7 @@ class _Loop:
                     clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
                     _callbacks=callbacks,
                     _loading=self._loading,
-                    **(self._options if is_last else {**self._options, "out": None}),
+                    **(self._options if self.is_last else {**self._options, "out": None}),
                 )
             except ReadsPadding as error:
                 if error.by_noise and args.neftune_noise_alpha:
@@ -157,13 +162,17 @@ class _Loop:
             with_order=trainer.args.save_strategy != "no" and not any(key.startswith("data") for key in overrides),
         )
 
+    def _step_records(self) -> int:
+        return self._update_size or self._trainer.args.train_batch_size
+
     def _after_step(self, epoch: Epoch) -> object:
         self._history.remaining = epoch._remaining
         if self._order and (self._first_step + epoch.step) % self._per_epoch:
-            self._history.remaining = self._order[epoch.step * (self._update_size or self._trainer.args.train_batch_size) :]
+            self._history.remaining = self._order[epoch.step * self._step_records() :]
         self._reports.end_step(epoch.step, epoch.metrics)
 
-        is_due = any((self._first_step + epoch.step) % every == 0 for every in self._users.every)
+        before, self._last_step = min(self._last_step, epoch.step - 1), epoch.step
+        is_due = self._users.is_due(self._first_step + before, self._first_step + epoch.step)
         return self._users_turn(self._users.on_step if is_due else None, epoch)
 
     def _after_epoch(self, epoch: Epoch) -> object:

@@ -34,8 +34,8 @@ class _Formula:
 class Loss:
     """The step of fit."""
 
-    def __init__(self, trainer: Any) -> None:
-        self._trainer = trainer
+    def __init__(self, trainer: Any, steps_per_epoch: int) -> None:
+        self._trainer, self._steps_per_epoch = trainer, steps_per_epoch
         self._sft = ancestor(trainer, "trl", "SFTTrainer")
         self._formula: _Formula | None = None
 
@@ -52,8 +52,7 @@ class Loss:
         """Return a context in which the Trainer has made some more steps."""
         state = self._trainer.state
         step = state.global_step + steps
-        epoch = min(step, state.num_train_epochs * step / state.max_steps)
-        return replaced(self._trainer, "state", replace(state, log_history=[], global_step=step, epoch=epoch))
+        return replaced(self._trainer, "state", replace(state, log_history=[], global_step=step, epoch=step / self._steps_per_epoch))
 
     def _count(self, batch: Any) -> Tensor | None:
         return self._trainer._get_num_items_in_batch([batch], self._trainer.args.device)

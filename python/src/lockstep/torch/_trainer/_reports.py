@@ -35,12 +35,10 @@ class Reports:
         self._has_met = False  # the job has waited for this call, or the call has caught up with it
 
     def log(self, losses: Mapping[int, float]) -> None:
-        """Take the losses of some steps. The Trainer sees them, up to one for which the job will bring its weights."""
+        """Take the losses of some steps. The Trainer sees them up to the next wait, since a continued job may go back to that."""
         state = self._trainer.state
         self._losses |= {self._first + step: loss for step, loss in losses.items() if self._first + step > state.global_step}
-        if latest := max(self._losses, default=0):
-            self._catch_up(latest)
-            self._pass_steps(latest - (self._next_wait(latest - 1) == latest))
+        self._pass_steps(min(max(self._losses, default=0), self._next_wait(state.global_step) - 1))
 
     def end_step(self, steps: int, metrics: Mapping[str, float]) -> None:
         """Do all that has become due. The model has the weights after some steps."""
@@ -74,7 +72,9 @@ class Reports:
     def _catch_up(self, step: int, *, is_sure: bool = False) -> None:
         """Restore what the Trainer knew in an interrupted call, if the job has passed a wait without this one."""
         trainer = self._trainer
-        if self._has_met or not (is_sure or step > self._next_wait(self._first)):
+        first_wait = self._next_wait(self._first)
+        has_passed = step > first_wait and step >= self._next_wait(first_wait)  # with local steps, a wait comes a little late
+        if self._has_met or not (is_sure or has_passed):
             return
 
         self._has_met = True
@@ -103,6 +103,7 @@ class Reports:
     def _advance(self) -> None:
         trainer, state = self._trainer, self._trainer.state
         state.global_step += 1
+        trainer.control._new_step()  # a checkpoint has the flags of its own step
         whole, steps = (self._passes, state.global_step - self._pass_start) if self._is_stream else divmod(state.global_step, self._per_epoch)
         state.epoch = whole + steps * trainer.args.gradient_accumulation_steps / self._batches_per_epoch
 

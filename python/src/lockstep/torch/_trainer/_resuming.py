@@ -3,7 +3,6 @@
 A job shuffles fixed records in its own way, so its checkpoints list the rest. For any other, the loader's first batches are skipped.
 """
 
-import math
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import count, islice
@@ -13,6 +12,7 @@ from typing import Any
 import numpy as np
 from torch.utils.data import BatchSampler, DataLoader, IterableDataset
 
+from lockstep._warnings import warn
 from lockstep.torch._feed._collation import worker_options
 
 _ORDER = "lockstep_remaining.npy"
@@ -20,19 +20,23 @@ _ORDER = "lockstep_remaining.npy"
 
 def save_order(checkpoint: Path, remaining: Any) -> None:
     """Store the indices of the records that the epoch has left. With None, they are those of the Trainer's own order."""
-    if remaining is None:
+    if remaining is None or not len(remaining):
         (checkpoint / _ORDER).unlink(missing_ok=True)
     else:
         np.save(checkpoint / _ORDER, remaining)
 
 
-def load_order(checkpoint: str, loader: Any, batches: int) -> list[int] | None:
-    """Return what save_order has stored, if that fits a loader with some batches left."""
-    base = _base(loader)
+def load_order(checkpoint: str, loader: Any) -> list[int] | None:
+    """Return what save_order has stored, if anything."""
+    base, file = _base(loader), Path(checkpoint, _ORDER)
+    if not file.exists():
+        return None
+
     with suppress(OSError, ValueError, EOFError):
-        order = np.load(Path(checkpoint, _ORDER))
-        if _size(base) and math.ceil(len(order) / _size(base)) == batches and order.max() < len(base.dataset):
+        order = np.load(file)
+        if _size(base) and order.max() < len(base.dataset):
             return order.tolist()
+    warn(f"{file} is damaged or does not fit the dataset, so the rest of its epoch may repeat some records and leave out others")
     return None
 
 
