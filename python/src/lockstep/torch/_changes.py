@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
 from torch import Tensor, nn
+from torch.utils.data import DataLoader
 
 from lockstep._warnings import warn
 from lockstep.torch._capture._lines import quote
@@ -50,7 +51,8 @@ class Monitor:
         self._records: object = None  # the result of probe that the job's batches agree with
 
         preview = job.data.preview
-        is_repeatable = not preview or preview.stream.bookmarks.usable or getattr(self._data, "num_workers", 0)
+        has_workers = isinstance(self._data, DataLoader) and self._data.num_workers > 0
+        is_repeatable = not preview or preview.stream.bookmarks.usable or has_workers
         self._can_probe = is_repeatable and can_probe(self._data)
 
     def check_loss(self) -> None:

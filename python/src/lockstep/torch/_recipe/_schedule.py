@@ -101,7 +101,8 @@ class Schedule:
     def ahead(self, steps: int) -> Iterator[None]:
         """For a while, give the user's scheduler the counts and the rates that it would have after some steps. It is not stepped."""
         calls, rates = steps // self._every, self.rates(steps + 1)
-        changes = [(group, {"lr": rate}) for group, rate in zip(self.optimizer.param_groups, rates, strict=True)]
+        changes: list[tuple[dict[str, Any], dict[str, Any]]] = []
+        changes += [(group, {"lr": rate}) for group, rate in zip(self.optimizer.param_groups, rates, strict=True)]
         for own in _attributes(self.scheduler):
             changes.append((own, {name: own[name] + calls for name in ("last_epoch", "_step_count") if name in own}))
             changes.append((own, {"_last_lr": rates} if "_last_lr" in own else {}))

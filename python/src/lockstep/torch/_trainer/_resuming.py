@@ -5,6 +5,7 @@ A job shuffles fixed records in its own way, so its checkpoints list the rest. F
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import count, islice
 from pathlib import Path
 from typing import Any
@@ -59,13 +60,13 @@ def _base(loader: Any) -> Any:
 
 def _size(loader: Any) -> int:
     """Return the size of a loader's batches, or 0 if it forms them in a way of its own."""
-    batcher = getattr(loader, "batch_sampler", None)
+    batcher: Any = getattr(loader, "batch_sampler", None)
     return batcher.batch_size if type(batcher) is BatchSampler and not isinstance(loader.dataset, IterableDataset) else 0
 
 
 class _Skipping:
     def __init__(self, loader: Any, skipped: int) -> None:
-        self._passes = lambda: _passes(loader)  # an attribute would show the loader's set_epoch to fit
+        self._passes = partial(_passes, loader)  # an attribute would show the loader's set_epoch to fit
         self._skipped = skipped
 
     def __iter__(self) -> Iterator[Any]:
