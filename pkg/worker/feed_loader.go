@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -19,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
@@ -80,60 +80,79 @@ func (d *fedData) attempt(ctx context.Context, into *dataset.FedReader, lanes []
 	return b
 }
 
-// fedLoader implements batches. It reads one step ahead, as far as allow lets it.
+// A rank reads up to maxReadAhead steps at once, so that a distant leader costs a fraction of a round trip per step.
+// Their decoded lanes take at most readAheadBytes, unless a single step needs more.
+const (
+	maxReadAhead   = 16
+	readAheadBytes = 64 << 20
+)
+
+// readAhead returns the number of steps that a rank reads at once, if it has some records of each.
+func readAhead(m *shard.Manifest, records int) int {
+	const buffers = 4 // records' worth of them in a reader
+	bytes := 1
+	for _, p := range m.Planes {
+		bytes += 4 * p.Count * (records + buffers)
+	}
+	return min(max(readAheadBytes/bytes, 1), maxReadAhead)
+}
+
+// fedLoader implements batches. It reads ahead as far as allow lets it. Only one goroutine may call its methods.
 type fedLoader struct {
 	data    *fedData
-	readers [3]*dataset.FedReader // for even steps, odd steps and the lanes of other ranks
-	stored  chan int              // holds the newest argument of allow
-	ready   chan fedBatch
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	lanes   []int
+	readers []*dataset.FedReader // for the steps in turn; the last batch of Next occupies one
+	others  *dataset.FedReader   // for the lanes of other ranks
+	ctx     context.Context
+
+	next, stored int       // the step of Next, and the argument of allow
+	reads        []fedRead // of the steps from next on
 
 	digest batchfile.Digest // of the batch that Next has returned last
 	waited time.Duration    // in Next
 }
 
+// fedRead is a read that has begun.
+type fedRead struct {
+	result chan fedBatch
+	cancel context.CancelFunc
+}
+
 // open returns the loader of some lanes from a global step on. It must be closed.
-func (d *fedData) open(ctx context.Context, lanes []int, step int) (l *fedLoader, err error) {
-	l = &fedLoader{data: d, stored: make(chan int, 1), ready: make(chan fedBatch)}
-	spec := d.job.Spec
-	for i := range l.readers {
-		if l.readers[i], err = dataset.NewFedReader(spec.Data, d.job.Train.Manifest, spec.Lanes, spec.GlobalBatch); err != nil {
+func (d *fedData) open(ctx context.Context, lanes []int, step int) (_ *fedLoader, err error) {
+	spec, sample := d.job.Spec, d.job.Train.Manifest
+	perLane := (spec.GlobalBatch + spec.Lanes - 1) / spec.Lanes
+
+	readers := make([]*dataset.FedReader, 2+readAhead(sample, perLane*len(lanes)))
+	for i := range readers {
+		if readers[i], err = dataset.NewFedReader(spec.Data, sample, spec.Lanes, spec.GlobalBatch); err != nil {
 			return nil, err
 		}
 	}
-
-	ctx, l.cancel = context.WithCancel(ctx)
-	l.running.Go(func() { l.run(ctx, lanes, step) })
-	return l, nil
+	return &fedLoader{data: d, lanes: lanes, readers: readers[1:], others: readers[0], ctx: ctx, next: step}, nil
 }
 
-func (l *fedLoader) run(ctx context.Context, lanes []int, step int) {
-	for stored := 0; ; step++ {
-		for step >= stored {
-			select {
-			case stored = <-l.stored:
-			case <-ctx.Done():
-				return
-			}
-		}
-
-		b := l.data.read(ctx, l.readers[step%2], lanes, step)
-		select {
-		case l.ready <- b:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// allow lets the loader read the steps before one.
+// allow lets the loader read the steps before one. If the window has gone back, its batches may change, so all ranks read them again.
 func (l *fedLoader) allow(stored int) {
-	select {
-	case <-l.stored:
-	default:
+	if stored < l.stored {
+		l.Close()
 	}
-	l.stored <- stored
+	l.stored = stored
+	l.begin(stored)
+}
+
+// begin starts the reads of the steps before one, as far as there are readers.
+func (l *fedLoader) begin(until int) {
+	for step := l.next + len(l.reads); step < until && len(l.reads) < len(l.readers)-1; step++ {
+		ctx, cancel := context.WithCancel(l.ctx)
+		result := make(chan fedBatch, 1)
+		l.reads = append(l.reads, fedRead{result, cancel})
+
+		go func() {
+			defer cancel()
+			result <- l.data.read(ctx, l.readers[step%len(l.readers)], l.lanes, step)
+		}()
+	}
 }
 
 // Next implements batches.
@@ -142,10 +161,13 @@ func (l *fedLoader) Next(ctx context.Context) (*nn.Batch, error) {
 	defer l.data.work.resume()
 
 	began := time.Now()
+	l.begin(l.next + 1)
 	select {
-	case b := <-l.ready:
+	case b := <-l.reads[0].result:
 		l.digest = b.digest
 		l.waited += time.Since(began)
+		l.next, l.reads = l.next+1, l.reads[1:]
+		l.begin(l.stored)
 		return b.Batch, b.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -157,12 +179,17 @@ func (l *fedLoader) readLanes(ctx context.Context, lanes []int, step int) (*nn.B
 	l.data.work.pause()
 	defer l.data.work.resume()
 
-	b := l.data.read(ctx, l.readers[2], lanes, step)
+	b := l.data.read(ctx, l.others, lanes, step)
 	return b.Batch, b.err
 }
 
-// Close implements batches.
+// Close implements batches. It ends the reads that have begun.
 func (l *fedLoader) Close() {
-	l.cancel()
-	l.running.Wait()
+	for _, r := range l.reads {
+		r.cancel()
+	}
+	for _, r := range l.reads {
+		<-r.result
+	}
+	l.reads = nil
 }
