@@ -85,7 +85,6 @@ type Client struct {
 	patience  time.Duration
 	known     references
 	owned     byID[ownership]
-	polled    byID[*pb.PollFeedResponse] // the last answer of PollFeed
 
 	reconnectTimeout time.Duration
 	contact          contact

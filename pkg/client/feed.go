@@ -21,28 +21,28 @@ func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedRe
 		wanted, err = pb.NewFeedClient(conn).Poll(ctx, &pb.PollFeedRequest{JobId: c.known.of(id), Lease: c.lease(id)})
 		return false, err
 	})
-	c.polled.set(id, wanted)
 	return wanted, err
 }
 
-// AppendFeed offers such a job the batches from a step on; only PollFeed tells whether it has taken them. It
-// is for use within this module.
-func (c *Client) AppendFeed(ctx context.Context, id string, first int64, batches []batchfile.Batch) error {
-	head := &pb.AppendBatchesRequest{JobId: c.known.of(id), Lease: c.lease(id), FirstStep: first, Steps: int64(len(batches)), File: &pb.FilePart{}}
+// AppendFeed offers such a job a shard; only PollFeed tells whether it has taken that. packed is the field of the
+// last poll. AppendFeed is for use within this module.
+func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool) (err error) {
+	head := &pb.AppendBatchesRequest{
+		JobId: c.known.of(id), Lease: c.lease(id), FirstStep: shard.First, Steps: int64(len(shard.Batches)),
+		LastSha256: shard.Chain.Last.String(), BatchesSha256: shard.Chain.All.String(), File: &pb.FilePart{},
+	}
+	if packed {
+		head.Crc32C = shard.Checksum()
+	} else if shard.Batches, head.File.Sha256, err = unpacked(shard.Batches); err != nil {
+		return err
+	}
+	head.File.Size = shard.Bytes()
+
 	messages := []*pb.AppendBatchesRequest{head}
-	hash := sha256.New()
-	chain, known := c.chainBefore(id, first)
-	for _, b := range batches {
-		hash.Write(b)
-		head.File.Size += int64(len(b))
-		chain.Add(b.Digest())
+	for _, b := range shard.Batches {
 		for chunk := range slices.Chunk(b, batchfile.ChunkBytes) {
 			messages = append(messages, &pb.AppendBatchesRequest{Data: chunk})
 		}
-	}
-	head.File.Sha256, head.LastSha256 = hash.Sum(nil), chain.Last.String()
-	if known {
-		head.BatchesSha256 = chain.All.String()
 	}
 
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
@@ -63,12 +63,16 @@ func (c *Client) AppendFeed(ctx context.Context, id string, first int64, batches
 	})
 }
 
-// chainBefore returns the hash chain of a job's batches before a step, if the last poll has told it.
-func (c *Client) chainBefore(id string, step int64) (chain batchfile.Chain, known bool) {
-	wanted := c.polled.get(id)
-	if step == 0 || wanted.GetNext() != step {
-		return chain, step == 0
+// unpacked returns batches as a coordinator of release 0.8 needs them, with the SHA-256 of their shard.
+func unpacked(batches []batchfile.Batch) (all []batchfile.Batch, sum []byte, err error) {
+	hash := sha256.New()
+	for _, b := range batches {
+		plain, err := b.Unpacked()
+		if err != nil {
+			return nil, nil, err
+		}
+		hash.Write(plain)
+		all = append(all, plain)
 	}
-	err := chain.All.UnmarshalText([]byte(wanted.BatchesSha256))
-	return chain, err == nil
+	return all, hash.Sum(nil), nil
 }

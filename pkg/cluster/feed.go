@@ -98,6 +98,8 @@ type FeedPlan struct {
 	SendUntil, TrainUntil int64
 	// Full means that the window takes no batches, and Checkpoint that the ring must make one durable.
 	Full, Checkpoint bool
+	// FreeBytes is the room that the window has left.
+	FreeBytes int64
 }
 
 // PlanFeed returns the plan for a ring that takes a step next; -1 means that only its reports are known. room is the
@@ -117,7 +119,7 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 	window = max(min(window, room/4), 1)
 	ahead := min(max(j.StepsPerEpoch, minFeedAhead), maxFeedAhead)
 
-	p := FeedPlan{SendUntil: f.Next, TrainUntil: min(f.Next, step+ahead/2)}
+	p := FeedPlan{SendUntil: f.Next, TrainUntil: min(f.Next, step+ahead/2), FreeBytes: max(window-f.bytes(), 0)}
 	p.Full = f.bytes() >= window || len(f.Shards) >= maxFeedShards
 	if f.Open && !p.Full {
 		p.SendUntil = max(f.Next, step+ahead)

@@ -43,7 +43,7 @@ func readFed(lane, index int, replacement batchfile.Array) (*nn.Batch, error) {
 
 	b, _, err := r.Read([]int{lane}, 0, 1, func(firsts []uint32) (io.Reader, error) {
 		out := new(bytes.Buffer)
-		return out, batchfile.CopyLanes(out, bytes.NewReader(batch), 0, firsts, 2)
+		return out, batchfile.CopyLanes(out, bytes.NewReader(batch), 0, batchfile.Lanes{Firsts: firsts, Count: 2})
 	})
 	return b, err
 }
@@ -53,6 +53,30 @@ func TestFedRecordsOfAnyLength(t *testing.T) {
 		b, err := readFed(1, 0, x)
 		if err != nil || !slices.Equal(b.Inputs[0].F32, []float32{1, 3}) || !slices.Equal(b.Inputs[1].Offsets, []int{0, 9, 13}) || !slices.Equal(b.Targets[0].I32, []int32{0, 1}) {
 			t.Errorf("%s: %+v, %v", x.DType, b, err)
+		}
+	}
+}
+
+// A value is checked wherever it is in its record, also if that is packed.
+func TestFedValuesMustBeFinite(t *testing.T) {
+	const width = 23
+	sample := &shard.Manifest{Format: "arrays", Planes: []shard.Plane{{Name: "x", Role: shard.RoleX, Type: shard.F32, Count: width}}}
+	sample.Input.Features = []shard.Feature{{Name: "x", Shape: []int{width}}}
+	r, err := NewFedReader(Spec{Options: &Arrays{}}, sample, 1, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for at := range width {
+		for value, fits := range map[float64]bool{-math.MaxFloat32: true, math.NaN(): false, math.Inf(1): false} {
+			x := make([]float32, 3*width)
+			x[width+at] = float32(value)
+			batch, _ := batchfile.Encode(3, []batchfile.Array{fedArray("x", "F32", x, width)})
+
+			b, _, err := r.Read([]int{0}, 0, 0, func([]uint32) (io.Reader, error) { return bytes.NewReader(batch), nil })
+			if fits && (err != nil || !slices.Equal(b.Inputs[0].F32, x)) || !fits && !errors.Is(err, batchfile.ErrUnfit) {
+				t.Errorf("%v at %d: %v", value, at, err)
+			}
 		}
 	}
 }

@@ -1,10 +1,10 @@
 // Package feed passes the batches of a loader to a job with the field feed, while the job trains.
 //
-//	loader --Put--> queue --AppendFeed--> the coordinators' window --> workers
-//	   ^-- Request --'  ^-- PollFeed ----------'
+//	loader --Put--> encoder --> queue --uploads--> the coordinators' window --> workers
+//	   ^-------- Request --------'  ^-- PollFeed -------'
 //
-// The loader sends only what a Request allows, so Put never waits, and the queue holds at most queueBytes or two
-// batches. The cluster knows where the job is: a loader that starts again is told where to continue. The batches
+// The loader sends only what a Request allows, so Put never waits for the cluster. The queue includes the shards in flight,
+// and holds two batches, or queueBytes of batches like the largest so far. The cluster knows where the job is: a loader that starts again is told where to continue. The batches
 // that it repeats on the way are compared with the job's (replay.go). Steps count from 0, across epochs.
 package feed
 
@@ -18,8 +18,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/app/connect"
-	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -31,11 +29,9 @@ const (
 	// A shard is sent once it has shardBytes, or its first batch has waited for linger.
 	shardBytes = 16 << 20
 	linger     = 100 * time.Millisecond
-	queueBytes = 4 * shardBytes
+	queueBytes = 2 * maxUploads * shardBytes
 	// pollEvery is the time between two polls while the loader sends nothing, and between two failed uploads.
 	pollEvery = time.Second
-	// maxFailures is the number of uploads in a row that may fail although the leader answers polls. A full store does not count.
-	maxFailures = 30
 )
 
 // Request tells the loader to send the batches before the step Until, in order.
@@ -45,12 +41,20 @@ type Request struct {
 	Until int64  `json:"until"`
 	// Replay asks also for the batches before From, from step 0 on, if the loader must produce them anyway.
 	Replay bool `json:"replay,omitempty"`
+	// Plan, unless it is nil, is the whole request. It precedes all others.
+	Plan *Plan `json:"plan,omitempty"`
+}
+
+// Plan tells the loader what the field scale has made of its job. A larger batch is a multiple of the loader's.
+type Plan struct {
+	GlobalBatch int `json:"global_batch"`
+	Steps       int `json:"steps"`
 }
 
 // Cluster is the part of client.Client that a Feeder needs.
 type Cluster interface {
 	PollFeed(ctx context.Context, id string) (*pb.PollFeedResponse, error)
-	AppendFeed(ctx context.Context, id string, first int64, batches []batchfile.Batch) error
+	AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool) error
 }
 
 // Feeder feeds one job.
@@ -58,6 +62,7 @@ type Feeder struct {
 	ask     func(Request)
 	warn    io.Writer
 	arrived chan struct{} // has room for one
+	encoder encoder       // belongs to the caller of Buffer, Put and End
 
 	mu       sync.Mutex        // guards what follows
 	queue    []batchfile.Batch // of the steps before expected
@@ -75,20 +80,35 @@ func New(ask func(Request), warn io.Writer) *Feeder {
 	return &Feeder{ask: ask, warn: warn, arrived: make(chan struct{}, 1)}
 }
 
-// Put takes the batch of a step, as a safetensors file, which it does not keep. Run reports a bad one.
+// Announce tells the loader of a planned job, before Run.
+func (f *Feeder) Announce(planned *job.Spec) {
+	steps, _ := planned.Length(planned.FeedSteps)
+	f.ask(Request{Plan: &Plan{GlobalBatch: planned.GlobalBatch, Steps: steps}})
+}
+
+// Buffer returns an empty slice for the next file of Put, with the memory of an earlier one if that is free.
+func (f *Feeder) Buffer() []byte {
+	spare := f.encoder.spare
+	f.encoder.spare = nil
+	return spare[:0]
+}
+
+// Put takes the batch of a step, as a safetensors file that the caller must not change afterwards. Run reports a bad one.
 func (f *Feeder) Put(step int64, file []byte) {
-	batch, err := parse(file)
-	if err == nil {
-		err = f.enqueue(step, batch)
-	}
-	if err != nil {
-		f.Fail(fmt.Errorf("the batch of step %d: %w", step+1, err))
-	}
-	f.wake()
+	f.encoder.start(file, func(batch batchfile.Batch, err error) {
+		if err == nil {
+			err = f.enqueue(step, batch)
+		}
+		if err != nil {
+			f.Fail(fmt.Errorf("the batch of step %d: %w", step+1, err))
+		}
+		f.wake()
+	})
 }
 
 // End ends the job before a step. The job succeeds, with the weights that it has by then.
 func (f *Feeder) End(step int64) {
+	f.encoder.await(0)
 	if err := f.enqueue(step, batchfile.End()); err != nil {
 		f.Fail(err)
 	}
@@ -116,12 +136,7 @@ func (f *Feeder) failure() error {
 	return f.err
 }
 
-func (f *Feeder) wake() {
-	select {
-	case f.arrived <- struct{}{}:
-	default:
-	}
-}
+func (f *Feeder) wake() { signal(f.arrived) }
 
 func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 	f.mu.Lock()
@@ -147,10 +162,21 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 
 // Run feeds a job. It returns only after an error or when ctx ends, so run it beside client.Client.Watch.
 func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) error {
-	full := false
-	for failures := 0; ctx.Err() == nil; {
+	sent := &uploads{ended: make(chan struct{}, 1)}
+	defer sent.cancel()
+
+	failed := failures{warn: f.warn, job: id}
+	for ctx.Err() == nil {
 		if err := f.failure(); err != nil { // also while the job wants no batches
 			return err
+		}
+		if ended, err := sent.collect(); err != nil {
+			if err := failed.add(err); err != nil {
+				return err
+			}
+			_ = ctxtime.Sleep(ctx, pollEvery) // the loop notices the end
+		} else if ended > 0 {
+			failed.count, failed.full = 0, false
 		}
 
 		wanted, err := c.PollFeed(ctx, id)
@@ -165,33 +191,43 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 		}
 
 		if r := f.follow(wanted, spec); r != nil {
+			if r.From != nil {
+				sent.cancel()
+			}
 			f.ask(*r)
 		}
-		shard, err := f.awaitShard(ctx, int64(spec.FeedSteps))
-		if err != nil {
-			return err
-		}
-		if len(shard) == 0 {
+		first, ok := sent.next(wanted)
+		if !ok {
+			sent.await(ctx)
 			continue
 		}
 
-		switch err := c.AppendFeed(ctx, id, wanted.Next, shard); {
-		case err == nil:
-			failures, full = 0, false
-			continue
-		case connect.LacksRoom(err): // from a leader of release 0.8; others put it into the job's reason
-			if !full {
-				pipe.Notify(f.warn, "waiting for the cluster to have room for the batches of %s: %v", id, err)
-			}
-			full = true
-		case failures == maxFailures:
+		batches, err := f.awaitShard(ctx, int(first-wanted.Next), int64(spec.FeedSteps), sent.ended)
+		if err != nil {
 			return err
-		default:
-			failures++
 		}
-		_ = ctxtime.Sleep(ctx, pollEvery) // the loop notices the end
+		if len(batches) > 0 {
+			shard := batchfile.Shard{First: first, Batches: batches}
+			shard.Chain = f.chain(wanted, shard.End())
+			sent.start(ctx, shard, func(ctx context.Context) error { return c.AppendFeed(ctx, id, shard, wanted.Packed) })
+		}
 	}
 	return ctx.Err()
+}
+
+// chain returns the hash chain of the batches before a step in the queue. Its All is zero if the job does not know its own.
+func (f *Feeder) chain(wanted *pb.PollFeedResponse, end int64) (c batchfile.Chain) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	known := wanted.Next == 0 || c.All.UnmarshalText([]byte(wanted.BatchesSha256)) == nil
+	for _, b := range f.queue[:end-wanted.Next] {
+		c.Add(b.Digest())
+	}
+	if !known {
+		c.All = batchfile.Digest{}
+	}
+	return c
 }
 
 // follow makes the queue begin at the step that the job wants, and returns the next request to the loader, if any.
@@ -232,23 +268,26 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	return r
 }
 
-// awaitShard returns the batches to send now; none if the loader has sent nothing for pollEvery.
-func (f *Feeder) awaitShard(ctx context.Context, stepsPerEpoch int64) ([]batchfile.Batch, error) {
+// awaitShard returns the batches to send now, after skip that are in flight. It returns none if the loader has sent
+// nothing for pollEvery, or before an upload ends.
+func (f *Feeder) awaitShard(ctx context.Context, skip int, stepsPerEpoch int64, ended <-chan struct{}) ([]batchfile.Batch, error) {
 	timer := time.NewTimer(pollEvery)
 	defer timer.Stop()
 
 	for lingers := false; ; {
-		shard, complete, err := f.peek(stepsPerEpoch)
+		shard, complete, err := f.peek(skip, stepsPerEpoch)
 		if complete || err != nil {
 			return shard, err
 		}
 		if len(shard) > 0 && !lingers {
 			timer.Reset(linger)
-			lingers = true
+			lingers, ended = true, nil
 		}
 
 		select {
 		case <-f.arrived:
+		case <-ended:
+			return nil, nil
 		case <-timer.C:
 			return shard, nil
 		case <-ctx.Done():
@@ -257,13 +296,13 @@ func (f *Feeder) awaitShard(ctx context.Context, stepsPerEpoch int64) ([]batchfi
 	}
 }
 
-// peek returns the beginning of the queue, and whether it is pointless to wait for more.
-func (f *Feeder) peek(stepsPerEpoch int64) (shard []batchfile.Batch, complete bool, err error) {
+// peek returns the next batches of the queue after skip, and whether it is pointless to wait for more.
+func (f *Feeder) peek(skip int, stepsPerEpoch int64) (shard []batchfile.Batch, complete bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	bytes := 0
-	for _, b := range f.queue {
+	for _, b := range f.queue[min(skip, len(f.queue)):] {
 		shard = append(shard, b)
 		bytes += len(b)
 		if bytes >= shardBytes || len(shard) == batchfile.MaxSteps {

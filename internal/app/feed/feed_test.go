@@ -62,7 +62,7 @@ func (withoutQuorum) PollFeed(context.Context, string) (*pb.PollFeedResponse, er
 	return &pb.PollFeedResponse{Until: 1}, nil
 }
 
-func (withoutQuorum) AppendFeed(context.Context, string, int64, []batchfile.Batch) error {
+func (withoutQuorum) AppendFeed(context.Context, string, batchfile.Shard, bool) error {
 	time.Sleep(10 * time.Second)
 	return client.ErrUnreachable
 }
@@ -102,10 +102,11 @@ func FuzzReadFrames(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input string) {
 		feeder := New(nil, io.Discard)
 		pipe.Read(strings.NewReader(input), feeder, nil)
+		feeder.encoder.await(0)
 
 		for _, b := range feeder.queue {
 			var out bytes.Buffer
-			if err := batchfile.CopyLanes(&out, bytes.NewReader(b), 0, []uint32{0}, 1); err != nil || !bytes.Equal(out.Bytes(), b) {
+			if err := batchfile.CopyLanes(&out, bytes.NewReader(b), 0, batchfile.Lanes{Firsts: []uint32{0}, Count: 1}); err != nil || !bytes.Equal(out.Bytes(), b) {
 				t.Errorf("%d of %d bytes: %v", out.Len(), len(b), err)
 			}
 		}

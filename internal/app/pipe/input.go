@@ -12,6 +12,7 @@ import (
 
 // Feeder takes the batches of the parent's loader, as feed.Feeder does.
 type Feeder interface {
+	Buffer() []byte
 	Put(step int64, file []byte)
 	End(step int64)
 	Fail(error)
@@ -32,7 +33,6 @@ const (
 // stops gets the answers to Epoch, and needs room for one.
 func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 	in := bufio.NewReader(from)
-	var file bytes.Buffer
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
@@ -68,8 +68,8 @@ func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 			return Left
 		}
 
-		file.Reset()
-		if _, err := io.CopyN(&file, in, size); err != nil {
+		file := bytes.NewBuffer(f.Buffer())
+		if _, err := io.CopyN(file, in, size); err != nil {
 			return Left
 		}
 		f.Put(step, file.Bytes())

@@ -62,6 +62,8 @@ func TestKindsDoNotDependOnWords(t *testing.T) {
 
 type discard struct{ Feeder }
 
+func (discard) Buffer() []byte { return nil }
+
 func (discard) Put(int64, []byte) {}
 
 func TestOnlyTheLineCancelCancels(t *testing.T) {

@@ -2,13 +2,14 @@
 //
 //	shard    batches of consecutive steps, one after the other
 //	batch    a header, then its records
-//	header   the number of records, the bytes of one, the bytes of the layout; the digest; the layout; a CRC-32C
+//	header   the number of records, the bytes of one, the bytes of the layout; the digest; the layout; spans; a CRC-32C
 //	layout   JSON: the name, dtype, shape and size that each array has in one record, sorted by name
+//	spans    only in a packed batch, whose third number has its highest bit set: the tables of pack.go
 //	record   its part of each array; a CRC-32C
 //
 // Numbers are little-endian uint32. Each record has a checksum of its own, so a worker reads and verifies only its
-// lanes. The digest of a batch is the SHA-256 of its other bytes, without the checksums. It does not
-// depend on the shard, the step or the lanes.
+// lanes. The digest of a batch is the SHA-256 of its other bytes when it is unpacked, without the checksums. It does not
+// depend on the shard, the step, the lanes or the packing.
 package batchfile
 
 import (
@@ -18,7 +19,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 )
 
@@ -37,6 +37,7 @@ const (
 	countsBytes   = 12
 	fixedBytes    = countsBytes + sha256.Size // of a header, before the layout
 	checksumBytes = 4
+	packedFlag    = 1 << 31
 )
 
 // ErrDamaged means that the bytes are not a batch: read another copy.
@@ -64,7 +65,7 @@ func (b Batch) Records() int { return int(binary.LittleEndian.Uint32(b)) }
 // Digest returns the digest in the header.
 func (b Batch) Digest() Digest { return Digest(b[countsBytes:fixedBytes]) }
 
-// Encode returns the batch of some arrays. Each must have Bytes bytes for every record.
+// Encode returns the batch of some arrays, packed where that is possible. Each must have Bytes bytes for every record.
 func Encode(records int, arrays []Array) (Batch, error) {
 	arrays = slices.SortedFunc(slices.Values(arrays), func(a, b Array) int { return cmp.Compare(a.Name, b.Name) })
 	layout, err := json.Marshal(arrays)
@@ -80,32 +81,56 @@ func Encode(records int, arrays []Array) (Batch, error) {
 		return nil, fmt.Errorf("%d records of %d bytes in %d arrays are not supported; a record must have 1 byte to 1 GiB", records, size, len(arrays))
 	}
 
-	headerBytes := fixedBytes + len(layout)
-	b := make([]byte, fixedBytes, headerBytes+checksumBytes+records*(size+checksumBytes))
-	for i, n := range []int{records, size, len(layout)} {
-		binary.LittleEndian.PutUint32(b[4*i:], uint32(n))
-	}
-	b = append(b, layout...)[:headerBytes+checksumBytes]
-
 	digest := sha256.New()
-	digest.Write(b[:countsBytes])
+	digest.Write(appendCounts(nil, records, size, uint32(len(layout))))
 	digest.Write(layout)
 	for record := range records {
-		start := len(b)
 		for _, a := range arrays {
-			b = append(b, a.Data[record*a.Bytes:][:a.Bytes]...)
+			digest.Write(a.Data[record*a.Bytes:][:a.Bytes])
 		}
-		digest.Write(b[start:])
-		b = binary.LittleEndian.AppendUint32(b, checksum(b[start:]))
 	}
 
-	copy(b[countsBytes:], digest.Sum(nil))
-	binary.LittleEndian.PutUint32(b[headerBytes:], checksum(b[:headerBytes]))
+	columns, stride := pack(records, arrays), checksumBytes
+	for _, c := range columns {
+		stride += c.bytes
+	}
+	spans := encodeSpans(columns)
+
+	b := make([]byte, 0, fixedBytes+len(layout)+len(spans)+checksumBytes+records*stride)
+	b = appendHeader(b, records, size, Digest(digest.Sum(nil)), layout, spans)
+	for record := range records {
+		start := len(b)
+		for _, c := range columns {
+			b = append(b, c.record(record)...)
+		}
+		b = binary.LittleEndian.AppendUint32(b, checksum(b[start:]))
+	}
 	return b, nil
+}
+
+func appendCounts(b []byte, records, recordBytes int, layoutBytes uint32) []byte {
+	for _, n := range []uint32{uint32(records), uint32(recordBytes), layoutBytes} {
+		b = binary.LittleEndian.AppendUint32(b, n)
+	}
+	return b
+}
+
+// appendHeader fills an empty slice. spans is nil unless the batch is packed.
+func appendHeader(b []byte, records, recordBytes int, digest Digest, layout, spans []byte) []byte {
+	layoutBytes := uint32(len(layout))
+	if spans != nil {
+		layoutBytes |= packedFlag
+	}
+
+	b = appendCounts(b, records, recordBytes, layoutBytes)
+	for _, part := range [][]byte{digest[:], layout, spans} {
+		b = append(b, part...)
+	}
+	return binary.LittleEndian.AppendUint32(b, checksum(b))
 }
 
 func withinLimits(records, recordBytes, layoutBytes int) bool {
 	return records > 0 && records <= maxRecords && recordBytes > 0 && recordBytes <= maxRecordBytes && layoutBytes > 0 && layoutBytes <= maxLayoutBytes
 }
 
-func checksum(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) }
+func checksum(data []byte) uint32 { return update(0, data) }

@@ -40,7 +40,7 @@ func TestCopyLanes(t *testing.T) {
 	shard := bytes.NewReader(slices.Concat(example(t, "a"), example(t, "bcdefgh")))
 	for index, want := range []string{"a0", "d2g5b0e3h6"} {
 		var out bytes.Buffer
-		copied := CopyLanes(&out, shard, index, []uint32{2, 0}, 3)
+		copied := CopyLanes(&out, shard, index, Lanes{Firsts: []uint32{2, 0}, Count: 3})
 		if got, err := readAll(&out); got != want || err != nil || copied != nil {
 			t.Errorf("batch %d: %q, want %q: %v, %v", index, got, want, copied, err)
 		}
@@ -48,15 +48,18 @@ func TestCopyLanes(t *testing.T) {
 }
 
 func TestEveryDamageIsFound(t *testing.T) {
-	for i := range example(t, "abc") {
-		b := example(t, "abc")
-		cut := CopyLanes(io.Discard, bytes.NewReader(b[:i]), 0, []uint32{0}, 1)
-		b[i] ^= 1
-		flipped := CopyLanes(io.Discard, bytes.NewReader(b), 0, []uint32{0}, 1)
-		_, read := readAll(bytes.NewBuffer(b))
+	for _, intact := range []Batch{example(t, "abc"), packedExample(t)} {
+		for i := range 2 * len(intact) {
+			b, at := slices.Clone(intact), i/2
+			all := Lanes{Firsts: []uint32{0}, Count: 1, Unpacked: i%2 == 1}
+			cut := CopyLanes(io.Discard, bytes.NewReader(b[:at]), 0, all)
+			b[at] ^= 1
+			flipped := CopyLanes(io.Discard, bytes.NewReader(b), 0, all)
+			_, read := readAll(bytes.NewBuffer(b))
 
-		if !errors.Is(cut, ErrDamaged) || !errors.Is(flipped, ErrDamaged) || !errors.Is(read, ErrDamaged) {
-			t.Errorf("byte %d: %v; %v; %v", i, cut, flipped, read)
+			if !errors.Is(cut, ErrDamaged) || !errors.Is(flipped, ErrDamaged) || !errors.Is(read, ErrDamaged) {
+				t.Errorf("byte %d of %d: %v; %v; %v", at, len(b), cut, flipped, read)
+			}
 		}
 	}
 }
@@ -74,9 +77,10 @@ func TestDigestIsPinned(t *testing.T) {
 // What a coordinator passes on, a worker can read.
 func FuzzCopyLanes(f *testing.F) {
 	f.Add([]byte(slices.Concat(example(f, "a"), example(f, "bcd"))), uint8(1), uint32(0))
+	f.Add([]byte(slices.Concat(packedExample(f), packedExample(f))), uint8(1), uint32(1))
 	f.Fuzz(func(t *testing.T, shard []byte, index uint8, first uint32) {
 		var out bytes.Buffer
-		if CopyLanes(&out, bytes.NewReader(shard), int(index), []uint32{first}, 2) != nil {
+		if CopyLanes(&out, bytes.NewReader(shard), int(index), Lanes{Firsts: []uint32{first}, Count: 2, Unpacked: first%2 == 1}) != nil {
 			return
 		}
 		if _, err := readAll(&out); err != nil {

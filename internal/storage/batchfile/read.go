@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"hash/crc32"
 	"io"
 	"slices"
 )
@@ -18,8 +17,11 @@ type Reader struct {
 	Records int
 	Digest  Digest
 
-	recordBytes    int
-	header, record []byte // with their checksums
+	layoutBytes              int
+	recordBytes, storedBytes int    // of a record when it is unpacked, and in the batch
+	spans                    []span // empty unless the batch is packed
+	header, record           []byte // with their checksums
+	unpacked                 []byte
 }
 
 // ReadHeader begins a batch.
@@ -28,22 +30,50 @@ func (r *Reader) ReadHeader(from io.Reader) (err error) {
 		return err
 	}
 
-	number := func(i int) int { return int(binary.LittleEndian.Uint32(r.header[4*i:])) }
-	r.Records, r.recordBytes = number(0), number(1)
+	number := func(i int) uint32 { return binary.LittleEndian.Uint32(r.header[4*i:]) }
+	r.Records, r.recordBytes, r.layoutBytes = int(number(0)), int(number(1)), int(number(2)&^packedFlag)
 	r.Digest = Batch(r.header).Digest()
-	if !withinLimits(r.Records, r.recordBytes, number(2)) {
+	if !withinLimits(r.Records, r.recordBytes, r.layoutBytes) {
 		return ErrDamaged
 	}
 
-	if r.header, err = appendRead(r.header, from, number(2)+checksumBytes); err != nil {
+	r.storedBytes, r.spans = r.recordBytes, r.spans[:0]
+	if r.header, err = appendRead(r.header, from, r.layoutBytes+4); err != nil { // with the checksum, or the size of the spans
 		return err
+	}
+	if number(2)&packedFlag != 0 {
+		return r.readSpans(from)
 	}
 	return verify(r.header)
 }
 
+// readSpans reads the rest of a packed header.
+func (r *Reader) readSpans(from io.Reader) (err error) {
+	start := len(r.header)
+	size := binary.LittleEndian.Uint32(r.header[start-4:])
+	if size > maxSpansBytes {
+		return ErrDamaged
+	}
+	if r.header, err = appendRead(r.header, from, int(size)+checksumBytes); err != nil {
+		return err
+	}
+	if err := verify(r.header); err != nil {
+		return err
+	}
+
+	r.spans, err = appendSpans(r.spans, r.header[start:][:size], r.recordBytes)
+	r.storedBytes = 0
+	for i := range r.spans {
+		r.storedBytes += r.spans[i].bytes
+	}
+	return err
+}
+
+func (r *Reader) layout() []byte { return r.header[fixedBytes:][:r.layoutBytes] }
+
 // Arrays returns the layout of the batch. The sizes of the arrays add up to a record.
 func (r *Reader) Arrays() (all []Array, err error) {
-	if json.Unmarshal(r.header[fixedBytes:len(r.header)-checksumBytes], &all) != nil {
+	if json.Unmarshal(r.layout(), &all) != nil {
 		return nil, ErrDamaged
 	}
 
@@ -60,12 +90,22 @@ func (r *Reader) Arrays() (all []Array, err error) {
 	return all, nil
 }
 
-// ReadRecord returns the next record, which is valid until the next call.
+// ReadRecord returns the next record, unpacked. It is valid until the next call.
 func (r *Reader) ReadRecord(from io.Reader) (_ []byte, err error) {
-	if r.record, err = appendRead(r.record[:0], from, r.recordBytes+checksumBytes); err != nil {
+	if r.record, err = appendRead(r.record[:0], from, r.storedBytes+checksumBytes); err != nil {
 		return nil, err
 	}
-	return r.record[:r.recordBytes], verify(r.record)
+	if err := verify(r.record); err != nil || len(r.spans) == 0 {
+		return r.record[:r.storedBytes], err
+	}
+
+	stored := r.record
+	r.unpacked = r.unpacked[:0]
+	for i := range r.spans {
+		s := &r.spans[i]
+		r.unpacked, stored = s.unpack(r.unpacked, stored[:s.bytes]), stored[s.bytes:]
+	}
+	return r.unpacked, nil
 }
 
 // appendRead appends n bytes. The memory grows only as they arrive.
@@ -73,16 +113,19 @@ func appendRead(b []byte, from io.Reader, n int) ([]byte, error) {
 	for ; n > 0; n -= bufferBytes {
 		start, size := len(b), min(n, bufferBytes)
 		b = slices.Grow(b, size)[:start+size]
-
-		_, err := io.ReadFull(from, b[start:])
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return b, ErrDamaged
-		}
-		if err != nil {
+		if err := readFull(from, b[start:]); err != nil {
 			return b, err
 		}
 	}
 	return b, nil
+}
+
+func readFull(from io.Reader, b []byte) error {
+	_, err := io.ReadFull(from, b)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return ErrDamaged
+	}
+	return err
 }
 
 // verify checks bytes that end with their checksum.
@@ -95,37 +138,3 @@ func verify(b []byte) error {
 
 // residue is the CRC-32C of any bytes that end with their own.
 const residue = 0x48674bc7
-
-// CopyLanes verifies and writes a part of batch number index of a shard: its header and, for each of firsts, the
-// records first, first+lanes and so on. Its memory does not grow with the records.
-func CopyLanes(to io.Writer, shard io.ReaderAt, index int, firsts []uint32, lanes int) error {
-	var r Reader
-	var start, stride int64 // of the records
-	for range index + 1 {
-		start += int64(r.Records) * stride
-		if err := r.ReadHeader(io.NewSectionReader(shard, start, MaxBytes)); err != nil {
-			return err
-		}
-		start += int64(len(r.header))
-		stride = int64(r.recordBytes + checksumBytes)
-	}
-	if _, err := to.Write(r.header); err != nil {
-		return err
-	}
-
-	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	both, buffer := io.MultiWriter(sum, to), make([]byte, min(stride, bufferBytes))
-	for _, first := range firsts {
-		for record := int64(first); record < int64(r.Records); record += int64(lanes) {
-			sum.Reset()
-			n, err := io.CopyBuffer(both, io.NewSectionReader(shard, start+record*stride, stride), buffer)
-			if err != nil {
-				return err
-			}
-			if n < stride || sum.Sum32() != residue {
-				return ErrDamaged
-			}
-		}
-	}
-	return nil
-}

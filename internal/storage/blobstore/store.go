@@ -261,15 +261,23 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 		return errors.Join(ErrDiffers, os.Truncate(part, 0))
 	}
 	if err == nil {
-		_ = os.Chtimes(part, time.Time{}, time.Now()) // a file server's clock may differ from that of later uses
-		s.mu.Lock()
-		if err = atomicfile.Rename(part, s.path("files", f.SHA256)); err == nil {
-			s.set(f.SHA256, f.Size)
-		}
-		s.mu.Unlock()
+		err = s.promote(part, f)
 	}
 	if errors.Is(err, fs.ErrNotExist) { // removed to make room for others
 		return errGap
+	}
+	return err
+}
+
+// promote makes a verified part a whole file.
+func (s *Store) promote(part string, f File) error {
+	_ = os.Chtimes(part, time.Time{}, time.Now()) // a file server's clock may differ from that of later uses
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := atomicfile.Rename(part, s.path("files", f.SHA256))
+	if err == nil {
+		s.set(f.SHA256, f.Size)
 	}
 	return err
 }

@@ -172,9 +172,22 @@ func calmFeed(t *testing.T) string {
 	})
 }
 
+// Client and worker are both 200 ms from the leader and back.
+func TestFedStepsDoNotWaitForRoundTrips(t *testing.T) {
+	const roundTrip, from = 200 * time.Millisecond, 20
+	simulateFed(t, site{coordinators: 1, workers: 1, latency: roundTrip / 2}, []string{"model=[{dense: 3}]"}, func(r *fedRun) {
+		j := r.reach(from)
+		left, began := fedjob.Steps-int64(j.Cursor.Epoch)*fedjob.StepsPerEpoch-j.Cursor.Step, time.Now()
+		r.reach(fedjob.Steps)
+		if took := time.Since(began); left < fedjob.StepsPerEpoch || took > time.Duration(left)*roundTrip/2 {
+			t.Errorf("%d steps take %s", left, took)
+		}
+	})
+}
+
 // The batches take more than the whole store, and the job itself asks for no checkpoint.
 func TestFullFeedWindow(t *testing.T) {
-	got := simulateFed(t, site{coordinators: 1, workers: 2, store: 160 << 10}, []string{"checkpoint.every=1000", "workers.min=2"}, func(r *fedRun) {
+	got := simulateFed(t, site{coordinators: 1, workers: 2, store: 64 << 10}, []string{"checkpoint.every=1000", "workers.min=2"}, func(r *fedRun) {
 		r.expectSeeks(1)
 	})
 	if want := calmFeed(t); got != want {
@@ -187,7 +200,7 @@ func TestFedJobWithoutDurableCheckpoints(t *testing.T) {
 	tier.From(t, tier.CI)
 	settings := []string{"model=[{dense: 256}, {work: 0.05}, {dense: 3}]"}
 	want := simulateFed(t, site{coordinators: 1, workers: 1}, settings, func(*fedRun) {})
-	got := simulateFed(t, site{coordinators: 1, workers: 1, store: 200 << 10}, settings, func(r *fedRun) {
+	got := simulateFed(t, site{coordinators: 1, workers: 1, store: 128 << 10}, settings, func(r *fedRun) {
 		r.says("a checkpoint to make room")
 		time.Sleep(2 * time.Minute)
 		r.expectSeeks(1)

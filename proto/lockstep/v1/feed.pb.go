@@ -83,6 +83,10 @@ type PollFeedResponse struct {
 	LastSha256 string `protobuf:"bytes,3,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
 	// The hex hash chain of all batches before next; empty at step 0, or if it is unknown.
 	BatchesSha256 string `protobuf:"bytes,4,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
+	// While fewer bytes are in flight, the next shard may begin before the earlier ones are answered. 0 from release 0.8.
+	FreeBytes int64 `protobuf:"varint,5,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// All coordinators take packed batches, and crc32c in place of a shard's SHA-256.
+	Packed        bool `protobuf:"varint,6,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,6 +149,20 @@ func (x *PollFeedResponse) GetBatchesSha256() string {
 	return ""
 }
 
+func (x *PollFeedResponse) GetFreeBytes() int64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+func (x *PollFeedResponse) GetPacked() bool {
+	if x != nil {
+		return x.Packed
+	}
+	return false
+}
+
 // The first message describes the shard, and the others have its data.
 type AppendBatchesRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -159,6 +177,8 @@ type AppendBatchesRequest struct {
 	Lease uint64 `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
 	// The hex hash chain up to its last batch; empty if it is unknown.
 	BatchesSha256 string `protobuf:"bytes,8,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
+	// The CRC-32C of the shard, if file has no sha256.
+	Crc32C        uint32 `protobuf:"fixed32,9,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,6 +267,13 @@ func (x *AppendBatchesRequest) GetBatchesSha256() string {
 		return x.BatchesSha256
 	}
 	return ""
+}
+
+func (x *AppendBatchesRequest) GetCrc32C() uint32 {
+	if x != nil {
+		return x.Crc32C
+	}
+	return 0
 }
 
 type AppendBatchesResponse struct {
@@ -449,7 +476,9 @@ type ReadBatchRequest struct {
 	JobKey string                 `protobuf:"bytes,1,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	Step   int64                  `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
 	// The first record of each lane. With V lanes in the job, a lane has every V-th record from there.
-	FirstRecords  []uint32 `protobuf:"varint,3,rep,packed,name=first_records,json=firstRecords,proto3" json:"first_records,omitempty"`
+	FirstRecords []uint32 `protobuf:"varint,3,rep,packed,name=first_records,json=firstRecords,proto3" json:"first_records,omitempty"`
+	// The worker reads packed batches. Otherwise the leader unpacks them.
+	Packed        bool `protobuf:"varint,4,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +534,13 @@ func (x *ReadBatchRequest) GetFirstRecords() []uint32 {
 	return nil
 }
 
+func (x *ReadBatchRequest) GetPacked() bool {
+	if x != nil {
+		return x.Packed
+	}
+	return false
+}
+
 type ReadBatchResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -556,13 +592,16 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"\x16lockstep/v1/feed.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\">\n" +
 	"\x0fPollFeedRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05lease\x18\x02 \x01(\x04R\x05lease\"\x84\x01\n" +
+	"\x05lease\x18\x02 \x01(\x04R\x05lease\"\xbb\x01\n" +
 	"\x10PollFeedResponse\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x03R\x04next\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x1f\n" +
 	"\vlast_sha256\x18\x03 \x01(\tR\n" +
 	"lastSha256\x12%\n" +
-	"\x0ebatches_sha256\x18\x04 \x01(\tR\rbatchesSha256\"\xff\x01\n" +
+	"\x0ebatches_sha256\x18\x04 \x01(\tR\rbatchesSha256\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x05 \x01(\x03R\tfreeBytes\x12\x16\n" +
+	"\x06packed\x18\x06 \x01(\bR\x06packed\"\x97\x02\n" +
 	"\x14AppendBatchesRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
@@ -573,7 +612,8 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"lastSha256\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x14\n" +
 	"\x05lease\x18\a \x01(\x04R\x05lease\x12%\n" +
-	"\x0ebatches_sha256\x18\b \x01(\tR\rbatchesSha256\"\x17\n" +
+	"\x0ebatches_sha256\x18\b \x01(\tR\rbatchesSha256\x12\x16\n" +
+	"\x06crc32c\x18\t \x01(\aR\x06crc32c\"\x17\n" +
 	"\x15AppendBatchesResponse\"\xe4\x01\n" +
 	"\x13AwaitBatchesRequest\x12\x17\n" +
 	"\ajob_key\x18\x01 \x01(\tR\x06jobKey\x12\x1e\n" +
@@ -592,11 +632,12 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x03 \x01(\bR\n" +
-	"checkpoint\"d\n" +
+	"checkpoint\"|\n" +
 	"\x10ReadBatchRequest\x12\x17\n" +
 	"\ajob_key\x18\x01 \x01(\tR\x06jobKey\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x03R\x04step\x12#\n" +
-	"\rfirst_records\x18\x03 \x03(\rR\ffirstRecords\"'\n" +
+	"\rfirst_records\x18\x03 \x03(\rR\ffirstRecords\x12\x16\n" +
+	"\x06packed\x18\x04 \x01(\bR\x06packed\"'\n" +
 	"\x11ReadBatchResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data2\xb5\x02\n" +
 	"\x04Feed\x12C\n" +

@@ -36,7 +36,7 @@ type FeedClient interface {
 	// least every ten seconds, or the owner counts as not connected.
 	Poll(ctx context.Context, in *PollFeedRequest, opts ...grpc.CallOption) (*PollFeedResponse, error)
 	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again. That is also the
-	// answer while the blob stores are full; Job.wait then says so.
+	// answer while the blob stores are full; Job.wait then says so. Shards are committed in the order of their steps.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[AppendBatchesRequest, AppendBatchesResponse], error)
 	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
 	Await(ctx context.Context, in *AwaitBatchesRequest, opts ...grpc.CallOption) (*AwaitBatchesResponse, error)
@@ -115,7 +115,7 @@ type FeedServer interface {
 	// least every ten seconds, or the owner counts as not connected.
 	Poll(context.Context, *PollFeedRequest) (*PollFeedResponse, error)
 	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again. That is also the
-	// answer while the blob stores are full; Job.wait then says so.
+	// answer while the blob stores are full; Job.wait then says so. Shards are committed in the order of their steps.
 	Append(grpc.ClientStreamingServer[AppendBatchesRequest, AppendBatchesResponse]) error
 	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
 	Await(context.Context, *AwaitBatchesRequest) (*AwaitBatchesResponse, error)

@@ -13,6 +13,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -46,8 +48,8 @@ type Config struct {
 
 // Files is the part of filestore.Store that keeps batches.
 type Files interface {
-	AppendBatches(ctx context.Context, op *cluster.AppendFeed, content io.Reader) error
-	ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, step int64, firsts []uint32) error
+	StoreBatches(ctx context.Context, job string, f blobstore.File, crc uint32, content io.Reader) (cluster.Blob, error)
+	ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, step int64, lanes batchfile.Lanes) error
 }
 
 // Clients holds the clients of one leadership.

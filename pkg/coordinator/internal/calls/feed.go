@@ -22,6 +22,9 @@ import (
 // feedPoll is the longest time for which Poll and Await wait.
 const feedPoll = time.Second
 
+// packedLogVersion is the log version from which every possible leader can serve packed batches.
+const packedLogVersion = 6
+
 // feed implements the service Feed on the leader; pkg/cluster/feed.go has its rules.
 type feed struct {
 	pb.UnimplementedFeedServer
@@ -80,10 +83,13 @@ func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedRes
 	if !takes(j, plan) {
 		c.supplied(j, time.Now())
 	}
-	return &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last, BatchesSha256: j.Feed.Chain}, nil
+
+	answer := &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last, BatchesSha256: j.Feed.Chain, FreeBytes: plan.FreeBytes}
+	c.Read(func(s *cluster.State) { answer.Packed = s.Writes(packedLogVersion) })
+	return answer, nil
 }
 
-// Append adds a shard to the window.
+// Append adds a shard to the window. It may arrive beside the earlier ones.
 func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	ctx := stream.Context()
 	r, err := stream.Recv()
@@ -95,14 +101,14 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 		return err
 	}
 
-	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
+	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() < 1 || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
 		return status.Errorf(codes.InvalidArgument, "a shard needs 1 to %d batches, at most %s, and the digest of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
 	}
 	unwanted := status.Errorf(codes.Aborted, "%s takes no batch for step %d now; poll again", j.ID, r.FirstStep)
 	if owns, err := c.owns(j, r.Lease); !owns {
 		return cmp.Or(err, unwanted)
 	}
-	if !j.Feed.Open || r.FirstStep != j.Feed.Next || c.planFeed(j).Full {
+	if plan := c.planFeed(j); !j.Feed.Open || plan.Full || r.FirstStep < j.Feed.Next || r.FirstStep > plan.SendUntil {
 		return unwanted
 	}
 
@@ -112,14 +118,15 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 		m, err := stream.Recv()
 		return m.GetData(), err
 	})
-	shard := cluster.FeedShard{First: r.FirstStep, End: r.FirstStep + r.Steps, Blob: cluster.Blob(blobstore.FileOf(r.File))}
-	op := &cluster.AppendFeed{Job: j.ID, Shard: shard, Last: r.LastSha256, Chain: r.BatchesSha256, Lease: r.Lease}
-	c.Read(func(s *cluster.State) { s.Trim(op) })
-	err = c.Files.AppendBatches(ctx, op, content)
+	blob, err := c.Files.StoreBatches(ctx, j.ID, blobstore.FileOf(r.File), r.Crc32C, content)
+	if err == nil {
+		shard := cluster.FeedShard{First: r.FirstStep, End: r.FirstStep + r.Steps, Blob: blob}
+		err = s.commitInTurn(ctx, c, j, &cluster.AppendFeed{Job: j.ID, Shard: shard, Last: r.LastSha256, Chain: r.BatchesSha256, Lease: r.Lease})
+	}
 
 	full := status.Code(c.Status(err)) == codes.ResourceExhausted
 	c.with(j, time.Now(), func(l *lease) { l.storeFull = full })
-	c.withFeed(j, func(f *liveFeed) { f.spent.uploading += time.Since(began) })
+	c.withFeed(j, func(f *liveFeed) { f.countUpload(began, time.Now()) })
 
 	switch {
 	case full: // the job waits, and says why
@@ -132,6 +139,23 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	}
 	c.supplied(j, time.Now())
 	return stream.SendAndClose(&pb.AppendBatchesResponse{})
+}
+
+// commitInTurn proposes a shard once the earlier ones are committed. If one of those fails, the client cancels the call.
+func (s *feed) commitInTurn(ctx context.Context, c *Clients, j *cluster.Job, op *cluster.AppendFeed) error {
+	due := func(j *cluster.Job, _ cluster.FeedPlan) bool {
+		return !j.Feed.Open || j.Feed.Next >= op.Shard.First || j.Call.Replaced(op.Lease)
+	}
+
+	for !due(c.awaitFeed(ctx, j, due)) {
+		if _, _, err := s.ofOwner(ctx, j.ID); err != nil || ctx.Err() != nil { // the leadership may have ended
+			return cmp.Or(ctx.Err(), err)
+		}
+	}
+
+	c.Read(func(s *cluster.State) { s.Trim(op) })
+	_, err := c.Propose(op)
+	return err
 }
 
 // Await says how far the ring may train.
@@ -181,7 +205,8 @@ func (s *feed) Read(r *pb.ReadBatchRequest, stream pb.Feed_ReadServer) error {
 	}
 
 	to := bufio.NewWriterSize(batchWriter{stream}, batchfile.ChunkBytes)
-	if err := c.Files.ReadBatch(stream.Context(), to, j, r.Step, r.FirstRecords); err != nil {
+	lanes := batchfile.Lanes{Firsts: r.FirstRecords, Count: j.Lanes, Unpacked: !r.Packed}
+	if err := c.Files.ReadBatch(stream.Context(), to, j, r.Step, lanes); err != nil {
 		return c.Status(err)
 	}
 	return to.Flush()

@@ -26,6 +26,8 @@ type liveFeed struct {
 	spent feedTimes // since then
 	limit string    // of the last period
 
+	uploaded time.Time // when the last upload ended
+
 	blocked time.Time // when the ring began to wait for a durable checkpoint; zero before the first time
 	first   int64     // that wait is over once the window begins after this step
 }
@@ -34,6 +36,15 @@ type liveFeed struct {
 type feedTimes struct {
 	client, checkpoint, read time.Duration
 	uploading                time.Duration
+}
+
+// countUpload adds the time of an upload, as far as the one before has not covered it.
+func (f *liveFeed) countUpload(began, now time.Time) {
+	if began.Before(f.uploaded) {
+		began = f.uploaded
+	}
+	f.spent.uploading += now.Sub(began)
+	f.uploaded = now
 }
 
 // limit says what has slowed the job in a period, or returns "".

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
@@ -27,7 +28,7 @@ func TestBatchesThatCannotBeRead(t *testing.T) {
 		c1 := g.add("c1", 0, true)
 		j := &cluster.Job{Lanes: 1, Feed: cluster.Feed{Shards: []cluster.FeedShard{{End: 1, Blob: cluster.Blob(c1.put("text"))}}}}
 		for step, want := range []error{cluster.ErrInvalid, cluster.ErrPhase} {
-			if err := c1.ReadBatch(t.Context(), io.Discard, j, int64(step), nil); !errors.Is(err, want) {
+			if err := c1.ReadBatch(t.Context(), io.Discard, j, int64(step), batchfile.Lanes{Count: 1}); !errors.Is(err, want) {
 				t.Errorf("step %d: %v, want %v", step, err, want)
 			}
 		}

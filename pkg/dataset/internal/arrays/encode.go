@@ -15,6 +15,7 @@ import (
 // encoder checks the values of one input or target, and stores them as its plane says.
 type encoder struct {
 	shard.Plane
+	index    int // of the plane
 	shape    []int
 	ids      int     // the number of tokens or classes; 0 for numbers
 	ignore   *int    // as Arrays.Ignore
@@ -36,11 +37,11 @@ func (o *Arrays) newEncoders(m *shard.Manifest) (all []*encoder, planes [][]byte
 			all = append(all, &encoder{Plane: shard.Plane{Name: p.Name, Count: 1}, shape: []int{1}, longest: p.Count, plane: &planes[i]})
 		case i < len(m.Input.Features):
 			finite := slices.Contains(o.Finite, p.Name) || len(m.Input.Features) == 1 && slices.Contains(o.Finite, loneName)
-			all = append(all, &encoder{Plane: p, shape: m.Input.Features[i].Shape, ids: m.Input.Features[i].Tokens, finite: finite, out: planes[i]})
+			all = append(all, &encoder{Plane: p, index: i, shape: m.Input.Features[i].Shape, ids: m.Input.Features[i].Tokens, finite: finite, out: planes[i]})
 		case p.Role == shard.RoleMask:
 			all[i-1].ignore, all[i-1].mask = o.Ignore, planes[i]
 		default:
-			all = append(all, &encoder{Plane: p, shape: m.Input.Target.Shape, ids: m.Input.Target.Classes, out: planes[i]})
+			all = append(all, &encoder{Plane: p, index: i, shape: m.Input.Target.Shape, ids: m.Input.Target.Classes, out: planes[i]})
 		}
 	}
 	return all, planes

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
@@ -17,7 +18,8 @@ type Fed struct {
 	options  *Arrays
 	manifest *shard.Manifest
 	encoders []*encoder
-	planes   [][]byte
+	planes   [][]byte // that the encoders write
+	result   [][]byte // of Encode
 	values   []float64
 
 	// Of the current batch:
@@ -29,12 +31,7 @@ type Fed struct {
 func NewFed(o *Arrays, m *shard.Manifest) *Fed {
 	f := &Fed{options: o, manifest: m, offsets: map[string]int{}}
 	f.encoders, f.planes = o.newEncoders(m)
-
-	longest := 0
-	for _, e := range f.encoders {
-		longest = max(longest, e.Count)
-	}
-	f.values = make([]float64, longest)
+	f.result = make([][]byte, len(f.planes))
 	return f
 }
 
@@ -56,22 +53,30 @@ func (f *Fed) Begin(records int, layout []batchfile.Array) (err error) {
 	return err
 }
 
-// Encode returns the planes of a record of that batch. They are valid until the next call.
+// Encode returns the planes of a record of that batch. They may be parts of it, and are valid until the next call.
 func (f *Fed) Encode(record []byte) ([][]byte, error) {
+	clear(f.result)
 	for i, x := range f.arrays {
 		e, raw := f.encoders[i], record[f.offsets[x.name]:][:x.stride()]
 		if e.storesAsIs(x, raw) {
-			copy(e.out, raw)
+			f.result[e.index] = raw
 			continue
 		}
 
 		e.integers = !x.isFloat()
-		x.decode(f.values[:x.count], raw)
-		if err := e.encode(f.values[:x.count]); err != nil {
+		f.values = slices.Grow(f.values[:0], x.count)[:x.count]
+		x.decode(f.values, raw)
+		if err := e.encode(f.values); err != nil {
 			return nil, fmt.Errorf("%v %w", x, err)
 		}
 	}
-	return f.planes, nil
+
+	for i, plane := range f.planes {
+		if f.result[i] == nil {
+			f.result[i] = plane
+		}
+	}
+	return f.result, nil
 }
 
 // storesAsIs reports whether encode would accept the elements, and give the same bytes.
@@ -83,11 +88,21 @@ func (e *encoder) storesAsIs(x *array, raw []byte) bool {
 		return false
 	}
 
-	const exponent = 0x7f800000 // all its bits are set in NaN and infinities
-	for ; len(raw) >= 4; raw = raw[4:] {
-		if binary.LittleEndian.Uint32(raw)&exponent == exponent {
-			return false
-		}
+	return allFinite(raw)
+}
+
+// allFinite reports whether some float32 values have no NaN and no infinity. In those, all bits of the exponent are set,
+// so adding 1 to it carries into the sign.
+func allFinite(raw []byte) bool {
+	const exponents, ones, signs = 0x7f800000_7f800000, 0x00800000_00800000, 0x80000000_80000000
+
+	var carries uint64
+	for ; len(raw) >= 16; raw = raw[16:] {
+		carries |= binary.LittleEndian.Uint64(raw)&exponents + ones
+		carries |= binary.LittleEndian.Uint64(raw[8:])&exponents + ones
 	}
-	return true
+	for ; len(raw) >= 4; raw = raw[4:] {
+		carries |= uint64(binary.LittleEndian.Uint32(raw))&exponents + ones
+	}
+	return carries&signs == 0
 }

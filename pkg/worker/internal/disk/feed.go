@@ -64,7 +64,7 @@ func (f *Feed) Read(ctx context.Context, step int, firsts []uint32) (io.Reader, 
 	if err != nil {
 		return nil, err
 	}
-	stream, err := leader.Read(ctx, &pb.ReadBatchRequest{JobKey: f.job, Step: int64(step), FirstRecords: firsts})
+	stream, err := leader.Read(ctx, &pb.ReadBatchRequest{JobKey: f.job, Step: int64(step), FirstRecords: firsts, Packed: true})
 	if err != nil {
 		return nil, err
 	}
