@@ -16,30 +16,15 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import numpy as np
 import torch
 import torchvision
 from lockstep.torch import fit
 from lockstep.torch._feed import _feeder
-from PIL import Image
+from photos import CLASSES, augmented, write_photos
 from torch import nn
 from torch.utils.data import DataLoader
-from torchvision import transforms
 
-PHOTOS, CLASSES, BATCH = 500, 10, 64
-
-
-def write_photos(folder: Path, count: int) -> None:
-    def path(i: int) -> Path:
-        return folder / str(i % CLASSES) / f"{i}.jpg"
-
-    rng = np.random.default_rng(0)
-    for i in range(count):
-        path(i).parent.mkdir(parents=True, exist_ok=True)
-        if i < PHOTOS:
-            Image.fromarray(rng.integers(0, 256, (48, 64, 3), np.uint8)).resize((500, 375)).save(path(i), quality=90)
-        else:
-            os.link(path(i % PHOTOS), path(i))
+BATCH = 64
 
 
 def network(name: str) -> nn.Module:
@@ -83,9 +68,9 @@ class Observer:
         if now > self.seconds:
             raise KeyboardInterrupt
 
-    def encode(self, arrays: dict[str, Any]) -> list[Any]:
-        self.crops.update(zlib.crc32(image[0, 0]) << 32 | zlib.crc32(image[0, -1]) for image in arrays["x"])
-        return self._encode(arrays)
+    def encode(self, parts: list[dict[str, Any]]) -> list[Any]:
+        self.crops.update(zlib.crc32(image[0, 0]) << 32 | zlib.crc32(image[0, -1]) for part in parts for image in part["x"])
+        return self._encode(parts)
 
 
 def main() -> None:
@@ -103,8 +88,7 @@ def main() -> None:
         tempfile.tempdir = str(work)
 
         torch.manual_seed(0)
-        augment = transforms.Compose([transforms.RandomResizedCrop(224), transforms.RandomHorizontalFlip(), transforms.ToTensor()])
-        loader = DataLoader(torchvision.datasets.ImageFolder(photos, augment), BATCH, shuffle=True, num_workers=2)
+        loader = DataLoader(augmented(photos), BATCH, shuffle=True, num_workers=2)
         module = network(args.model)
         optimizer = torch.optim.SGD(module.parameters(), 0.01, 0.9)
 

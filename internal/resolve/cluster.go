@@ -166,7 +166,7 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string
 	case plan.choice != nil:
 		base = plan.choice.base
 		note += "; without scale, " + base.asItIs(s).duration() + j.earlyStopNote()
-	case j.Spec.Scale != nil || j.Spec.FeedSteps > 0 || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
+	case j.Spec.Scale != nil || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
 		return []string{note}
 	default:
 		all := newPlanner(j, s).search()

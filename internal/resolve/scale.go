@@ -56,7 +56,7 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	base := p.base.Spec
 	d = &draft.Draft{Spec: base}
 	batch := base.GlobalBatch * v.growth
-	if p.open("global_batch") {
+	if p.open("global_batch") && base.FeedSteps == 0 { // a loader's batches are joined whole
 		batch = max(batch/v.lanes, 1) * v.lanes
 	}
 	if batch < v.lanes || batch > base.GlobalBatch*v.growth {
@@ -64,6 +64,9 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	}
 	d.Replace("global_batch", batch)
 	d.Replace("lanes", v.lanes)
+	if base.FeedSteps > 0 {
+		d.Replace("feed.steps_per_epoch", p.stepsPerEpoch(batch))
+	}
 	if base.Has("workers.max") && base.Workers.Max > v.lanes {
 		d.Replace("workers.max", v.lanes)
 	}
@@ -103,9 +106,18 @@ func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	return true
 }
 
+// epochRecords returns the training records of an epoch. A fed job has only a sample of them, and its batches count as full.
+func (p *planner) epochRecords() int {
+	spec := p.base.Spec
+	if spec.FeedSteps > 0 {
+		return spec.FeedSteps * spec.GlobalBatch
+	}
+	return drawRecords(spec, p.base.Data.Train.Records)
+}
+
 // stepsPerEpoch returns the steps of an epoch with another batch.
 func (p *planner) stepsPerEpoch(batch int) int {
-	records := int(p.base.Data.Train.Records) / max(p.base.Spec.Draws, 1)
+	records := p.epochRecords()
 	if p.base.Spec.DropLast {
 		return max(records/batch, 1)
 	}

@@ -15,7 +15,7 @@ import (
 // counterRules says what a plan does with each number that may count steps or epochs.
 func counterRules() map[string]string {
 	return map[string]string{
-		"are the plan":                        "job.epochs job.steps job.global_batch optimizer.lr",
+		"are the plan":                        "job.epochs job.steps job.global_batch optimizer.lr feed.steps_per_epoch",
 		"keep their fraction of the training": "optimizer.ema optimizer.lr_decay schedule.warmup schedule.every schedule.gamma schedule.patience",
 		"keep their steps":                    "early_stop.patience local_steps.steps local_steps.outer_momentum recipe.discriminator_steps",
 		"limit the batch":                     "layer.momentum",
@@ -24,7 +24,7 @@ func counterRules() map[string]string {
 		"follow the learning rate":      "optimizer.weight_decay optimizer.l1",
 		"are fractions of the training": "schedule.hold schedule.peak schedule.max_warmup schedule.at schedule.length",
 		"change no result":              "checkpoint.every workers.verify workers.features",
-		"describe the data":             "job.draws feed.steps_per_epoch format.stride",
+		"describe the data":             "job.draws format.stride",
 		"count nothing": "optimizer.epsilon optimizer.clip_norm optimizer.clip_value optimizer.max_norm optimizer.adamw_lr_factor optimizer.initial " +
 			"schedule.start schedule.end schedule.factors schedule.min_delta early_stop.min_delta local_steps.outer_lr " +
 			"layer.stride layer.step layer.lora_rank layer.lora_alpha layer.lora_dropout",

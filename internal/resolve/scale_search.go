@@ -135,7 +135,7 @@ func (p *planner) lanes(machines int) []int {
 		return []int{base.Lanes}
 	}
 	all := []int{max(machines, base.Workers.Min)}
-	if p.base.Uneven && 4*machines <= draft.MaxLanes {
+	if p.base.Uneven && base.FeedSteps == 0 && 4*machines <= draft.MaxLanes {
 		all = append(all, 4*machines)
 	}
 	if most := base.Lanes / machines * machines; most > slices.Max(all) {
@@ -168,7 +168,7 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || draft.BatchDefinesLoss(p.base.Spec) {
 		most = 1
 	}
-	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= drawRecords(p.base.Spec, p.base.Data.Train.Records)/4); v.growth *= 2 {
+	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= p.epochRecords()/4); v.growth *= 2 {
 		j, ok := p.fit(v)
 		if !ok {
 			continue

@@ -48,6 +48,9 @@ func (d *decoder) fieldOfEdition11() string {
 	if data := d.root.field("data"); data.field("bit_depth") != nil || data.field("image").field("bit_depth") != nil {
 		return "bit_depth"
 	}
+	if d.root.field("feed") != nil && d.root.field("scale") != nil {
+		return "scale with feed"
+	}
 	return ""
 }
 

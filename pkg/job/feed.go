@@ -23,7 +23,7 @@ func (d *decoder) checkFeed(s *Spec) {
 		used bool
 	}{
 		{"draws", s.Draws > 1}, {"shuffle", s.ShuffleInLane}, {"preshuffle", d.Bool("preshuffle")}, {"drop_last", s.DropLast}, {"augment", len(s.Augment) > 0},
-		{"local_steps", s.Net.LocalSteps != nil}, {"scale", s.Scale != nil}, {"calibrate", s.Calibrate}, {"data.refit", s.Data.Refit},
+		{"local_steps", s.Net.LocalSteps != nil}, {"calibrate", s.Calibrate}, {"data.refit", s.Data.Refit},
 	} {
 		if f.used {
 			d.fail(f.path, "cannot be used with feed, where a loader makes the batches while the job trains; remove one of them")

@@ -10,11 +10,12 @@ import (
 func TestFeedExcludesFields(t *testing.T) {
 	for setting, want := range map[string]string{
 		"edition=9":                       "feed needs edition 10",
+		"edition=9; scale={machines: 2}":  "needs edition 11",
 		"draws=2":                         "cannot be used with feed",
 		"data.validation={fraction: 0.1}": "needs a file of its own",
 		"feed={}":                         "steps_per_epoch",
 	} {
-		_, err := Reader{}.Decode("job.yaml", []byte(fedjob.Text), []string{setting})
+		_, err := Reader{}.Decode("job.yaml", []byte(fedjob.Text), strings.Split(setting, "; "))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", setting, err, want)
 		}

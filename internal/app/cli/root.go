@@ -95,7 +95,7 @@ func (p Program) root() *cobra.Command {
 	root.SetHelpCommandGroupID(groupMachine)
 	// A cluster on this machine runs this binary again, with these commands.
 	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)), clustercmd.NewHealth())
-	root.AddCommand(traincmd.NewFitInfo(p.reader()))
+	root.AddCommand(traincmd.NewFitInfo(p.reader()), traincmd.NewFitJobs(p.reader()))
 	config.Bind(root, os.LookupEnv)
 	wrap.Help(root)
 	bound := root.PersistentPreRunE

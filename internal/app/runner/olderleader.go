@@ -46,6 +46,10 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 		return usererr.Usage(err)
 	}
 
+	if j.Spec.FeedSteps > 0 && j.Spec.Scale != nil {
+		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which cannot plan a job that a loader feeds; "+
+			"upgrade the cluster, or write the epochs ahead with draws=", leader.GetId(), leader.GetVersion()))
+	}
 	if j.Spec.Edition > defaults.Release08.Table().Edition {
 		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which lacks settings of this job, such as preshuffle for data above 64 MiB; "+
 			"upgrade the cluster, or for another hash use %s without those settings", leader.GetId(), leader.GetVersion(), remedy.Set("version", defaults.Release08.Release())))

@@ -231,6 +231,9 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	if err := t.Resume.began(ctx, c, t.File.Reader, id, k.ID(), t.On.Log); err != nil {
 		return nil, err
 	}
+	if spec, err = t.planned(ctx, c, id, spec); err != nil {
+		return nil, err
+	}
 	defer t.receiveOptimizer(ctx, c, id)()
 	k.Describe(ctx, c.Client, id)
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {

@@ -20,11 +20,18 @@ def address_flags(cluster: Client | str) -> list[str]:
 
 def interrupted_job(name: str, cluster: Client | str, flags: Mapping[str, Any]) -> str | None:
     """Return the id of the last job with a name, if that has neither succeeded nor failed."""
+    named = [job for job in _ask(["jobs", "--json"], cluster, flags) if job["name"] == name]
+    return named[-1]["id"] if named and named[-1]["state"] not in ("succeeded", "failed") else None
+
+
+def fit_jobs(name: str, cluster: Client | str, flags: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the answer of `lockstep fit-jobs`: the last jobs with a name, newest first."""
+    return _ask(["fit-jobs", name], cluster, flags)
+
+
+def _ask(command: list[str], cluster: Client | str, flags: Mapping[str, Any]) -> list[dict[str, Any]]:
     connection = as_flags({flag: flags.get(flag) for flag in _CONNECTION})
     try:
-        jobs = json.loads(call(["jobs", "--json", *address_flags(cluster), *connection]).output)
+        return json.loads(call([*command, *address_flags(cluster), *connection]).output) or []
     except Error:  # the training itself reports it better
-        return None
-
-    named = [job for job in jobs or () if job["name"] == name]
-    return named[-1]["id"] if named and named[-1]["state"] not in ("succeeded", "failed") else None
+        return []

@@ -148,9 +148,10 @@ def noisy(**options: Any) -> lockstep.Model:
     return fit(D.DataLoader(Noisy(), 4, shuffle=True), epochs=6, precision="mixed", **options)[1]
 
 
-def assert_continues(**options: Any) -> None:
+def assert_continues(want: str = "", **options: Any) -> None:
+    """want is the hash; by default that of a new call on this machine."""
     epochs: list[lockstep.torch.Epoch] = []
-    assert noisy(on_epoch=epochs.append, **options).weights_sha256 == noisy(**LOCAL).weights_sha256
+    assert noisy(on_epoch=epochs.append, **options).weights_sha256 == (want or noisy(**LOCAL).weights_sha256)
     assert epochs[0].number > 1
 
 
@@ -172,6 +173,27 @@ def test_upgrade_of_a_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 
 @previous
+@pytest.mark.parametrize("old", ["c1", "w1"])
+def test_upgrade_of_one_side_of_packed_batches(old: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def images(**where: Any) -> str:
+        batches = ((torch.randint(4, (8, 3, 6, 6)) / 3, torch.randint(2, (8,))) for _ in range(50))
+        return fit(batches, lambda: torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(108, 2)), steps=50, **where)[1].weights_sha256
+
+    start = Cluster.start
+
+    def start_release(self: Cluster, name: str) -> None:
+        with monkeypatch.context() as patch:
+            if name == old:
+                patch.setenv("LOCKSTEP_PROGRAM", PREVIOUS)
+            start(self, name)
+
+    monkeypatch.setattr(Cluster, "start", start_release)
+    with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster, cluster.client() as client:
+        cluster.leader()
+        assert images(cluster=client) == images(**LOCAL)
+
+
+@previous
 def test_upgrade_of_the_package_without_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOCKSTEP_PROGRAM", PREVIOUS)
     for call in (noisy, lambda: lockstep.train("job.yaml")):
@@ -188,14 +210,17 @@ def test_upgrade_of_the_program_without_the_package(plain_cluster: Cluster) -> N
 
 
 @previous
+@pytest.mark.filterwarnings("ignore:the epochs are written ahead", "ignore:scale")
+@pytest.mark.parametrize("plan", [{}, {"machines": 2}])
 @pytest.mark.parametrize("local", [True, False])
-def test_upgrade_of_the_package(local: bool, plain_cluster: Cluster) -> None:
+def test_upgrade_of_the_package(local: bool, plan: dict[str, int], plain_cluster: Cluster) -> None:
     """On this machine the old package has its own program; on the cluster it has the new one."""
     where = LOCAL if local else {"cluster": plain_cluster.addresses["c1"]}
     env = os.environ | {"PYTHONPATH": os.pathsep.join([str(Path(PREVIOUS).parent / "python/src"), *sys.path])}
     env |= {"LOCKSTEP_PROGRAM": PREVIOUS} if local else {}
-    code = f"import test_calls as t; t.noisy(on_epoch=t.interrupt, **{where})"
+    whole = f"print(t.noisy(**{where | plan}).weights_sha256);" if plan else ""  # a new call would be fed
+    code = f"import test_calls as t; {whole} t.noisy(on_epoch=t.interrupt, **{where | plan})"
     done = subprocess.run([sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=5 * TIMEOUT, check=False)
     assert "the same call continues" in done.stderr
 
-    assert_continues(**where)
+    assert_continues(done.stdout.strip(), **where | plan)

@@ -66,7 +66,8 @@ class Program:
                 return
             assert int(line.split()[2]) == len(b"".join(parts))
             entry = next(iter(json.loads(parts[0][8:]).values()))
-            got.append(np.frombuffer(parts[1], {"F32": "f4", "I64": "i8"}[entry["dtype"]]).reshape(entry["shape"]).tolist())
+            data = b"".join(parts[1:])[slice(*entry["data_offsets"])]
+            got.append(np.frombuffer(data, {"F32": "f4", "I64": "i8"}[entry["dtype"]]).reshape(entry["shape"]).tolist())
 
         got: list[Any] = []
         self.feeder.request({"until": until} | ({} if start is None else {"from": start, "replay": replay}))
@@ -295,9 +296,14 @@ def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "feed" in order([X, X[:3], X], steps_per_epoch=3)
     assert "feed" in order(overrides={"schedule": "cosine"})
     assert order(Passes(3, 3), overrides={"schedule": "cosine"})["draws"] == 2
-    for given in ({"draws": 2}, {"flags": {"machines": 2}}, {"overrides": {"local_steps": 4}}, {"flags": {"set": "data.test=0.1"}}):
+    for given in ({"draws": 2}, {"overrides": {"local_steps": 4}}, {"flags": {"set": "data.test=0.1"}}):
         assert order(**given)["draws"] == 2
 
+    adjusting = [{"flags": {"machines": 2, "adjust": True}}, {"overrides": {"scale": {"machines": 2, "adjust": ["epochs"]}}}]
+    for given in ({"flags": {"machines": "all"}}, {"overrides": {"scale.machines": 2}}, *adjusting):
+        assert "feed" in order(**given)
+        assert ("feed" in order(iter([X] * 6), steps_per_epoch=3, **given)) == (given not in adjusting)
+
     monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1)
-    with pytest.warns(UserWarning, match="only 1 of the 2 epochs are drawn.*Without machines"):
-        order(flags={"machines": 2})
+    with pytest.warns(UserWarning, match="only 1 of the 2 epochs are drawn.*Without the override local_steps"):
+        order(overrides={"local_steps": 4})

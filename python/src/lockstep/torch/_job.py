@@ -4,6 +4,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -64,6 +65,8 @@ class Job:
         self.info = Info(self.name(), training)
         if feeding and feeding.cluster is None and self.info.has_old_job(self._tensors.values()):
             feeding = None  # its epochs were written ahead
+        if feeding:
+            feeding = replace(feeding, continues_draws=partial(self.info.continues_draws, self._tensors.values(), feeding.cluster))
         with noticing_feedback(training.module, optimizer):
             self._data: Splits = data or Splits(folder, training, feeding)
         self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
@@ -92,6 +95,8 @@ class Job:
             program = self._capture()
             self.seed = job_seed(self._tensors[name] for name in self._trained)
             self._fused = not (local and self.info.continues_old_job(self.seed))
+            if data.preview:
+                self.info.mention_draws(self.seed)
             network = self._written = self._compared_network(program)
             self._only_sizes = data.sizes() if has_one_size(program) else network.batch_sizes
             self._compare_last_batch(network)

@@ -94,6 +94,10 @@ class Relay:
 
     def hand_over(self, steps: int) -> None:
         """Begin the next job. Module and optimizer have the state of the present one, which has ended after some steps."""
+        assert self.job.data.preview
+        steps = self.job.data.preview.joining.unjoined(steps)
+        if self.training.adjusts():
+            warn(f"adjust ends with the first job: after step {steps}, batch, rate and optimizer are the script's; draws= trains in one job")
         if key := self.training.stateful_override():
             warn(f"the override {key} begins anew in the job after step {self.steps() + steps}; draws= trains in one job")
 
@@ -163,7 +167,8 @@ class Relay:
         """It is named after the first job, which the folder has at the first use."""
         assert self._store
         overrides = {key: value for key, value in self.training.changed().items() if key.partition(".")[0] not in _PLACEMENT}
-        digest = hashlib.sha256(repr(overrides).encode())
+        plan = [self.training.flags.get(name) for name in ("machines", "adjust")] if self.training.plans() else ""
+        digest = hashlib.sha256(f"{overrides!r}{plan}".encode())
         for path in [self._folder / JOB_FILE, self._folder / "start.safetensors", *sorted(self._folder.glob("*/*.npy"))]:
             with path.open("rb") as file:
                 while chunk := file.read(_CHUNK_BYTES):

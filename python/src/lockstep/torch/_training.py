@@ -117,6 +117,15 @@ class Training:
         own = {"epochs": self.epochs, "steps": self.steps, "global_batch": self.batch_size}[name]
         return _count(name, self.changed().get(name, own))
 
+    def plans(self) -> bool:
+        """Report whether the job has the field scale."""
+        return bool(self.flags.get("machines")) or any(key.partition(".")[0] == "scale" for key in self.changed())
+
+    def adjusts(self) -> bool:
+        """Report whether its plan may change the batch, the rate, the length or the optimizer."""
+        changed = self.changed()
+        return bool(self.flags.get("adjust") or changed.get("scale.adjust", "adjust" in str(changed.get("scale"))))
+
     def stateful_override(self) -> str | None:
         """Name an override whose state one job cannot pass to the next."""
         return next(filter(_STATEFUL.match, self.changed()), None)
@@ -127,6 +136,8 @@ class Training:
         flags = dict(self.flags)
         if flags.get("set"):
             flags["set"] = [flag for flag in self.set_flags() if not _OF_FIRST_JOB.match(flag)] or None
+        if self.adjusts():  # a plan for the rest would begin with a warm-up, and choose another length
+            flags |= {"adjust": None, "set": [*(flags.get("set") or []), "scale.adjust=[]"]}
 
         epochs = self.setting("epochs") and math.ceil(steps / per_epoch)
         return replace(self, epochs=epochs, steps=steps, overrides=overrides | {"seed": seed}, flags=flags, peak_rates=peak_rates)

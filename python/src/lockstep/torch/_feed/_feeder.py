@@ -2,7 +2,7 @@
 
 import json
 import struct
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -13,6 +13,7 @@ from lockstep._warnings import warn
 from lockstep.torch._feed._arrays import stored
 from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._preview import Preview
+from lockstep.torch._feed._stream import Pieces
 
 _LONG_REPLAY = 100  # steps
 
@@ -22,7 +23,7 @@ class Feeder:
 
     If supervised, the loader waits at the end of an epoch until the callback has returned, as in a training loop.
     by_passes says that the script relies on epochs that are passes over the data.
-    Arguments count the steps of the job, and attributes those of the whole training.
+    Arguments count the steps of the job, and attributes the loader's steps in the whole training.
     """
 
     def __init__(self, preview: Preview, arrays: Callable[[list[list[Any]]], dict[str, Any]], *, supervised: bool, by_passes: bool) -> None:
@@ -35,23 +36,30 @@ class Feeder:
         self._supervised = supervised
         self._pause = 0  # the first step that needs a further callback, if supervised
         self._start = preview.job_start
-        self._end: int | None = None  # the step that does not fit
+        self._end: int | None = None  # the beginning of the job's step that does not fit
+        self._parts: list[dict[str, Any]] = []  # of the job's next step, which a plan may join from several
+        self._held: list[Pieces] = []  # those of them that the stream has given
         self.on_request: Callable[[], None] = lambda: None
         for steps in preview.passes:
             self._check_pass(steps)
 
-    def request(self, message: Mapping[str, int]) -> None:
+    def request(self, message: Mapping[str, Any]) -> None:
+        if "plan" in message:
+            self._preview.follow_plan(message["plan"]["global_batch"], message["plan"]["steps"])
+            return
+
         self.on_request()
-        self._credit = self._start + message["until"]
+        self._credit = self._position(message["until"])
         if "from" in message:
-            self._next = self._needed = self._start + message["from"]
+            self._needed = self._position(message["from"])
+            self._go_to(self._needed)
             self.passed(message["from"] + 1)  # the program asks for one step that it has already
             self._seek(max(self._next, len(self._preview)))
             if message.get("replay") and self._stream.position == len(self._preview):  # no bookmark has skipped a step
                 self._next = self._start
 
     def passed(self, step: int) -> None:
-        self._pause = max(self._pause, ((self._start + step) // self._per_epoch + 1) * self._per_epoch)
+        self._pause = max(self._pause, (self._position(step) // self._per_epoch + 1) * self._per_epoch)
 
     def has_work(self) -> bool:
         if self._end is not None and self._next > self._end:
@@ -59,57 +67,92 @@ class Feeder:
         return self._next < self._credit and not (self._supervised and self._next >= self._pause)
 
     def work(self, send: Callable[..., None]) -> None:
-        arrays = self._arrays(self._preview[self._next]) if self._next < len(self._preview) else self._read()
-        if arrays:
-            parts = _safetensors(arrays)
-            send(f"batch {self._next - self._start} {sum(map(len, parts))}", *parts)
-            self._next += 1
+        step = self._job_step(self._next)
+        if self._next != self._end and (parts := self._take()):
+            file = _safetensors(parts)
+            send(f"batch {step} {sum(map(len, file))}", *file)
         elif self._next == self._end:
-            send(f"end {self._next - self._start}")
+            send(f"end {self._job_step(self._next)}")
             self._next += 1
 
     def goes_on(self, steps: int) -> bool:
         """Report whether another job must follow this one, which has succeeded with some steps."""
-        step = self._start + steps
-        if steps == self._preview.job_steps():
+        step = self._position(steps)
+        if step == self._start + self._preview.job_steps():
             return step < self._preview.total_steps()
 
-        if self._end is None and self._stream.position <= step:  # an earlier call may have sent the end
-            self._next = step
-            self._seek(step)
-            while self._end is None and self._stream.position <= step:
-                self._read()
-        return step == self._end
+        unseen = max(step, len(self._preview))
+        if self._end is None and self._stream.position <= unseen < self._position(steps + 1):  # an earlier call may have sent the end
+            self._go_to(step)
+            self._seek(unseen)
+            while self._end is None and not self._take():
+                pass
+        return step == self._end and step < self._preview.script_steps()
 
     def finish(self, steps: int) -> None:
         """Clean up after the last job, which has succeeded with some steps."""
         self._stream.bookmarks.remove()
-        if self._start + steps < self._preview.total_steps():
+        if self._position(steps) < self._preview.total_steps():
             self._stream.abandon(self._first_state, steps)
 
-    def _read(self) -> dict[str, Any] | None:
-        """Advance the stream, and return the arrays if it gives the next step. A step that does not fit stays in the stream."""
+    def _position(self, steps: int) -> int:
+        return self._start + self._preview.joining.unjoined(steps)
+
+    def _job_step(self, position: int) -> int:
+        return self._preview.joining.step_of(position - self._start)
+
+    def _go_to(self, position: int) -> None:
+        self._next, self._parts, self._held = position, [], []
+
+    def _take(self) -> list[dict[str, Any]]:
+        """Read at most one step of the loader. If that completes a step of the job, return its parts."""
+        completes = self._job_step(self._next + 1) > self._job_step(self._next)
+        arrays = self._arrays(self._preview[self._next]) if self._next < len(self._preview) else self._read(hold=not completes)
+        if not arrays:
+            return []
+
+        self._parts.append(arrays)
+        self._next += 1
+        if not completes:
+            return []
+
+        parts = self._parts
+        self._go_to(self._next)
+        return parts
+
+    def _read(self, *, hold: bool) -> dict[str, Any] | None:
+        """Advance the stream, and return the arrays if it gives the next step. With hold, they outlast further reads."""
         if not (pieces := self._stream.next()):
             self._check_pass(self._stream.pass_steps)
             return None
         if self._stream.position <= self._next:  # the job has it from an earlier call
             return None
 
+        doubts = self._by_passes and self._preview.doubts_pass(self._next + 1)
+        if hold or doubts:  # a generator may fill the same tensors again
+            pieces = [[x.clone() for x in piece] for piece in pieces]
+        self._held.append(pieces)
+
         try:
-            if self._by_passes and self._preview.doubts_pass(self._next + 1):
-                pieces = [[x.clone() for x in piece] for piece in pieces]
-                if self._stream.ends_pass() != (self._next + 1 == self._per_epoch):
-                    raise Misfit(f"data: a pass does not take {self._per_epoch} steps")
+            if doubts and self._stream.ends_pass() != (self._next + 1 == self._per_epoch):
+                raise Misfit(f"data: a pass does not take {self._per_epoch} steps")
             return self._arrays([list(map(stored, piece)) for piece in pieces])
         except Misfit as misfit:
             if self._next < self._needed:  # it did fit, so the data have changed; the program warns of the incomplete replay
-                self._next = self._needed
-                return None
-
-            say(f"lockstep: {misfit}, so another job continues the training after step {self._next}")
-            self._stream.unread(pieces)
-            self._end = self._next
+                self._go_to(self._needed)
+            else:
+                self._end_job(misfit)
             return None
+
+    def _end_job(self, misfit: Misfit) -> None:
+        """End the job before its next step, whose pieces stay in the stream."""
+        for pieces in reversed(self._held):
+            self._stream.unread(pieces)
+        self._go_to(self._next - len(self._parts))
+        self._end = self._next
+
+        effect = "another job continues the training" if self._end < self._preview.script_steps() else "the training ends"
+        say(f"lockstep: {misfit}, so {effect} after step {self._end}")
 
     def _seek(self, step: int) -> None:
         self._stream.approach(step)
@@ -124,14 +167,15 @@ class Feeder:
             self._by_passes = False
 
 
-def _safetensors(arrays: Mapping[str, Any]) -> list[Any]:
-    """Return the parts of a safetensors file. They share the memory of the arrays."""
+def _safetensors(parts: Sequence[Mapping[str, Any]]) -> list[Any]:
+    """Return the pieces of a safetensors file with the records of all parts. They share the memory of the arrays."""
     header, end = {}, 0
-    for name, x in arrays.items():
+    for name, x in parts[0].items():
         dtype = "BOOL" if x.dtype == bool else f"{x.dtype.kind.upper()}{8 * x.itemsize}"
-        header[name] = {"dtype": dtype, "shape": x.shape, "data_offsets": [end, end + x.nbytes]}
-        end += x.nbytes
+        records, size = sum(len(part[name]) for part in parts), sum(part[name].nbytes for part in parts)
+        header[name] = {"dtype": dtype, "shape": [records, *x.shape[1:]], "data_offsets": [end, end + size]}
+        end += size
 
     text = json.dumps(header).encode()
     text += b" " * (-len(text) % 8)
-    return [struct.pack("<Q", len(text)) + text, *(x.ravel().view(np.uint8).data for x in arrays.values())]
+    return [struct.pack("<Q", len(text)) + text, *(part[name].ravel().view(np.uint8).data for name in header for part in parts)]

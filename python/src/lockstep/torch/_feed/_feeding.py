@@ -1,6 +1,7 @@
 """Decides whether a call can feed its job. Otherwise the epochs of a random loader are written ahead."""
 
 import re
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
 
@@ -8,22 +9,24 @@ from lockstep._client import Client
 from lockstep.torch._feed._loader import Source
 from lockstep.torch._training import Training
 
-_NEEDS_ALL_RECORDS = re.compile(r"(draws|(pre)?shuffle|drop_last|augment|local_steps|scale|calibrate|data\.(train|refit))\b|data$")
+_NEEDS_ALL_RECORDS = re.compile(r"(draws|(pre)?shuffle|drop_last|augment|local_steps|calibrate|data\.(train|refit))\b|data$")
 
 
 @dataclass
 class Feeding:
-    """The offer of a call to run the loader beside the training. exits ends with the call."""
+    """The offer of a call to run the loader beside the training. exits ends with the call.
+
+    continues_draws reports whether the call continues a job with a plan whose epochs were written ahead.
+    """
 
     cluster: Client | str | None
     exits: ExitStack
+    continues_draws: Callable[[], bool] = bool
 
     def obstacle(self, training: Training, source: Source) -> str | None:
         """Name what prevents it, if anything does."""
         if training.draws:
             return "draws"
-        if training.flags.get("machines"):
-            return "machines"
         for key, value in training.changed().items():
             is_fraction = key in ("data.validation", "data.test") and isinstance(value, float)
             if is_fraction or _NEEDS_ALL_RECORDS.match(key):
@@ -32,4 +35,10 @@ class Feeding:
         may_grow = not source.records or source.collation.padding  # and then needs a further job
         if may_grow and (stateful := training.stateful_override()):
             return f"the override {stateful}"
+
+        # Such a plan may need more batches than an iterator has, and it ends with the first job.
+        if training.adjusts() and (isinstance(source.loader, Iterator) or source.collation.padding):
+            return "adjust"
+        if training.plans() and self.continues_draws():
+            return "the interrupted training"
         return None

@@ -14,6 +14,7 @@ from torch import Tensor
 
 from lockstep._errors import InvalidJob
 from lockstep.torch._feed._arrays import IGNORED, stored
+from lockstep.torch._feed._joining import Joining
 from lockstep.torch._feed._stream import Stream, records_of
 from lockstep.torch._training import Training
 
@@ -38,6 +39,8 @@ class Preview:
         self._ignoring: set[int] = set()  # the tensors that had the label IGNORED
         self._first_size = 0  # of a batch
         self.passes: list[int] = []  # the steps of those that have ended
+        self.joining = Joining()  # of the present job; all other attributes and methods count the loader's steps
+        self._planned_steps = 0  # of the training, if a plan has changed them
 
     def __len__(self) -> int:
         """Return the step after the last that was read."""
@@ -54,6 +57,7 @@ class Preview:
     def continue_at(self, step: int) -> Iterator[tuple[list[Tensor], bool]]:
         """Like read, for a job that begins at a step."""
         self.job_start = step
+        self.joining, self._planned_steps = Joining(), 0
         if step < len(self):
             return
 
@@ -93,7 +97,17 @@ class Preview:
     def steps_per_epoch(self) -> int:
         return self._training.steps_per_epoch or self.pass_steps() or self._training.setting("steps") or 0
 
+    def follow_plan(self, global_batch: int, steps: int) -> None:
+        """Take the batch and the length that the field scale has chosen. Only the first job's may differ from the script's."""
+        if not self.job_start:
+            self.joining = Joining(global_batch // self.batch_size(), self.steps_per_epoch())
+            self._planned_steps = self.joining.unjoined(steps)
+
     def total_steps(self) -> int:
+        return self._planned_steps or self.script_steps()
+
+    def script_steps(self) -> int:
+        """Return the steps of the training without a plan."""
         return self._training.total_steps(self.steps_per_epoch())
 
     def job_epoch(self) -> int:
