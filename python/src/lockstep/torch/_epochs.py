@@ -104,10 +104,11 @@ class Epochs:
     def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path) -> bool:
         file, fed = File(weights), self._preview
         self._state.load(file, step)
+        updates, step = step, fed.joining.unjoined(step) if fed else step  # the script counts the loader's steps
         if fed and step < min(number * fed.job_epoch(), fed.job_steps()):
             return False  # the next job finishes this epoch
 
-        self._load(file, step)
+        self._load(file, updates)
         self._schedule.advance(step)
         epoch = Epoch(number, step, metrics, self._schedule.rates(step))
         if fed:
