@@ -106,11 +106,15 @@ class Epochs:
         with model._readable() as path:
             if self._job.step.metrics.dropped():  # no other step depends on the weights for what it computes
                 self._load(File(Path(path)), model._steps)
-            self._check_end(model._steps, Path(path))
+            self._check_end(self._unjoined(model._steps), Path(path))
+
+    def _unjoined(self, steps: int) -> int:
+        """Return the steps of the script for those of the job, whose plan may join several batches."""
+        return self._preview.joining.unjoined(steps) if self._preview else steps
 
     def _log(self, losses: dict[int, float]) -> None:
         assert self._callbacks.logger
-        self._callbacks.logger({self._start + step: loss for step, loss in losses.items()})
+        self._callbacks.logger({self._start + self._unjoined(step): loss for step, loss in losses.items()})
 
     def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path, ends_epoch: bool) -> bool:
         file, fed = File(weights), self._preview
@@ -118,10 +122,11 @@ class Epochs:
         if self.stopped:  # a worker of release 0.8 has replaced the one that was told
             return True
 
-        goes_on = bool(fed and step < min(number * fed.job_epoch(), fed.job_steps()))  # in this job, or in the next
         before = step - 1 if self._last is None or self._last > step else self._last
         is_due = not ends_epoch or self._callbacks.is_due(self._start + before, self._start + step)
-        self._last = step
+        self._last = updates = step
+        step = self._unjoined(updates)
+        goes_on = bool(fed and step < min(number * fed.job_epoch(), fed.job_steps()))  # in this job, or in the next
         callbacks = {
             "on_step": self._callbacks.on_step if is_due else None,
             "on_epoch": self._callbacks.on_epoch if ends_epoch and not goes_on else None,
@@ -129,7 +134,7 @@ class Epochs:
         if not any(callbacks.values()):
             return False
 
-        self._load(file, step)
+        self._load(file, updates)
         epoch = Epoch(number, self._start + step, metrics, self._schedule.rates(step))
         if fed:
             epoch.number = math.ceil(epoch.step / fed.steps_per_epoch())
