@@ -19,6 +19,9 @@ func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb
 		if interrupt.Err() != nil {
 			return err
 		}
+		if j.GetReplaced() { // its successor may have collected the state
+			return nil
+		}
 		if c.Attaches() {
 			err = fmt.Errorf("%w; %s, from the same start weights, tries again without training", err, t.On.SameCall())
 		}

@@ -42,13 +42,17 @@ def refilled() -> Iterator[Tensor]:
         yield x.fill_(step) if step != 42 else torch.full((2, 9), 42.0)
 
 
-@pytest.mark.parametrize("repeated", [False, True])
-def test_the_parts_of_a_step_that_does_not_fit_go_to_the_next_job(repeated: bool) -> None:
+@pytest.mark.parametrize(("repeated", "parts"), [(False, 0), (True, 0), (True, 1)])
+def test_the_parts_of_a_step_that_does_not_fit_go_to_the_next_job(repeated: bool, parts: int) -> None:
     with fed(refilled(), steps=60) as program:
         program.feeder.request({"plan": {"global_batch": 8, "steps": 15}})
         if not repeated:  # otherwise an earlier call has sent them
             *sent, end = program.ask(15, 0)
             assert ([x[0] for batch in sent for x in batch[::2]], end) == (list(range(40)), "end 10")
+        if parts:  # the job ends while its last step is read again
+            program.feeder.request({"from": 10, "until": 15})
+            while program.data.preview.stream.position < 40 + parts:
+                program.feeder.work(print)
         assert program.feeder.goes_on(10)
 
         program.data.continue_at(40)

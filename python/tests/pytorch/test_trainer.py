@@ -183,7 +183,7 @@ def test_the_result_waits_until_the_trainer_has_evaluated(plain_cluster: Cluster
 def test_the_checkpoints_of_another_training_are_neither_used_nor_deleted() -> None:
     with pytest.raises(KeyboardInterrupt):
         lockstep.torch.fit(impatient(), on_epoch=interrupt, workers=1, checkpoint_dir="checkpoints")
-    classifier(learning_rate=0.1).train()
+    lockstep.torch.fit(classifier(learning_rate=0.1), workers=1)
 
     ours = impatient()
     with pytest.warns(UserWarning, match="lacks its evaluations before step 6"):

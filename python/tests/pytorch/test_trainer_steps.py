@@ -95,18 +95,62 @@ def test_resuming_within_an_epoch_follows_the_trainer(more: dict[str, Any]) -> N
     assert_same_log(ours, theirs)
 
 
-def test_an_interrupted_call_keeps_its_steps() -> None:
-    def interrupt(epoch: lockstep.torch.Epoch) -> None:
+def interrupted(trainer: Any, step: int) -> None:
+    def interrupt(_: lockstep.torch.Epoch) -> None:
         raise KeyboardInterrupt
 
-    theirs, first, ours = (classifier(folder, **BY_STEPS | {"num_train_epochs": 2}) for folder in ("theirs", "ours", "ours"))
-    theirs.train()
     with pytest.raises(KeyboardInterrupt):
-        lockstep.torch.fit(first, on_step=interrupt, on_step_every=20, workers=1, checkpoint_dir="checkpoints")
-    lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
-    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
-    assert logged(ours, "eval_loss") == pytest.approx(logged(theirs, "eval_loss"), rel=1e-4)
+        lockstep.torch.fit(trainer, on_step=interrupt, on_step_every=step, workers=1, checkpoint_dir="checkpoints")
+
+
+@pytest.mark.filterwarnings("error:.*lacks its evaluations")
+def test_an_interrupted_call_keeps_its_steps_in_another_folder() -> None:
+    more = BY_STEPS | {"num_train_epochs": 2, "save_steps": 8, "load_best_model_at_end": True, "greater_is_better": True}
+    theirs, first, ours = (classifier(folder, **more) for folder in ("theirs", "first", "ours"))
+    want = theirs.train()
+    interrupted(first, 20)  # after two evaluations without a checkpoint
+    shutil.copytree("first", "ours", dirs_exist_ok=True)
+    shutil.rmtree("first")
+
+    got: Any = lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
+    assert_same_log(ours, theirs)
+    assert got.training_loss == pytest.approx(want.training_loss, rel=1e-4)
     assert sorted(os.listdir("ours")) == sorted(os.listdir("theirs"))
+
+
+def test_the_evaluations_of_other_labels_are_not_continued() -> None:
+    def corrected(folder: str) -> Any:
+        trainer = classifier(folder, **BY_STEPS)
+        trainer.train_dataset = [record | {"label": 0} for record in trainer.train_dataset]
+        return trainer
+
+    interrupted(corrected("ours"), 6)
+    interrupted(classifier(**BY_STEPS), 10)
+    with pytest.warns(UserWarning, match="lacks its evaluations before step 6"):
+        lockstep.torch.fit(ours := corrected("ours"), workers=1, checkpoint_dir="checkpoints")
+    assert list(logged(ours, "eval_loss")) == [6, 8, 10, 12]
+
+
+def test_a_call_that_was_overtaken_deletes_no_checkpoint() -> None:
+    def overtake(epoch: lockstep.torch.Epoch) -> None:
+        if epoch.step == 2:
+            shutil.copytree("theirs", "ours", dirs_exist_ok=True)
+        else:
+            raise KeyboardInterrupt
+
+    classifier("theirs", **BY_STEPS).train()
+    with pytest.warns(UserWarning, match="another call has saved later checkpoints"), pytest.raises(KeyboardInterrupt):
+        lockstep.torch.fit(classifier(**BY_STEPS, save_total_limit=1), on_step=overtake, on_step_every=2, workers=1)
+    assert set(os.listdir("theirs")) <= set(os.listdir("ours"))
+
+
+def test_resuming_a_finished_training_loads_its_best_model() -> None:
+    theirs, ours = (classifier(**BY_STEPS, load_best_model_at_end=True, greater_is_better=True) for _ in range(2))
+    theirs.train()
+    with pytest.warns(UserWarning, match="has all 12 steps"):
+        got: Any = lockstep.torch.fit(ours, resume_from_checkpoint=True)
+    assert got.global_step == 12
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=0, rtol=0)
 
 
 class Counting(nn.Module):

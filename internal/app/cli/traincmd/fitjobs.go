@@ -50,7 +50,8 @@ func NewFitJobs(r job.Reader) *cobra.Command {
 // fitJobs leaves out the jobs before the oldest that can continue.
 func fitJobs(ctx context.Context, c *client.Client, r job.Reader, name string) (found []fitJob, err error) {
 	continues := func(j *pb.Job) bool {
-		return j.State != pb.JobState_JOB_STATE_SUCCEEDED && j.State != pb.JobState_JOB_STATE_FAILED
+		uncollected := j.OptimizerSha256 != ""
+		return uncollected || j.State != pb.JobState_JOB_STATE_SUCCEEDED && j.State != pb.JobState_JOB_STATE_FAILED
 	}
 
 	jobs, _, err := c.JobSummaries(ctx, false)

@@ -125,7 +125,9 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	}
 
 	full := status.Code(c.Status(err)) == codes.ResourceExhausted
-	c.with(j, time.Now(), func(l *lease) { l.storeFull = full })
+	if full || err == nil { // an upload that was cancelled beside another shows nothing
+		c.with(j, time.Now(), func(l *lease) { l.storeFull = full })
+	}
 	c.withFeed(j, func(f *liveFeed) { f.countUpload(began, time.Now()) })
 
 	switch {

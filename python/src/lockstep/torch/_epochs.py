@@ -54,6 +54,7 @@ class Callbacks:
     every: Sequence[int] = ()  # on_step is called after the multiples of these
     first_step: int = 0  # every also counts this many steps before the call
     logger: Logger | None = None
+    on_job: Callable[[int], None] | None = None  # gets the checksum of the call's first job
     only_logs: bool = False  # the logger can do the work of on_epoch, unless the job needs the script anyway
     with_order: bool = False  # on_step gets the indices in the dataset of the epoch's further records, if they are fixed
 

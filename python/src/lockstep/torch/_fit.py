@@ -119,6 +119,8 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
 
     first = Job(folder, copy.copy(training), feeding)  # the job adds its precision
     feeder = prepare(first)
+    if callbacks.on_job:
+        callbacks.on_job(first.checksum())
     with explained(first.name(), cluster, training.flags), Relay(folder, training, first, out) as relay, ExitStack() as result:
         if relay.resume():
             feeder = prepare(relay.job)
@@ -136,6 +138,8 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
             feeder = prepare(relay.job)
 
         _load(training.module, first.step.loss, model)
+        if preview := relay.job.data.preview:
+            model._steps = preview.joining.unjoined(model._steps)
         relay.job.schedule.advance(model._steps)
         model._steps += relay.steps()
         loading.push(relay.forget)

@@ -1,6 +1,7 @@
 """Writes a module, its data and its optimizer as a job, and checks that job against PyTorch."""
 
 import re
+import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -45,6 +46,7 @@ from lockstep.torch._training import Training
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
+PLACEMENT = ("workers", "checkpoint", "priority")  # fields that do not change the model
 
 _LANES = 8  # the default of a job
 _MASKING = {"rand", "rand_like", "uniform", "bernoulli", "randint", "randint_like"}  # operators that may draw a mask
@@ -122,6 +124,16 @@ class Job:
         with self.step.plainly(), in_modes(self._modes):
             return self._trials.difference()
 
+    def checksum(self) -> int:
+        """Tell the written job from one with other data, start weights or settings. The seed stands for the weights."""
+        settings = {key: value for key, value in self._training.changed().items() if key.partition(".")[0] not in PLACEMENT}
+        total = zlib.crc32(repr(settings).encode())
+        for path in [self._folder / JOB_FILE, *sorted(self._folder.glob("*/*.npy"))]:
+            with path.open("rb") as file:
+                while chunk := file.read(1 << 20):
+                    total = zlib.crc32(chunk, total)
+        return total
+
     def feeder(self, *, supervised: bool) -> Feeder | None:
         """Return what gives the job its batches, after write; None if the folder has them all."""
         training, preview = self._training, self._data.preview
@@ -174,7 +186,7 @@ class Job:
         return program
 
     def name(self) -> str:
-        return re.sub(r"[^a-z0-9]+", "-", type(self.step.module).__name__.lower()).strip("-")[:40] or "module"
+        return job_name(self.step.module)
 
     def _find_trained(self) -> None:
         reached = set(reference(self.step, self._sample, self._tensors).tensors)  # optimizers skip the others
@@ -283,6 +295,10 @@ class Job:
             for key, value in (job | self._optimizer.fields(network.parameters) | fields).items():
                 lines = [f"\n  - {portable_json(x)}" for x in value] if key in ("model", "groups") else [f" {portable_json(value)}"]
                 file.write(f"{key}:{''.join(lines)}\n")
+
+
+def job_name(module: nn.Module) -> str:
+    return re.sub(r"[^a-z0-9]+", "-", type(module).__name__.lower()).strip("-")[:40] or "module"
 
 
 def _batch(size: int) -> dict[str, int]:

@@ -23,13 +23,12 @@ from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._warnings import warn
 from lockstep.torch._feed import _handover
-from lockstep.torch._job import JOB_FILE, Job
+from lockstep.torch._job import JOB_FILE, PLACEMENT, Job
 from lockstep.torch._training import Training
 from lockstep.torch._weights import named_tensors
 
 _CHUNK_BYTES = 1 << 20
 _SEEDS = 1 << 48
-_PLACEMENT = ("workers", "checkpoint", "priority")  # fields that do not change the model
 
 
 class Relay:
@@ -169,7 +168,7 @@ class Relay:
     def _file(self) -> Path:
         """It is named after the first job, which the folder has at the first use."""
         assert self._store
-        overrides = {key: value for key, value in self.training.changed().items() if key.partition(".")[0] not in _PLACEMENT}
+        overrides = {key: value for key, value in self.training.changed().items() if key.partition(".")[0] not in PLACEMENT}
         plan = [self.training.flags.get(name) for name in ("machines", "adjust")] if self.training.plans() else ""
         digest = hashlib.sha256(f"{overrides!r}{plan}".encode())
         for path in [self._folder / JOB_FILE, self._folder / "start.safetensors", *sorted(self._folder.glob("*/*.npy"))]:

@@ -82,9 +82,10 @@ class Feeder:
             return step < self._preview.total_steps()
 
         unseen = max(step, len(self._preview))
-        if self._end is None and self._stream.position <= unseen < self._position(steps + 1):  # an earlier call may have sent the end
-            self._go_to(step)
-            self._seek(unseen)
+        if self._end is None and max(self._stream.position, unseen) < self._position(steps + 1):  # an earlier call may have sent the end
+            if self._stream.position <= unseen:  # otherwise some parts of that step are held
+                self._go_to(step)
+                self._seek(unseen)
             while self._end is None and not self._take():
                 pass
         return step == self._end and step < self._preview.script_steps()

@@ -112,7 +112,7 @@ class State:
         self._optimizer.state.clear()
         warn(
             "the optimizer's state, such as momentum, did not come back from the job, so further training starts without it; "
-            "it is lost with unfinished=True, with local steps that restart it, and if the cluster could not keep or deliver it"
+            "it is lost with unfinished=True, with local steps that restart it, if another call has collected it, and if the cluster could not keep or deliver it"
         )
 
     def finish(self, steps: int) -> None:

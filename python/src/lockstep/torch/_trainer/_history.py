@@ -1,62 +1,114 @@
 """Gives a Trainer the log, the best checkpoint and the callbacks' state of an interrupted call, whose job it continues.
 
-The output folder may also hold checkpoints of other trainings. So each gets a digest of its state and of the call that saved it.
+That state is written to the output folder after each wait of the job. The folder may have served other trainings, so it names its job.
 """
 
 import hashlib
+import json
+import os
+import re
+from collections import defaultdict
 from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._feed._seeds import job_seed
 from lockstep.torch._trainer._resuming import save_order
 
-_STATE, _DIGEST = "trainer_state.json", "lockstep.sha256"
+_FILE = "lockstep_state.json"
+_STATE, _OLD_DIGEST = "trainer_state.json", "lockstep.sha256"  # in a checkpoint; the second is of release 0.8
 
 
 class History:
-    """The trainer must still have its start weights."""
+    """Serves one job. The trainer must still have its start weights."""
 
     def __init__(self, trainer: Any) -> None:
         self._trainer, self._save = trainer, trainer._save_checkpoint
         self._output = Path(trainer.args.output_dir)
-        start = job_seed(x.float() for x in trainer.model.parameters() if x.requires_grad)
-        self._call = f"{start} {trainer.args.to_json_string()}".encode()
-        self._own: set[Path] = set()  # the digests of this training
-        self.remaining: Any = None  # for the next checkpoint, as in _resuming.save_order
+        self._job: list[Any] = []
+        self._checkpoints = self._list_checkpoints()
+        self._old_states = self._read_old_states()
+        self.remaining: Any = None  # for the next checkpoint, as in save_order
 
-    def save(self, *args: Any, **options: Any) -> None:
+    def identify(self, checksum: int) -> None:
+        """Take the checksum of the job. The best model also depends on how the Trainer chooses it."""
+        args = self._trainer.args
+        self._job = [checksum, args.metric_for_best_model, args.greater_is_better]
+
+    def save_checkpoint(self, *args: Any, **options: Any) -> None:
         """Replace Trainer._save_checkpoint."""
+        if self._is_overtaken():
+            warn(f"another call has saved later checkpoints in {self._output}, so this one neither saves nor deletes any")
+            return
+
         self._save(*args, **options)
-
-        folder = self._output / f"checkpoint-{self._trainer.state.global_step}"
-        self._own.add(folder / _DIGEST)
         with suppress(FileNotFoundError):  # a subclass may save elsewhere
-            save_order(folder, self.remaining)
-            (folder / _DIGEST).write_bytes(self._digest(folder))
-        for file in set(self._output.glob(f"checkpoint-*/{_DIGEST}")) - self._own:
-            file.unlink()  # it may be from the same call with other data
+            save_order(self._output / f"checkpoint-{self._trainer.state.global_step}", self.remaining)
 
-    def restore(self, step: int) -> bool:
-        """Load the last state of this call up to a step, and report whether there is one."""
-        trainer = self._trainer
-        states = []
-        for file in self._output.glob(f"checkpoint-*/{_DIGEST}"):
-            with suppress(OSError):
-                if file.read_bytes() == self._digest(file.parent):
-                    self._own.add(file)
-                    states.append(trainer.state.load_from_json(file.parent / _STATE))
+    def write(self, own: dict[str, Any]) -> None:
+        """Store the Trainer's state, and some values of the caller. Without it, a later call warns."""
+        trainer, callbacks = self._trainer, defaultdict(list)
+        for callback in (*trainer.callback_handler.callbacks, trainer.control):
+            if type(callback).__name__ in trainer.state.stateful_callbacks:
+                callbacks[type(callback).__name__].append(callback.state())
+        state = asdict(trainer.state) | {"stateful_callbacks": {name: x if len(x) > 1 else x[0] for name, x in callbacks.items()}}
 
-        last = max((state for state in states if state.global_step <= step), key=lambda state: state.global_step, default=None)
-        if last is None:
-            return False
+        if not self._is_overtaken():
+            with suppress(OSError, TypeError):  # a log may have values that JSON lacks
+                partial = self._output / f"{_FILE}.part"
+                partial.write_text(json.dumps({"job": self._job, "state": state, "own": own}))
+                os.replace(partial, self._output / _FILE)
 
-        vars(trainer.state).update(vars(last))
-        trainer._globalstep_last_logged = trainer._initial_global_step = last.global_step
+    def restore(self, step: int) -> dict[str, Any] | None:
+        """Load the last state of the job, which has made some steps, and return the values of write; None if there is none."""
+        saved = {}
+        with suppress(OSError, ValueError):
+            saved = json.loads((self._output / _FILE).read_text())
+        if saved.get("job") != self._job:
+            if not (old := [state for state in self._old_states if state["global_step"] <= step]):
+                return None
+            saved = {"state": max(old, key=lambda state: state["global_step"]), "own": {}}
+
+        trainer, state = self._trainer, saved["state"]
+        if best := state.get("best_model_checkpoint"):  # the folder may have moved
+            state["best_model_checkpoint"] = str(self._output / Path(best).name)
+        vars(trainer.state).update(state)
         with replaced(trainer.args, "restore_callback_states_from_checkpoint", True):
             trainer._load_callback_state()
-        return True
+        return dict(saved["own"])
 
-    def _digest(self, folder: Path) -> bytes:
-        return hashlib.sha256(self._call + (folder / _STATE).read_bytes()).hexdigest().encode()
+    def remove(self) -> None:
+        """Delete the stored state, once the call has ended."""
+        with suppress(OSError):
+            (self._output / _FILE).unlink()
+
+    def _list_checkpoints(self) -> dict[int, int]:
+        """Return when each checkpoint was written, by its step."""
+        found = {}
+        for file in self._output.glob(f"checkpoint-*/{_STATE}"):
+            with suppress(OSError):
+                if match := re.fullmatch(r"checkpoint-(\d+)", file.parent.name):
+                    found[int(match[1])] = file.stat().st_mtime_ns
+        return found
+
+    def _is_overtaken(self) -> bool:
+        """Report whether another call has trained further, as while this one slept."""
+        present = self._trainer.state.global_step
+        return any(step > present and self._checkpoints.get(step) != time for step, time in self._list_checkpoints().items())
+
+    def _read_old_states(self) -> list[dict[str, Any]]:
+        """Return the states that the same call has saved with release 0.8."""
+        if not (files := list(self._output.glob(f"checkpoint-*/{_OLD_DIGEST}"))):
+            return []
+
+        start = job_seed(x.float() for x in self._trainer.model.parameters() if x.requires_grad)
+        call, states = f"{start} {self._trainer.args.to_json_string()}".encode(), []
+        for file in files:
+            with suppress(OSError):
+                text = (file.parent / _STATE).read_bytes()
+                if file.read_text() == hashlib.sha256(call + text).hexdigest():
+                    states.append(json.loads(text))
+        return states

@@ -10,13 +10,16 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Any
 
-from lockstep._errors import InvalidJob
+from lockstep._errors import Error, InvalidJob
 from lockstep._model import Model
+from lockstep._progress import say
+from lockstep._queries import interrupted_job
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare._step import ReadsPadding
 from lockstep.torch._epochs import Callbacks, Epoch
 from lockstep.torch._interruption import qualified
+from lockstep.torch._job import job_name
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._remedies import for_trainer
 from lockstep.torch._trainer import _batches, _resuming, _review
@@ -35,11 +38,16 @@ def is_trainer(value: object) -> bool:
 
 
 def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options: Mapping[str, Any]) -> Model:
-    """Do what trainer.train does. options are for fit, except resume_from_checkpoint. The model also has the fields of a TrainOutput."""
+    """Do what trainer.train does. options are for fit, except resume_from_checkpoint. The model also has the fields of a TrainOutput.
+
+    If no step is left, there is no model, and the result is the Trainer's own.
+    """
     _review.check(trainer)
 
     options = dict(options)
     checkpoint = options.pop("resume_from_checkpoint", None)
+    if checkpoint and options.get("cluster") is not None and (job := interrupted_job(job_name(trainer.model), options["cluster"], options)):
+        say(f"lockstep: the cluster has the unfinished job {job}; unless that began at the same checkpoint, this call leaves it there, and `lockstep cancel {job}` ends it")
     if trainer.args.bf16 or trainer.args.fp16:
         options["precision"] = options.get("precision") or "mixed"
     if not options.get("machines"):  # which chooses the lanes
@@ -59,7 +67,8 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
             loop.model.save(options["out"])
 
     if loop.model is None:
-        raise InvalidJob(f"the checkpoint has all {trainer.state.max_steps} steps; raise num_train_epochs or max_steps to train further")
+        warn(f"the checkpoint has all {trainer.state.max_steps} steps, so no job has run; raise num_train_epochs or max_steps to train further")
+        return output
     if options.get("out") and trainer.args.load_best_model_at_end and trainer.state.best_global_step not in (None, output.global_step):
         warn("out has the weights of the last step; the best ones are in trainer.model, which trainer.save_model writes")
 
@@ -110,8 +119,9 @@ class _Loop:
 
         if steps > 0:
             self._history = History(trainer)
+            self._loading.push(self._forget)
             caveat = "" if trainer.model_init or more.get("resume_from_checkpoint") else _review.late_seed(trainer)
-            with qualified(caveat), replaced(trainer, "_save_checkpoint", self._history.save):
+            with qualified(caveat), replaced(trainer, "_save_checkpoint", self._history.save_checkpoint):
                 self._train(loader, steps)
         trainer.control.should_training_stop |= not skipped or steps <= 0
 
@@ -141,7 +151,15 @@ class _Loop:
                 if error.by_noise and args.neftune_noise_alpha:
                     raise InvalidJob(_NEFTUNE) from None
                 raise
+
+        if self.model._replaced and (args.eval_strategy, args.save_strategy) != ("no", "no"):
+            raise Error("another call has taken over this training, and has its evaluations and checkpoints; take the model from that call")
         self._reports.end_epoch(self.model._steps, self.model.metrics)
+
+    def _forget(self, exception: object, *_: object) -> None:
+        """Serve as __exit__ of a job's result, which waits for the same call after an exception."""
+        if not exception:
+            self._history.remove()
 
     def _callbacks(self, schedule: Schedule) -> Callbacks:
         """Return the callbacks of the job, which waits for the script only where it must."""
@@ -158,6 +176,7 @@ class _Loop:
             every=every,
             first_step=first,
             logger=self._reports.log,
+            on_job=self._history.identify if every or waits_for_epochs else None,
             only_logs=not waits_for_epochs,
             with_order=trainer.args.save_strategy != "no" and not any(key.startswith("data") for key in overrides),
         )

@@ -14,6 +14,10 @@ from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._trainer import _review
 from lockstep.torch._trainer._history import History
 
+# The attributes that a continued call gets back.
+_OWN = ("_sum", "_count", "_epoch_end", "_passes", "_pass_start")
+_TRAINERS = ("_globalstep_last_logged", "_initial_global_step", "_total_loss_scalar")
+
 
 class Reports:
     """Serves one call of Trainer.train. Arguments count the steps of the present job."""
@@ -53,6 +57,7 @@ class Reports:
             self._losses[step] = metrics.get("train_loss", math.nan)
         self._advance()
         self._fire("on_step_end", has_weights=True)
+        self._write()
 
     def end_epoch(self, steps: int, metrics: Mapping[str, float], number: int = 0) -> None:
         """Like end_step, at the end of an epoch. Its number may be 0 if that is unknown."""
@@ -63,6 +68,7 @@ class Reports:
         self.end_step(steps, metrics)
         if step == self._trainer.state.global_step and step > self._epoch_end:
             self._close_epoch(has_weights=True)
+            self._write()
 
     def _next_wait(self, step: int) -> int:
         """Return the first step after one at which the job shows its weights."""
@@ -78,18 +84,37 @@ class Reports:
             return
 
         self._has_met = True
-        if restored := self._history.restore(step):
-            self._epoch_end = trainer.state.global_step
-            self._losses = {step: loss for step, loss in self._losses.items() if step > self._epoch_end}
-            self._sum, self._count = 0.0, 0
-        if (restored and step <= self._next_wait(trainer.state.global_step)) or trainer.args.eval_strategy == "no":
+        if (saved := self._history.restore(step)) is not None:
+            self._restore(saved)
+        if (saved is not None and step <= self._next_wait(trainer.state.global_step)) or trainer.args.eval_strategy == "no":
             return
 
         trainer.args.save_total_limit = None  # it could delete the best checkpoint
         warn(
-            f"the job has gone on without this call, as after an interruption, but output_dir lacks its evaluations before step {step}, so "
-            "early stopping and the best model do without them, and save_total_limit deletes nothing; fresh=True starts from the beginning"
+            "the job has gone on without this call, as after an interruption or with a plan's larger batch, but output_dir lacks "
+            f"its evaluations before step {step}, so early stopping and the best model do without them, and save_total_limit "
+            "deletes nothing; fresh=True starts from the beginning"
         )
+
+    def _write(self) -> None:
+        own = {name: getattr(self, name) for name in _OWN} | {name: getattr(self._trainer, name) for name in _TRAINERS}
+        self._history.write(own)
+
+    def _restore(self, saved: Mapping[str, Any]) -> None:
+        """Undo _write. The Trainer has its state again. Release 0.8 has saved none of these values."""
+        trainer, step = self._trainer, self._trainer.state.global_step
+        self._losses = {later: loss for later, loss in self._losses.items() if later > step}
+        self._sum, self._count, self._epoch_end = 0.0, 0, step
+        trainer._globalstep_last_logged = trainer._initial_global_step = step
+        trainer._total_loss_scalar = 0.0
+        for name, value in saved.items():
+            setattr(self if name in _OWN else trainer, name, value)
+        self._show_loss()
+
+    def _show_loss(self) -> None:
+        """Give the Trainer the sum of the losses since its last log. The mean of the known ones stands in for the others."""
+        trainer = self._trainer
+        trainer._tr_loss.fill_(self._sum / max(self._count, 1) * (trainer.state.global_step - trainer._globalstep_last_logged))
 
     def _pass_steps(self, last: int) -> None:
         """Show the Trainer the steps up to one, without their weights."""
@@ -109,8 +134,7 @@ class Reports:
 
         if (loss := self._losses.pop(state.global_step, None)) is not None:
             self._sum, self._count = self._sum + loss, self._count + 1
-        if self._count:  # their mean stands in for unknown ones
-            trainer._tr_loss.fill_(self._sum / self._count * (state.global_step - trainer._globalstep_last_logged))
+        self._show_loss()
 
     def _close_epoch(self, *, has_weights: bool) -> None:
         trainer = self._trainer
