@@ -25,8 +25,8 @@ func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedRe
 }
 
 // AppendFeed offers such a job a shard; only PollFeed tells whether it has taken that. packed is the field of the
-// last poll. AppendFeed is for use within this module.
-func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool) (err error) {
+// last poll. sent is called after the last byte of each attempt. AppendFeed is for use within this module.
+func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool, sent func()) (err error) {
 	head := &pb.AppendBatchesRequest{
 		JobId: c.known.of(id), Lease: c.lease(id), FirstStep: shard.First, Steps: int64(len(shard.Batches)),
 		LastSha256: shard.Chain.Last.String(), BatchesSha256: shard.Chain.All.String(), File: &pb.FilePart{},
@@ -53,6 +53,7 @@ func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shar
 		for i := 0; err == nil && i < len(messages); i++ {
 			err = stream.Send(messages[i])
 		}
+		sent()
 		if err == nil || errors.Is(err, io.EOF) { // CloseAndRecv has the coordinator's error
 			_, err = stream.CloseAndRecv()
 		}

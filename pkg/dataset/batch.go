@@ -110,6 +110,12 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 }
 
 func floats(dst []float32, raw []byte) {
+	for ; len(dst) >= 4 && len(raw) >= 16; dst, raw = dst[4:], raw[16:] { // without bounds checks
+		dst[0] = math.Float32frombits(binary.LittleEndian.Uint32(raw))
+		dst[1] = math.Float32frombits(binary.LittleEndian.Uint32(raw[4:]))
+		dst[2] = math.Float32frombits(binary.LittleEndian.Uint32(raw[8:]))
+		dst[3] = math.Float32frombits(binary.LittleEndian.Uint32(raw[12:]))
+	}
 	for i := range dst {
 		dst[i] = math.Float32frombits(binary.LittleEndian.Uint32(raw[4*i:]))
 	}

@@ -124,9 +124,7 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 		g.saves.succeeded()
 	}
 	answer.Checkpoint = answer.Checkpoint && !saving
-	if answer.Until == answer.Stored && answer.Until > int64(step)+1 { // asking a step early lets the next reads overlap with it
-		answer.Until--
-	}
+	answer.Until = min(answer.Until, max(answer.Stored-minReadAhead, int64(step)+1)) // ask again before the reads run out
 	return answer, nil
 }
 

@@ -80,11 +80,13 @@ func (d *fedData) attempt(ctx context.Context, into *dataset.FedReader, lanes []
 	return b
 }
 
-// A rank reads up to maxReadAhead steps at once, so that a distant leader costs a fraction of a round trip per step.
-// Their decoded lanes take at most readAheadBytes, unless a single step needs more.
+// A rank reads several steps at once, so that a distant leader costs a fraction of a round trip per step: as many as have
+// readAheadBytes when they are decoded. More would take the leader's link from the step that the ring needs next.
+// A step above largeStepBytes is read alone.
 const (
-	maxReadAhead   = 16
-	readAheadBytes = 64 << 20
+	minReadAhead, maxReadAhead = 2, 16
+	readAheadBytes             = 4 << 20
+	largeStepBytes             = 128 << 20
 )
 
 // readAhead returns the number of steps that a rank reads at once, if it has some records of each.
@@ -94,7 +96,11 @@ func readAhead(m *shard.Manifest, records int) int {
 	for _, p := range m.Planes {
 		bytes += 4 * p.Count * (records + buffers)
 	}
-	return min(max(readAheadBytes/bytes, 1), maxReadAhead)
+
+	if bytes > largeStepBytes {
+		return 1
+	}
+	return min(max(readAheadBytes/bytes, minReadAhead), maxReadAhead)
 }
 
 // fedLoader implements batches. It reads ahead as far as allow lets it. Only one goroutine may call its methods.

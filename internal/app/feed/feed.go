@@ -54,7 +54,7 @@ type Plan struct {
 // Cluster is the part of client.Client that a Feeder needs.
 type Cluster interface {
 	PollFeed(ctx context.Context, id string) (*pb.PollFeedResponse, error)
-	AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool) error
+	AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool, sent func()) error
 }
 
 // Feeder feeds one job.
@@ -162,15 +162,15 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 
 // Run feeds a job. It returns only after an error or when ctx ends, so run it beside client.Client.Watch.
 func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) error {
-	sent := &uploads{ended: make(chan struct{}, 1)}
-	defer sent.cancel()
+	flying := &uploads{ended: make(chan struct{}, 1)}
+	defer flying.cancel()
 
 	failed := failures{warn: f.warn, job: id}
 	for ctx.Err() == nil {
 		if err := f.failure(); err != nil { // also while the job wants no batches
 			return err
 		}
-		if ended, err := sent.collect(); err != nil {
+		if ended, err := flying.collect(); err != nil {
 			if err := failed.add(err); err != nil {
 				return err
 			}
@@ -192,24 +192,26 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 
 		if r := f.follow(wanted, spec); r != nil {
 			if r.From != nil {
-				sent.cancel()
+				flying.cancel()
 			}
 			f.ask(*r)
 		}
-		first, ok := sent.next(wanted)
+		first, ok := flying.next(wanted)
 		if !ok {
-			sent.await(ctx)
+			flying.await(ctx)
 			continue
 		}
 
-		batches, err := f.awaitShard(ctx, int(first-wanted.Next), int64(spec.FeedSteps), sent.ended)
+		batches, err := f.awaitShard(ctx, int(first-wanted.Next), int64(spec.FeedSteps), flying.ended)
 		if err != nil {
 			return err
 		}
 		if len(batches) > 0 {
 			shard := batchfile.Shard{First: first, Batches: batches}
 			shard.Chain = f.chain(wanted, shard.End())
-			sent.start(ctx, shard, func(ctx context.Context) error { return c.AppendFeed(ctx, id, shard, wanted.Packed) })
+			flying.start(ctx, shard, func(ctx context.Context, sent func()) error {
+				return c.AppendFeed(ctx, id, shard, wanted.Packed, sent)
+			})
 		}
 	}
 	return ctx.Err()

@@ -72,7 +72,7 @@ func TestCollectedJobIsNotCompared(t *testing.T) {
 // fullStore is a leader of release 0.8 without room for batches.
 type fullStore struct{ withoutQuorum }
 
-func (fullStore) AppendFeed(context.Context, string, batchfile.Shard, bool) error {
+func (fullStore) AppendFeed(context.Context, string, batchfile.Shard, bool, func()) error {
 	return &client.Error{Code: codes.ResourceExhausted, Message: "the store is full"}
 }
 

@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
@@ -14,7 +15,8 @@ import (
 // maxUploads is the number of shards in flight. The link stays busy while the leader syncs, replicates and commits one.
 const maxUploads = 3
 
-// uploads are the consecutive shards in flight. The leader commits them in order.
+// uploads are the consecutive shards in flight. Each is sent after the one before, which the job needs sooner,
+// but without waiting for its answer. The leader commits them in order.
 type uploads struct {
 	running []*upload     // oldest first
 	ended   chan struct{} // has room for one
@@ -23,18 +25,30 @@ type uploads struct {
 type upload struct {
 	shard  batchfile.Shard
 	cancel context.CancelFunc
+	sent   chan struct{} // closed once the next may use the link
 	done   chan struct{}
 	err    error // valid after done
 }
 
-func (u *uploads) start(ctx context.Context, shard batchfile.Shard, send func(context.Context) error) {
+// start begins an upload. send calls sent after the last byte.
+func (u *uploads) start(ctx context.Context, shard batchfile.Shard, send func(ctx context.Context, sent func()) error) {
+	var earlier <-chan struct{}
+	if n := len(u.running); n > 0 {
+		earlier = u.running[n-1].sent
+	}
 	ctx, cancel := context.WithCancel(ctx)
-	up := &upload{shard: shard, cancel: cancel, done: make(chan struct{})}
+	up := &upload{shard: shard, cancel: cancel, sent: make(chan struct{}), done: make(chan struct{})}
 	u.running = append(u.running, up)
 
 	go func() {
 		defer cancel()
-		up.err = send(ctx)
+		if earlier != nil {
+			<-earlier
+		}
+
+		sent := sync.OnceFunc(func() { close(up.sent) })
+		up.err = send(ctx, sent)
+		sent()
 		close(up.done)
 		signal(u.ended)
 	}()

@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,12 +23,14 @@ import (
 type fakeLeader struct {
 	latency   time.Duration
 	freeBytes int64
+	sending   atomic.Int32
 
 	mu                   sync.Mutex      // guards what follows
 	faults               map[int64]error // the answer to the first upload of a step; nil refuses it
 	next                 int64
 	chain                batchfile.Chain
 	wrongChains          int
+	sharedLink           bool
 	inFlight, mostFlying int
 }
 
@@ -37,9 +40,15 @@ func (l *fakeLeader) PollFeed(context.Context, string) (*pb.PollFeedResponse, er
 	return &pb.PollFeedResponse{Next: l.next, Until: 1 << 30, LastSha256: l.chain.Last.String(), BatchesSha256: l.chain.All.String(), FreeBytes: l.freeBytes}, nil
 }
 
-func (l *fakeLeader) AppendFeed(ctx context.Context, _ string, shard batchfile.Shard, _ bool) error {
+func (l *fakeLeader) AppendFeed(ctx context.Context, _ string, shard batchfile.Shard, _ bool, sent func()) error {
+	shared := l.sending.Add(1) > 1
+	time.Sleep(time.Millisecond)
+	l.sending.Add(-1)
+	sent()
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.sharedLink = l.sharedLink || shared
 	l.inFlight++
 	defer func() { l.inFlight-- }()
 	l.mostFlying = max(l.mostFlying, l.inFlight)
@@ -140,6 +149,9 @@ func TestShardsInFlight(t *testing.T) {
 
 			if l.next != steps || l.chain != want || l.wrongChains > 0 || l.mostFlying != c.flying || l.inFlight > 0 {
 				t.Errorf("%s: %d steps, %d wrong chains, up to %d shards in flight", name, l.next, l.wrongChains, l.mostFlying)
+			}
+			if l.sharedLink {
+				t.Errorf("%s: a shard has shared the link with a later one", name)
 			}
 		})
 	}

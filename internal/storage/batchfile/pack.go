@@ -114,7 +114,8 @@ func pack(records int, arrays []Array) (columns []*column) {
 	return columns
 }
 
-const slotBits = 12
+// slotBits keeps the hash table so sparse that collisions, which are mispredicted branches, are rare.
+const slotBits = 14
 
 // indexer is a hash table from the values of a channel to their indices, with linear probing.
 type indexer struct {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -204,6 +205,9 @@ func FuzzSpans(f *testing.F) {
 func BenchmarkPhoto(b *testing.B) {
 	const records = 32
 	x := floats(rand.New(rand.NewPCG(1, 2)), "x", records, []int{3, 224, 224}, 256, 256, 256)
+	for i := 0; i < len(x.Data); i += 4 { // as ToTensor and Normalize make them
+		binary.LittleEndian.PutUint32(x.Data[i:], math.Float32bits((float32(x.Data[i])/255-0.485)/0.229))
+	}
 	batch := encode(b, records, x)
 	for name, run := range map[string]func(){
 		"encode": func() { encode(b, records, x) },
