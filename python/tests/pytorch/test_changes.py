@@ -2,7 +2,9 @@
 
 import random
 import re
+from collections import deque
 from collections.abc import Callable
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -12,7 +14,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
-from torch.utils.data import DataLoader, Dataset, Subset, TensorDataset
+from torch.utils.data import DataLoader, Dataset, RandomSampler, Subset, TensorDataset
 
 import lockstep.torch
 
@@ -73,6 +75,10 @@ def test_a_term_that_follows_lightnings_step() -> None:
     with refused("follows global_step.*module.global_step > 5"):
         script.save(step=lambda batch: script.loss(batch) * (2 if module.global_step > 5 else 1))
     assert module.global_step == 0
+
+    module._trainer = trainer = type("Trainer", (), {"__module__": "lightning.pytorch", "global_step": 0, "current_epoch": 0})()
+    with refused("follows global_step.*trainer.current_epoch"):
+        script.save(step=lambda batch: script.loss(batch) * (1 + trainer.current_epoch))
 
 
 def test_a_counter_in_a_container() -> None:
@@ -281,9 +287,29 @@ def test_a_transform_that_changes_between_long_epochs_follows_pytorch() -> None:
     torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-4, rtol=0)
 
 
-def test_checking_a_random_loader_changes_no_bit() -> None:
+class Mosaic(Curriculum):
+    """Mixes each record with one of the last that were read."""
+
+    def __init__(self) -> None:
+        super().__init__(is_random=True)
+        self.buffer = deque([0], maxlen=2)
+
+    def __getitem__(self, i: int) -> Batch:
+        other = random.choice(self.buffer)
+        self.buffer.append(i)
+        return (X[i] + X[other]) / 2, Y[i]
+
+
+def test_an_epoch_may_be_longer_than_a_job_allows() -> None:
+    records = TensorDataset(X, Y)
+    Script().fit(data=DataLoader(records, 2, sampler=RandomSampler(records, True, 10**10)), epochs=None, steps=3)
+
+
+@pytest.mark.parametrize("create", [partial(Curriculum, is_random=True), Mosaic])
+def test_checking_a_random_loader_changes_no_bit(create: Callable[[], Dataset]) -> None:
     def train(**callbacks: Any) -> str:
-        loader = DataLoader(Curriculum(is_random=True), 4, shuffle=True, generator=torch.Generator().manual_seed(1))
+        random.seed(0)
+        loader = DataLoader(create(), 4, shuffle=True, generator=torch.Generator().manual_seed(1))
         return Script().fit(data=loader, **callbacks).weights_sha256
 
     steps: list[int] = []

@@ -80,11 +80,11 @@ class Monitor:
         is_due = not is_last and self._spent < _FREE_SECONDS + _FRACTION * (time.monotonic() - self._began)
         watches_data = read_ahead and not is_last
         if is_fed:  # its loader has run since the last callback
-            self._records = self._probe() if watches_data and is_due else None
+            self._records = self._baseline() if watches_data and is_due else None
         elif self._records is None and watches_data:
             parts = parts_of(self._data) if self._job.data.shuffled else []
             self._orders = [(x, x.copy()) for part in parts for x in getattr(part, "__dict__", {}).values() if type(x) is list]
-            self._records = self._probe()
+            self._records = self._baseline()
 
         modes, recipe = modes_of(module), self._recipe(loaded)
         attributes = self._attributes() if watches_data else {}
@@ -121,6 +121,12 @@ class Monitor:
         finally:
             self._spent += time.monotonic() - began
 
+    def _baseline(self) -> object:
+        """Return the result of _probe. If reading changes that, give up probing."""
+        records = self._probe()
+        self._can_probe = records is not None and records == self._probe()
+        return records if self._can_probe else None
+
     def _probe(self) -> object:
         """Return None if the data cannot be read again."""
         with self._timed(), suppress(Exception), ExitStack() as undo:  # the user's code need not accept these batches
@@ -137,7 +143,7 @@ class Monitor:
         if isinstance(self._data, list | tuple):
             return {}
 
-        found = numbers({type(part).__name__: part for part in parts}, _DATA_DEPTH)
+        found = numbers({type(part).__name__: part for part in parts}, _DATA_DEPTH, without=[self._job.step.module])
         if self._job.data.batched:  # the callback may call set_epoch, as each pass does
             counted = tuple(f"{type(part).__name__}." for part in parts if hasattr(part, "set_epoch"))
             found = {name: x for name, x in found.items() if not (name.startswith(counted) and type(x.value) is int)}

@@ -3,7 +3,7 @@
 import inspect
 import math
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
@@ -39,9 +39,9 @@ def reachable(*roots: object) -> Iterator[tuple[str, Any]]:
     return ((path, x) for _, _, found in _walk([("step", root) for root in roots], _DEPTH) for path, x in found.items())
 
 
-def _walk(level: list[tuple[str, Any]], depth: int, longest: float = math.inf) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+def _walk(level: list[tuple[str, Any]], depth: int, longest: float = math.inf, without: Sequence[object] = ()) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """Yield each object that some named ones lead to, with its name and its references. longest bounds the lists."""
-    seen: dict[int, object] = {}
+    seen = {id(x): x for x in without}
     for _ in range(depth):
         owners, level = level, []
         for name, x in owners:
@@ -61,10 +61,10 @@ class Number(NamedTuple):
     set: Callable[[Any], None] | None
 
 
-def numbers(roots: Mapping[str, object], depth: int = _DEPTH) -> dict[str, Number]:
-    """Return the Python numbers that named roots lead to."""
+def numbers(roots: Mapping[str, object], depth: int = _DEPTH, without: Sequence[object] = ()) -> dict[str, Number]:
+    """Return the Python numbers that named roots lead to, but not through the objects in without."""
     result: dict[str, Number] = {}
-    for name, owner, found in _walk(list(roots.items()), depth, _SETTINGS):
+    for name, owner, found in _walk(list(roots.items()), depth, _SETTINGS, without):
         if own := {path: x for path, x in found.items() if issubclass(type(x), int | float)}:
             setters = _setters(owner, name)
             result |= {path: Number(x, setters.get(path)) for path, x in own.items() if path not in result}

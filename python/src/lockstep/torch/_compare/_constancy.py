@@ -140,7 +140,8 @@ def _progress(step: Step, schedule: Schedule) -> dict[str, Advance]:
     if advance := getattr(getattr(step, "function", None), "advance_trainer", None):
         found["the Trainer's state"] = advance
 
-    kinds = {kind for m in step.modules() for kind in type(m).__mro__ if kind.__module__.partition(".")[0] in _LIGHTNING}
+    owners = [x for m in step.modules() for x in (m, vars(m).get("_trainer"))]
+    kinds = {kind for x in owners for kind in type(x).__mro__ if kind.__module__.partition(".")[0] in _LIGHTNING}
     if kinds := {kind for kind in kinds if "global_step" in vars(kind)}:
         found["global_step or current_epoch"] = partial(_in_lightning, kinds, schedule.steps_per_epoch)
     return found
@@ -148,7 +149,7 @@ def _progress(step: Step, schedule: Schedule) -> dict[str, Advance]:
 
 @contextmanager
 def _in_lightning(kinds: set[type], steps_per_epoch: int, steps: int) -> Iterator[None]:
-    """Without Lightning's own trainer, these properties of its modules are always 0."""
+    """Outside Lightning's own loop, these properties of its modules and its trainer never change."""
     with ExitStack() as stack:
         for kind in kinds:
             stack.enter_context(replaced(kind, "global_step", steps))
@@ -171,5 +172,6 @@ def explain_branch(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Te
     if line in Trials(step, batch, tensors).trace().coin_flips:
         raise InvalidJob(
             "a random number decides what the whole batch computes, as in LayerDrop, but a job runs the same layers in every step; "
-            "turn that off, in transformers with layerdrop=0, or draw a number for each record and use torch.where" + line
+            "turn that off, in transformers with layerdrop=0 (for speech also apply_spec_augment=False), or draw a number for each "
+            "record and use torch.where" + line
         ) from None

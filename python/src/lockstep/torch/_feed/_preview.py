@@ -21,6 +21,7 @@ from lockstep.torch._training import Training
 _FIRST_STEPS, _FIRST_BYTES = 32, 64 << 20  # either is enough if all batches are alike
 _LONG_STEPS, _LONG_BYTES = 256, 1 << 30  # the same if the length of a pass is unknown; the latter also if the shapes vary
 _REPEATS = 4  # a length that this many batches have reached, and that a whole pass has not exceeded, is taken for the largest
+_MAX_EPOCH = 10**9  # steps, as in a job. A sampler that stands for an endless one may promise more
 _MAX_BYTES = 8 << 30  # of a pass that must be counted
 
 
@@ -95,7 +96,7 @@ class Preview:
         return math.ceil((source.records or source.batches * (source.batch_size or self._first_size)) / size)
 
     def steps_per_epoch(self) -> int:
-        return self._training.steps_per_epoch or self.pass_steps() or self._training.setting("steps") or 0
+        return min(self._training.steps_per_epoch or self.pass_steps() or self._training.setting("steps") or 0, _MAX_EPOCH)
 
     def follow_plan(self, global_batch: int, steps: int) -> None:
         """Take the batch and the length that the field scale has chosen. Only the first job's may differ from the script's."""
