@@ -21,18 +21,19 @@ const (
 
 // bed is the test bed: machines with a fraction of a core each, on links that are slower by the same factor. README.md has the method.
 type bed struct {
-	net    *netns.Network // the last host is the coordinator's
+	net    *netns.Network // the hosts of the workers, of the coordinator, and of the users
 	groups []netns.Group  // by host
+	users  int
 	dir    string
 	quota  float64 // cores of each machine
 	// wan connects the machines instead if their links are slow. Nothing is throttled or dilated then: see rounds.go.
 	wan *netns.WAN
 }
 
-// newBed returns a test bed for some workers, not yet slowed. The caller must close it.
-func newBed(workers int) (b *bed, err error) {
-	b = &bed{quota: min(1, maxLoad*float64(runtime.NumCPU())/float64(workers))}
-	if b.net, err = netns.New(workers + 1); err != nil {
+// newBed returns a test bed for some workers, not yet slowed. users are further machines. The caller must close it.
+func newBed(workers, users int) (b *bed, err error) {
+	b = &bed{users: users, quota: min(1, maxLoad*float64(runtime.NumCPU())/float64(workers))}
+	if b.net, err = netns.New(workers + 1 + users); err != nil {
 		return nil, err
 	}
 	b.dir, err = os.MkdirTemp("", "lockstep-bed-")
@@ -50,7 +51,7 @@ func newBed(workers int) (b *bed, err error) {
 	return b, nil
 }
 
-func (b *bed) workers() int { return len(b.net.Hosts) - 1 }
+func (b *bed) workers() int { return len(b.net.Hosts) - 1 - b.users }
 
 func (b *bed) address(host int) string {
 	if b.wan != nil {
@@ -90,7 +91,7 @@ func (b *bed) close() (err error) {
 
 // onBed calls measure with a new test bed.
 func onBed(ctx context.Context, workers int, measure func(context.Context, *bed) error) error {
-	b, err := newBed(workers)
+	b, err := newBed(workers, 0)
 	if err != nil {
 		return err
 	}
