@@ -332,3 +332,17 @@ def test_data_that_cannot_be_read_again_get_a_warning() -> None:
     records = Paced(is_random=True)
     with pytest.warns(UserWarning, match="attribute Paced.transforms"):
         Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "transforms", [Noise(True)]))
+
+
+LEVEL = {"noise": 0.1}
+
+
+class Global(Curriculum):
+    def __getitem__(self, i: int) -> Batch:
+        return X[i] + LEVEL["noise"] * torch.randn(4), Y[i]
+
+
+def test_a_random_dataset_that_reads_a_global_variable() -> None:
+    with pytest.raises(lockstep.Error, match="data .*noise.* after epoch 1"):
+        Script().fit(data=DataLoader(Global(), 16), on_epoch=lambda _: LEVEL.update(noise=2 * LEVEL["noise"]))
+    assert LEVEL["noise"] == 0.2

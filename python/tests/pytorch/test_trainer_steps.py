@@ -118,6 +118,18 @@ def test_an_interrupted_call_keeps_its_steps_in_another_folder() -> None:
     assert sorted(os.listdir("ours")) == sorted(os.listdir("theirs"))
 
 
+def test_a_continued_call_has_its_own_intervals_and_patience() -> None:
+    def create(every: int, patience: int) -> Any:
+        trainer = classifier(**BY_STEPS | {"eval_steps": every, "save_steps": every}, metric_for_best_model="loss")
+        trainer.add_callback(transformers.EarlyStoppingCallback(patience))
+        return trainer
+
+    interrupted(create(4, 7), 8)
+    lockstep.torch.fit(ours := create(1, 20), workers=1, checkpoint_dir="checkpoints")
+    assert list(logged(ours, "eval_loss")) == [4, 8, 9, 10, 11, 12]
+    assert ours.pop_callback(transformers.EarlyStoppingCallback).early_stopping_patience == 20
+
+
 def test_the_evaluations_of_other_labels_are_not_continued() -> None:
     def corrected(folder: str) -> Any:
         trainer = classifier(folder, **BY_STEPS)

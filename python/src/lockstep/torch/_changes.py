@@ -5,7 +5,7 @@ The records and the loss are checked by their behavior: the same few are read ag
 
 import inspect
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
@@ -15,7 +15,7 @@ from torch.utils.data import DataLoader
 from lockstep._warnings import warn
 from lockstep.torch._capture._lines import quote
 from lockstep.torch._capture._modes import in_modes, modes_of
-from lockstep.torch._capture._variables import Number, changes, numbers
+from lockstep.torch._capture._variables import Number, changes, definitions, numbers
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._probe import can_probe, probe
@@ -79,9 +79,7 @@ class Monitor:
         module, is_fed = self._job.step.module, self._job.data.preview is not None
         is_due = not is_last and self._spent < _FREE_SECONDS + _FRACTION * (time.monotonic() - self._began)
         watches_data = read_ahead and not is_last
-        if is_fed:  # its loader has run since the last callback
-            self._records = self._baseline() if watches_data and is_due else None
-        elif self._records is None and watches_data:
+        if self._records is None and watches_data and not is_fed:
             parts = parts_of(self._data) if self._job.data.shuffled else []
             self._orders = [(x, x.copy()) for part in parts for x in getattr(part, "__dict__", {}).values() if type(x) is list]
             self._records = self._baseline()
@@ -96,8 +94,11 @@ class Monitor:
         if changed := next((what for what in recipe | now if recipe.get(what) != now.get(what)), None):
             raise Changed(*changed)
 
-        names = changes(attributes, self._attributes()) if attributes else []
-        if is_due or (names and not is_fed):
+        present = self._attributes() if attributes else {}
+        names = changes(attributes, present)
+        if is_fed:  # reading could disturb a running loader, so that needs a suspicion
+            self._records = self._earlier({name: (attributes[name], present[name]) for name in names}) if names else None
+        if is_due or names:
             self._check_data(callback, names)
         if names and self._records is None:
             warn(f"a callback has changed the attribute {names[0]}, but batches that were read ahead keep its old value; {in_stages()}")
@@ -127,6 +128,16 @@ class Monitor:
         self._can_probe = records is not None and records == self._probe()
         return records if self._can_probe else None
 
+    def _earlier(self, changed: Mapping[str, tuple[Number, Number]]) -> object:
+        """Return the baseline with the old values of some attributes, or None if they cannot be set."""
+        with ExitStack() as undo:
+            for old, new in changed.values():
+                if not old.set or not new.set:
+                    return None
+                undo.callback(new.set, new.value)
+                old.set(old.value)
+            return self._baseline()
+
     def _probe(self) -> object:
         """Return None if the data cannot be read again."""
         with self._timed(), suppress(Exception), ExitStack() as undo:  # the user's code need not accept these batches
@@ -143,13 +154,14 @@ class Monitor:
         if isinstance(self._data, list | tuple):
             return {}
 
-        found = numbers({type(part).__name__: part for part in parts}, _DATA_DEPTH, without=[self._job.step.module])
+        found = numbers({type(part).__name__: part for part in parts} | definitions(map(type, parts)), _DATA_DEPTH, without=[self._job.step.module])
         if self._job.data.batched:  # the callback may call set_epoch, as each pass does
             counted = tuple(f"{type(part).__name__}." for part in parts if hasattr(part, "set_epoch"))
             found = {name: x for name, x in found.items() if not (name.startswith(counted) and type(x.value) is int)}
 
-        held = {f"{type(part).__name__}.{name}": x for part in parts for name, x in getattr(part, "__dict__", {}).items()}
-        found |= {name: Number(id(x), None) for name, x in held.items() if not isinstance(x, int | float)}
+        for part in parts:
+            own = getattr(part, "__dict__", {})
+            found |= {f"{type(part).__name__}.{name}": _identity(own, name) for name, x in own.items() if not isinstance(x, int | float)}
         return {name: x for name, x in found.items() if "._" not in name}
 
     def _recipe(self, loaded: Collection[str]) -> dict[tuple[str, str], object]:
@@ -169,6 +181,12 @@ class Monitor:
         how = remedy("pass an LRScheduler as scheduler=", trainer="give the Trainer an LRScheduler in optimizers=")
         advice = f"{how}, such as a LambdaLR with your formula, and do not step it yourself"
         return found | {("the optimizer or its scheduler", advice): (groups, getattr(schedule.scheduler, "last_epoch", None))}
+
+
+def _identity(owner: dict[str, Any], name: str) -> Number:
+    """Return a number that stands for the present value of an attribute, and sets it again."""
+    value = owner[name]
+    return Number(id(value), lambda _: owner.update({name: value}))
 
 
 def _sampled(x: Tensor) -> Tensor:

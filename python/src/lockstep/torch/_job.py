@@ -127,7 +127,8 @@ class Job:
     def checksum(self) -> int:
         """Tell the written job from one with other data, start weights or settings. The seed stands for the weights."""
         settings = {key: value for key, value in self._training.changed().items() if key.partition(".")[0] not in PLACEMENT}
-        total = zlib.crc32(repr(settings).encode())
+        plan = [self._training.flags.get(name) for name in ("machines", "adjust")]
+        total = zlib.crc32(repr((settings, plan)).encode())
         for path in [self._folder / JOB_FILE, *sorted(self._folder.glob("*/*.npy"))]:
             with path.open("rb") as file:
                 while chunk := file.read(1 << 20):

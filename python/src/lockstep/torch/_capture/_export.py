@@ -3,13 +3,11 @@
 import contextlib
 import inspect
 import logging
-import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from io import StringIO
 from itertools import islice
-from types import CodeType
 from typing import Any, NamedTuple
 
 import torch
@@ -25,9 +23,9 @@ from lockstep.torch._capture._calls import exportable, on_cpu
 from lockstep.torch._capture._fixed import Remedies, Repeat
 from lockstep.torch._capture._flow import Source
 from lockstep.torch._capture._functional import functionalized
-from lockstep.torch._capture._lines import LIBRARIES, line_of, present_line, run_step, running_frames, stack
+from lockstep.torch._capture._lines import is_users, line_of, present_line, run_step, running_frames, stack
 from lockstep.torch._capture._metrics import Metrics, accumulates, readable, reads_elements
-from lockstep.torch._capture._variables import reachable, references, without_traces
+from lockstep.torch._capture._variables import definitions, reachable, references, without_traces
 from lockstep.torch._capture._wrappers import bypassed
 from lockstep.torch._private import (
     DisableTorchFunction,
@@ -93,12 +91,7 @@ class Step(nn.Module):
         """Like roots, with what their classes define, and the user's classes of the objects that the function refers to."""
         function, *modules = self.roots()
         roots = dict(list(self.named_modules())[1:]) | {"loss" if function is self.loss else "step": function}
-        kinds = dict.fromkeys(map(type, [*modules, function, *references(function, "").values()]))
-        for base in {base: None for kind in kinds for base in kind.__mro__ if issubclass(base, nn.Module) or not _is_installed(base)}:
-            own = {name: getattr(x, "__func__", x) if isinstance(x, staticmethod | classmethod) else x for name, x in vars(base).items()}
-            roots |= {x.__qualname__: x for x in own.values() if inspect.isfunction(x) and _is_users(x.__code__)}
-            roots[f"class {base.__qualname__}"] = {name: x for name, x in own.items() if not name.startswith("__") and not callable(x)}
-        return roots
+        return roots | definitions(map(type, [*modules, function, *references(function, "").values()]))
 
     @cached_property
     def metrics(self) -> Metrics:
@@ -127,22 +120,12 @@ class Step(nn.Module):
         return self.loss(output, batch[-1])
 
 
-def _is_installed(kind: type) -> bool:
-    """Report whether a class belongs to Python or to a package."""
-    file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
-    return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
-
-
-def _is_users(code: CodeType) -> bool:
-    return not code.co_filename.startswith((*LIBRARIES, "<frozen"))
-
-
 def _source(function: Any, *modules: nn.Module) -> Source:
     """Return the user's code behind a step or a loss, and behind some modules."""
     helpers = [x for _, x in reachable(function) if inspect.isfunction(x)]
     methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]
     codes = [x.__code__ for x in (function, type(function).__call__, *helpers, *methods) if hasattr(x, "__code__")]
-    files = [code.co_filename for code in codes if _is_users(code)]
+    files = [code.co_filename for code in codes if is_users(code)]
 
     attributes = {"training", "requires_grad", "param_groups", "running_mean", "running_var", "weight", "pos_weight"}
     for m in modules:

@@ -19,6 +19,10 @@ Call = tuple[CodeType, int]  # a running function, and its line
 LIBRARIES = (f"{Path(torch.__file__).parent}{os.sep}", f"{Path(__file__).parents[1]}{os.sep}", contextlib.__file__)
 
 
+def is_users(code: CodeType) -> bool:
+    return not code.co_filename.startswith((*LIBRARIES, "<frozen"))
+
+
 def run_step(function: Callable[..., Any], *args: Any) -> Any:
     """Call a function. The callers of this one are not part of the step."""
     return function(*args)

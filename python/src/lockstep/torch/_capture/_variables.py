@@ -2,13 +2,17 @@
 
 import inspect
 import math
+import sys
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
 
+from torch import nn
+
+from lockstep.torch._capture._lines import LIBRARIES, is_users
 from lockstep.torch._private import is_traced, tree_leaves
 
 _DEPTH, _WIDTH = 4, 256  # bound the search: references that it follows in a row, and from one object
@@ -51,6 +55,26 @@ def _walk(level: list[tuple[str, Any]], depth: int, longest: float = math.inf, w
                 yield name, x, found
 
 
+class _Attributes(dict[str, Any]):
+    """A copy of the attributes of a class, which cannot be set through it."""
+
+
+def definitions(kinds: Iterable[type]) -> dict[str, Any]:
+    """Return the methods and attributes of modules and of the user's own classes, as named roots."""
+    roots: dict[str, Any] = {}
+    for base in {base: None for kind in kinds for base in kind.__mro__ if issubclass(base, nn.Module) or not _is_installed(base)}:
+        own = {name: x.__func__ if isinstance(x, staticmethod | classmethod) else x for name, x in vars(base).items()}
+        roots |= {x.__qualname__: x for x in own.values() if inspect.isfunction(x) and is_users(x.__code__)}
+        roots[f"class {base.__qualname__}"] = _Attributes({name: x for name, x in own.items() if not name.startswith("__") and not callable(x)})
+    return roots
+
+
+def _is_installed(kind: type) -> bool:
+    """Report whether a class belongs to Python or to a package."""
+    file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
+    return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
+
+
 def instances(roots: Mapping[str, object], kinds: tuple[type, ...]) -> dict[str, Any]:
     """Return the objects of some types that named roots lead to."""
     return {path: x for _, _, found in _walk(list(roots.items()), _DEPTH) for path, x in found.items() if issubclass(type(x), kinds)}
@@ -82,7 +106,7 @@ def _setters(x: Any, name: str) -> dict[str, Callable[[Any], None]]:
         cells = zip(x.__code__.co_freevars, x.__closure__ or (), strict=True)
         outer: dict[str, Callable[[Any], None]] = {key: partial(x.__globals__.__setitem__, key) for key in x.__code__.co_names}
         return outer | {key: partial(setattr, cell, "cell_contents") for key, cell in cells} | {key: partial(setattr, x, key) for key in vars(x)}
-    if isinstance(x, dict | list):
+    if isinstance(x, dict | list) and not isinstance(x, _Attributes):
         return {f"{name}[{key!r}]": partial(x.__setitem__, key) for key in islice(x if isinstance(x, dict) else range(len(x)), _WIDTH)}
     return {f"{name}.{key}": partial(vars(x).__setitem__, key) for key in getattr(x, "__dict__", {})}
 

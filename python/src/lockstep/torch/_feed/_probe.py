@@ -1,8 +1,6 @@
 """Reads a few records in a way that can be repeated, to notice that a callback has changed the training data."""
 
-from collections import deque
-from collections.abc import Iterator, Sized
-from contextlib import contextmanager
+from collections.abc import Sized
 from itertools import islice
 from typing import Any
 
@@ -30,7 +28,7 @@ def can_probe(data: Any) -> bool:
 
 def probe(data: Any) -> object:
     """Return a value that is equal while a loader, a dataset or a list gives the same records for the same random numbers."""
-    with seeded(parts_of(data)), _undone(parts_of(data)):
+    with seeded(parts_of(data)):
         if isinstance(data, list | tuple):
             return len(data), [checksums(data[i]) for i in _spread(len(data), _BATCHES)]
         if not isinstance(data, DataLoader):
@@ -48,24 +46,3 @@ def probe(data: Any) -> object:
 
 def _spread(length: int, count: int) -> list[int]:
     return np.linspace(0, length - 1, min(count, length)).astype(int).tolist()
-
-
-@contextmanager
-def _undone(parts: list[Any]) -> Iterator[None]:
-    """Put back the attributes of some objects, and the items of those. Reading may fill a buffer, as for a mosaic."""
-    owners = [vars(part) for part in parts if isinstance(getattr(part, "__dict__", None), dict)]
-    held = [x for attributes in owners for x in attributes.values() if type(x) in (list, deque, dict)]
-    copies = [(x, x.copy()) for x in (*owners, *held)]
-    try:
-        yield
-    finally:
-        for x, first in copies:
-            if isinstance(x, list):
-                x[:] = first
-            elif isinstance(x, deque):
-                x.clear()
-                x.extend(first)
-            else:
-                x.update(first)
-                for key in x.keys() - first.keys():
-                    del x[key]

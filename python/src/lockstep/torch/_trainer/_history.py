@@ -19,6 +19,7 @@ from lockstep.torch._feed._seeds import job_seed
 from lockstep.torch._trainer._resuming import save_order
 
 _FILE = "lockstep_state.json"
+_INTERVALS = ("logging_steps", "eval_steps", "save_steps")  # the state repeats these arguments
 _STATE, _OLD_DIGEST = "trainer_state.json", "lockstep.sha256"  # in a checkpoint; the second is of release 0.8
 
 
@@ -50,12 +51,7 @@ class History:
 
     def write(self, own: dict[str, Any]) -> None:
         """Store the Trainer's state, and some values of the caller. Without it, a later call warns."""
-        trainer, callbacks = self._trainer, defaultdict(list)
-        for callback in (*trainer.callback_handler.callbacks, trainer.control):
-            if type(callback).__name__ in trainer.state.stateful_callbacks:
-                callbacks[type(callback).__name__].append(callback.state())
-        state = asdict(trainer.state) | {"stateful_callbacks": {name: x if len(x) > 1 else x[0] for name, x in callbacks.items()}}
-
+        state = asdict(self._trainer.state) | {"stateful_callbacks": self._callback_states()}
         if not self._is_overtaken():
             with suppress(OSError, TypeError):  # a log may have values that JSON lacks
                 partial = self._output / f"{_FILE}.part"
@@ -75,15 +71,26 @@ class History:
         trainer, state = self._trainer, saved["state"]
         if best := state.get("best_model_checkpoint"):  # the folder may have moved
             state["best_model_checkpoint"] = str(self._output / Path(best).name)
-        vars(trainer.state).update(state)
+        for name, present in self._callback_states().items():  # this call may have other settings
+            if name != "TrainerControl" and isinstance(present, dict) and isinstance(state["stateful_callbacks"].get(name), dict):
+                state["stateful_callbacks"][name]["args"] = present.get("args", {})
+        vars(trainer.state).update({name: x for name, x in state.items() if name not in _INTERVALS})
         with replaced(trainer.args, "restore_callback_states_from_checkpoint", True):
             trainer._load_callback_state()
         return dict(saved["own"])
 
     def remove(self) -> None:
-        """Delete the stored state, once the call has ended."""
+        """Delete the stored state."""
         with suppress(OSError):
             (self._output / _FILE).unlink()
+
+    def _callback_states(self) -> dict[str, Any]:
+        """Return the states of the callbacks as a checkpoint has them."""
+        trainer, found = self._trainer, defaultdict(list)
+        for callback in (*trainer.callback_handler.callbacks, trainer.control):
+            if type(callback).__name__ in trainer.state.stateful_callbacks:
+                found[type(callback).__name__].append(callback.state())
+        return {name: states if len(states) > 1 else states[0] for name, states in found.items()}
 
     def _list_checkpoints(self) -> dict[int, int]:
         """Return when each checkpoint was written, by its step."""

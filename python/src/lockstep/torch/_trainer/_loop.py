@@ -120,6 +120,8 @@ class _Loop:
         if steps > 0:
             self._history = History(trainer)
             self._loading.push(self._forget)
+            if self._options.get("fresh"):
+                self._history.remove()
             caveat = "" if trainer.model_init or more.get("resume_from_checkpoint") else _review.late_seed(trainer)
             with qualified(caveat), replaced(trainer, "_save_checkpoint", self._history.save_checkpoint):
                 self._train(loader, steps)
@@ -158,7 +160,7 @@ class _Loop:
 
     def _forget(self, exception: object, *_: object) -> None:
         """Serve as __exit__ of a job's result, which waits for the same call after an exception."""
-        if not exception:
+        if not exception and not self._options.get("unfinished"):
             self._history.remove()
 
     def _callbacks(self, schedule: Schedule) -> Callbacks:
