@@ -86,7 +86,7 @@ def large(monkeypatch: pytest.MonkeyPatch) -> None:
     [
         ('"rope_theta": 500.0', '"rope_theta": 520.0'),
         ('"scale": 0.353', '"scale": 0.355'),
-        ('"epsilon": 1e-05', '"epsilon": 0.003'),
+        ('"epsilon": 1.0e-05', '"epsilon": 0.003'),
         ('"causal": true', '"causal": true, "window": 9'),
         ('{"gelu_tanh":', '{"silu":'),
     ],
