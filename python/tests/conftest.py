@@ -1,3 +1,4 @@
+import signal
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -6,6 +7,9 @@ import pytest
 from cluster import Cluster
 
 import lockstep
+
+# A shell starts its background jobs with Ctrl-C ignored. The tests that press it would then hang.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.fixture(scope="session")
