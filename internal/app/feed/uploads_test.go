@@ -25,13 +25,13 @@ type fakeLeader struct {
 	freeBytes int64
 	sending   atomic.Int32
 
-	mu                   sync.Mutex      // guards what follows
-	faults               map[int64]error // the answer to the first upload of a step; nil refuses it
-	next                 int64
-	chain                batchfile.Chain
-	wrongChains          int
-	sharedLink           bool
-	inFlight, mostFlying int
+	mu                    sync.Mutex      // guards what follows
+	faults                map[int64]error // the answer to the first upload of a step; nil refuses it
+	next                  int64
+	chain                 batchfile.Chain
+	wrongChains           int
+	sharedLink            bool
+	inFlight, maxInFlight int
 }
 
 func (l *fakeLeader) PollFeed(context.Context, string) (*pb.PollFeedResponse, error) {
@@ -51,7 +51,7 @@ func (l *fakeLeader) AppendFeed(ctx context.Context, _ string, shard batchfile.S
 	l.sharedLink = l.sharedLink || shared
 	l.inFlight++
 	defer func() { l.inFlight-- }()
-	l.mostFlying = max(l.mostFlying, l.inFlight)
+	l.maxInFlight = max(l.maxInFlight, l.inFlight)
 
 	for pause := l.latency; pause > 0 || l.next < shard.First; pause = 0 {
 		l.mu.Unlock()
@@ -147,8 +147,8 @@ func TestShardsInFlight(t *testing.T) {
 			l := &fakeLeader{latency: time.Second, freeBytes: c.freeBytes, faults: c.faults}
 			feedFor(t, time.Minute, l, &job.Spec{Steps: steps, FeedSteps: steps, GlobalBatch: fedjob.GlobalBatch}, fedjob.Batch)
 
-			if l.next != steps || l.chain != want || l.wrongChains > 0 || l.mostFlying != c.flying || l.inFlight > 0 {
-				t.Errorf("%s: %d steps, %d wrong chains, up to %d shards in flight", name, l.next, l.wrongChains, l.mostFlying)
+			if l.next != steps || l.chain != want || l.wrongChains > 0 || l.maxInFlight != c.flying || l.inFlight > 0 {
+				t.Errorf("%s: %d steps, %d wrong chains, up to %d shards in flight", name, l.next, l.wrongChains, l.maxInFlight)
 			}
 			if l.sharedLink {
 				t.Errorf("%s: a shard has shared the link with a later one", name)
