@@ -2,7 +2,7 @@ package cluster
 
 import "slices"
 
-// Callbacks says what the client of a job needs of single steps. The fields are those of the message StepCallbacks.
+// Callbacks holds the step callbacks of a job's client. It mirrors the message StepCallbacks.
 type Callbacks struct {
 	Every      []int64 `json:"every,omitempty"`
 	Offset     int64   `json:"offset,omitempty"`

@@ -51,7 +51,7 @@ type Progress struct {
 type Callback struct {
 	jobjson.Epoch
 	Partial bool `json:"partial,omitempty"`
-	// Losses are those of the last steps, which a Progress may bring only later.
+	// Losses has the last steps, which a Progress may report only later.
 	Losses []Loss `json:"losses,omitempty"`
 }
 
