@@ -49,3 +49,51 @@ func TestFind(t *testing.T) {
 		}
 	}
 }
+
+// Half of the rows are in each class, so that only the 99 % rule limits the exceptions.
+func TestALeakHasExceptionsInOnePercentOfTheRows(t *testing.T) {
+	const rows = 2000
+	for _, c := range []struct {
+		name, kind string
+		cell       func(i int, left bool) Cell
+		allowed    int
+	}{
+		{"copy", "category", func(_ int, left bool) Cell { return Word(fmt.Sprint(left)) }, 20},
+		{"status", "category", func(_ int, left bool) Cell { return either(left, Word("closed"), Word("open")) }, 19}, // of 1,998 repeats
+		{"range", "number", func(i int, left bool) Cell { return either(left, Number(float64(1+i)), Number(float64(-i))) }, 20},
+		{"gaps", "text", func(i int, left bool) Cell { return either(left, Word(fmt.Sprint(i)), Missing()) }, 20},
+		{"word", "text", func(i int, left bool) Cell { return either(left, Text(fmt.Sprint("refund ", i)), Text(fmt.Sprint(i))) }, 20},
+	} {
+		for exceptions, want := range map[int]int{0: 1, c.allowed: 1, c.allowed + 2: 0, 3 * c.allowed: 0} {
+			var s Sample
+			for i := range rows {
+				left := i%2 == 0
+				wrong := i >= rows-exceptions
+				cells := []Cell{c.cell(i, left != wrong), Number(float64(i % 7)), Word(fmt.Sprint(left))}
+				s.Add(int64(i), cells[2], len(cells), func(at int) Cell { return cells[at] })
+			}
+
+			got := s.Find([]Column{{0, "x", c.kind}, {1, "other", "number"}}, []Column{{2, "y", "category"}})
+			if len(got) != want {
+				t.Errorf("%s with %d exceptions: %v, want %d findings", c.name, exceptions, got, want)
+			}
+		}
+	}
+}
+
+func TestASumHasExceptionsInOnePercentOfTheRows(t *testing.T) {
+	for exceptions, want := range map[int]int{0: 1, 19: 1, 21: 0} {
+		r := rand.New(rand.NewPCG(1, 2))
+		var s Sample
+		for i := range 2000 {
+			a, b := 1+r.Float64(), 1+r.Float64()
+			cells := []Cell{Number(a), Number(b), either(i < exceptions, Number(a), Number(a+b))}
+			s.Add(int64(i), cells[2], len(cells), func(at int) Cell { return cells[at] })
+		}
+
+		got := s.Find([]Column{{0, "a", "number"}, {1, "b", "number"}}, []Column{{2, "y", "number"}})
+		if len(got) != want {
+			t.Errorf("with %d exceptions: %v, want %d findings", exceptions, got, want)
+		}
+	}
+}
