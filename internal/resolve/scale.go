@@ -83,6 +83,7 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	if growth > 1 && d.Defaults().PlansCounters {
 		switched := p.records < 1 // to Muon, which then has only to reach the quality of the job's own optimizer
 		ok = p.setCounters(d, batch, steps) && ok && (switched || steps >= fewestSteps(base, batch))
+		ok = ok && p.followsSum(rateGrowth)
 	}
 	if v.gradients != "" {
 		d.Set("gradients", v.gradients)

@@ -100,3 +100,35 @@ func TestPlansAdjustCounters(t *testing.T) {
 		t.Errorf("a group with its own warm-up has a batch of %d", j.Spec.GlobalBatch)
 	}
 }
+
+func TestPlansUndoTheGrowthOfASummedLoss(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	plan := func(reduction string, sets ...string) *job.Spec {
+		loss := "loss={composed: {name: total, like: raw, reduction: " + reduction + ", layers: [{subtract: {from: [output, target]}}, {pow: 2}, reduce]}}"
+		return resolved(t, root, tunedLayers, append([]string{eight, adjustAll, loss}, sets...)...).Spec
+	}
+
+	for kind, powers := range map[string]map[string]float64{
+		"sgd":   {"lr": -1, "weight_decay": 1, "clip_norm": 1},
+		"adam":  {"lr": 0, "weight_decay": 1, "clip_norm": 1},
+		"adamw": {"lr": 0, "weight_decay": 0, "clip_norm": 1},
+	} {
+		optimizer := "optimizer={" + kind + ": {lr: 0.01, weight_decay: 0.001, clip_norm: 5}}"
+		mean, sum := plan("mean", optimizer), plan("sum", optimizer)
+		growth := float64(sum.GlobalBatch) / 128
+		if growth == 1 || mean.GlobalBatch != sum.GlobalBatch {
+			t.Fatalf("%s: the batches are %d and %d", kind, mean.GlobalBatch, sum.GlobalBatch)
+		}
+		for name, power := range powers {
+			got, want := nn.Args(sum.Net.Optimizer.Fields).Float(name), nn.Args(mean.Net.Optimizer.Fields).Float(name)*math.Pow(growth, power)
+			if got != want || got == 0 {
+				t.Errorf("%s: %s is %g, want %g", kind, name, got, want)
+			}
+		}
+	}
+
+	if got := plan("sum", "scale.adjust=[global_batch, lanes, warmup, epochs]").GlobalBatch; got != 128 {
+		t.Errorf("SGD with a fixed rate has a batch of %d", got)
+	}
+}

@@ -18,6 +18,9 @@ func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 	if p.raisesRate() {
 		changed["lr"] = draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, p.maxRateGrowth())))
 	}
+	if d.Defaults().PlansCounters && p.sumsLoss() {
+		undoGrowthOfSum(optimizer, changed, growth)
+	}
 	if p.suitsLargeBatches() {
 		changed["beta1"], changed["beta2"] = cmp.Or(optimizer.Fields["beta1"], any(scaledBeta1)), cmp.Or(optimizer.Fields["beta2"], any(scaledBeta2))
 	}
@@ -26,6 +29,31 @@ func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 		changed["ema"] = roundedPower(ema, float64(old)/float64(steps))
 	}
 	replaceFields(d, "optimizer", optimizer, changed)
+}
+
+// sumsLoss reports whether the loss is a sum over the batch, so that its gradient grows with the batch.
+func (p *planner) sumsLoss() bool { return p.base.Spec.Net.Loss.Fields["reduction"] == "sum" }
+
+// followsSum reports whether the updates keep their size if the gradient of a summed loss grows. SGD needs another rate for that.
+func (p *planner) followsSum(growth float64) bool {
+	return growth == 1 || !p.sumsLoss() || p.base.Spec.Net.Optimizer.Kind != "sgd" || p.raisesRate()
+}
+
+// undoGrowthOfSum changes the fields of an optimizer so that it updates as if the gradient had not grown.
+func undoGrowthOfSum(optimizer nn.Node, changed object, growth float64) {
+	if rate, ok := changed["lr"].(float64); ok && optimizer.Kind == "sgd" {
+		changed["lr"] = rate / growth
+	}
+
+	likeGradients := []string{"clip_norm", "clip_value", "l1"}
+	if !slices.Contains([]string{"adamw", "muon", "lamb", "lion"}, optimizer.Kind) { // their decay is decoupled
+		likeGradients = append(likeGradients, "weight_decay")
+	}
+	for _, name := range likeGradients {
+		if value := number("optimizer", optimizer, name); value > 0 {
+			changed[name] = value * growth
+		}
+	}
 }
 
 // raisesRate reports whether the learning rate follows the batch. No rule is known for adadelta, and a group
