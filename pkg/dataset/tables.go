@@ -66,13 +66,25 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	return cmp.Or(known, t), core.Public(err)
 }
 
-// ReviewColumns tests the columns of t, the result of Profile, against the targets on the training rows, as an automatic job does.
-// Beyond ReviewIdentifiers, it finds the leaks anew, and ignores paths of files and the inferred texts and categories that a network would
-// only memorize. keepTexts exempts texts from that test, as suits a pretrained encoder. It holds up to 8 million fields and words in memory.
-// Errors are *Error or Errors.
+// ReviewInputs tests the columns of t, the result of Profile, against the targets on the training rows, as an automatic job does.
+// Beyond ReviewIdentifiers, it finds the leaks anew, makes texts of phrases with recurring words, and ignores paths of files and
+// the inferred categories that a network would only memorize. It holds up to 8 million fields in memory. Errors are *Error or Errors.
+func ReviewInputs(ctx context.Context, spec Spec, root string, t *profile.Table) error {
+	return reviewWith(ctx, spec, root, t, tables.KeepPhrases)
+}
+
+// ReviewColumns is [ReviewInputs] for a job of version 0.8. A phrase becomes a text only if it predicts a target, and an inferred
+// text that does not is ignored, unless keepTexts is set.
 func ReviewColumns(ctx context.Context, spec Spec, root string, t *profile.Table, keepTexts bool) error {
+	if keepTexts {
+		return reviewWith(ctx, spec, root, t, tables.KeepTexts)
+	}
+	return reviewWith(ctx, spec, root, t, tables.TestTexts)
+}
+
+func reviewWith(ctx context.Context, spec Spec, root string, t *profile.Table, texts tables.TextPolicy) error {
 	return review(ctx, spec, t, func(ctx context.Context, o CSV, train core.Split) error {
-		return tables.ReviewColumns(ctx, o, spec.env(root), train, t, keepTexts)
+		return tables.ReviewColumns(ctx, o, spec.env(root), train, t, texts)
 	})
 }
 

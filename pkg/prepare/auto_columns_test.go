@@ -36,7 +36,10 @@ func withAddresses(t *testing.T, effect func(street, plan, x float64) float64) s
 	})
 }
 
-func TestTextsAreIgnoredUnlessTheyHelp(t *testing.T) {
+// gated selects the last version that tests texts against the target.
+const gated = "version=0.8"
+
+func TestRelease08IgnoresTextsUnlessTheyHelp(t *testing.T) {
 	for name, c := range map[string]struct {
 		effect func(street, plan, x float64) float64
 		want   string
@@ -46,7 +49,12 @@ func TestTextsAreIgnoredUnlessTheyHelp(t *testing.T) {
 		"with a category": {func(street, plan, _ float64) float64 { return street * plan }, "text"},
 		"with a number":   {func(street, _, x float64) float64 { return street * x }, "text"},
 	} {
-		table := completedTable(t, withAddresses(t, c.effect))
+		root := withAddresses(t, c.effect)
+		if table := completedTable(t, root); table.Columns[0].Type != "text" || len(table.Warnings) > 0 {
+			t.Errorf("%s: a new job has the type %s, and the warnings %v", name, table.Columns[0].Type, table.Warnings)
+		}
+
+		table := completedTable(t, root, gated)
 		warned := strings.Contains(fmt.Sprint(table.Warnings), "data.columns.address=text")
 		if got := table.Columns[0].Type; got != c.want || warned != (got == "ignore") {
 			t.Errorf("%s: the type is %s, want %s; warnings %v", name, got, c.want, table.Warnings)
@@ -74,7 +82,7 @@ func TestTextsStayBesideAUselessColumn(t *testing.T) {
 				message += " " + word(r.IntN(17_000))
 			}
 			return fmt.Sprintf("%s,p%d,c%d", message, r.IntN(2), class)
-		}))
+		}), gated)
 		if got := table.Columns[0]; got.Type != "text" {
 			t.Errorf("%s: the type is %s: %s", name, got.Type, got.Reason)
 		}
@@ -84,7 +92,7 @@ func TestTextsStayBesideAUselessColumn(t *testing.T) {
 func TestUselessTextsStayIfTheJobSaysSo(t *testing.T) {
 	root := withAddresses(t, func(_, _, _ float64) float64 { return 0 })
 	for _, set := range []string{"data.columns.address=text", "data.columns={x: ignore, plan: ignore}", "model.auto.text_encoder=./bert"} {
-		if got := completedTable(t, root, set).Columns[0].Type; got != "text" {
+		if got := completedTable(t, root, set, gated).Columns[0].Type; got != "text" {
 			t.Errorf("with %s the type is %s", set, got)
 		}
 	}
@@ -107,7 +115,7 @@ func TestRelatedProseStaysBesideAStrongerColumn(t *testing.T) {
 		}
 		rating := r.IntN(2)
 		return fmt.Sprintf("%s%s,the%[2]s,%d,%.3f", []string{"too small", "fits well"}[rating], words, rating, float64(3*rating)+r.NormFloat64())
-	}))
+	}), gated)
 	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "text ignore" {
 		t.Errorf("the types are %s", got)
 	}
@@ -170,7 +178,7 @@ func TestTextsAgainstARareClass(t *testing.T) {
 			words = 10
 		}
 		return fmt.Sprintf("the %s,the %s,%.3f,%v", text(600), text(words), r.Float64(), rare)
-	}))
+	}), gated)
 	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "ignore text" {
 		t.Errorf("the types are %s", got)
 	}

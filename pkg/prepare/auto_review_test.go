@@ -62,7 +62,8 @@ func TestIdentifiersAreTestedAgainstTheTarget(t *testing.T) {
 		{"description", false, description, "text", "columns.description=ignore"},
 		{"sorted", true, description, "text", "is read as text"},
 		{"repeating", false, func(i, kind int) string { return description(i%110, kind) }, "text", "is read as text"},
-		{"unrelated", false, func(i, _ int) string { return description(i, i%4) }, "ignore", ""},
+		{"unrelated", false, func(i, _ int) string { return description(i, i%4) }, "text", ""},
+		{"unshared", false, func(i, _ int) string { return fmt.Sprintf("Dr %c%c", 'a'+i/26, 'a'+i%26) }, "ignore", ""},
 		{"", false, description, "ignore", "name it in the header"},
 		{"order_id", false, description, "ignore", "columns.order_id=text"},
 		{"subject", true, func(i, kind int) string { return fmt.Sprint(shopOf(kind), " ", i) }, "ignore", "columns.subject=text"},
@@ -96,7 +97,7 @@ func TestShortTextsStayIgnoredIfTheJobSaysSo(t *testing.T) {
 		return fmt.Sprintf("%d.5,%s,c%d", i, description(i, kind), kind)
 	})
 	for set, want := range map[string]string{"seed=1": "text", "data.test={fraction: 0.6, time: x}": "ignore", "data.rules=4": "ignore", "data.columns.note=ignore": "ignore"} {
-		if got := completedTable(t, root, set, "data.columns.x=number").Columns[1].Type; got != want {
+		if got := completedTable(t, root, set, "data.columns.x=number", gated).Columns[1].Type; got != want {
 			t.Errorf("with %s the column is %s, want %s", set, got, want)
 		}
 	}
@@ -143,7 +144,7 @@ func TestShortTextsOfASmallTableGetAWarning(t *testing.T) {
 	root := withStatement(t, "x,note,name,churn", false, func(i, kind int) string {
 		return fmt.Sprintf("%d,%s,Dr %c%c,c%d", i%2, description(i, i%4), 'k'+i/26, 'a'+i%26, kind)
 	})
-	w := completedTable(t, root, "data.train.take=40").Warnings
+	w := completedTable(t, root, "data.train.take=40", gated).Warnings
 	if len(w) != 1 || w[0].Column != "note" || !strings.Contains(w[0].Message, "too few to test") {
 		t.Errorf("the warnings are %v", w)
 	}

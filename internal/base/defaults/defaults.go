@@ -53,6 +53,9 @@ type Table struct {
 	// TestsAllColumns also ignores useless texts and paths of files, and keeps columns that matter only together.
 	// Otherwise only identifiers and rare categories are tested against the target, each alone.
 	TestsAllColumns bool
+	// RegularizesTexts keeps a useless text from harming the default model of a table. Texts are then not tested against the
+	// target, and phrases with recurring words are texts too.
+	RegularizesTexts bool
 	// Preshuffles sets preshuffle for training data that exceed a shuffle window.
 	Preshuffles bool
 	// MeasuresBitDepth sets bit_depth for dim 16-bit images.
@@ -76,7 +79,7 @@ type Table struct {
 	// PlansPowersOfTwo lets a plan for any number of machines try the powers of two below it.
 	PlansPowersOfTwo bool
 
-	// PlansCounters lets a plan with a larger batch also adjust patience and lr_decay, and keep enough steps.
+	// PlansCounters lets a plan with a larger batch also adjust patience, lr_decay and what depends on a summed loss, and keep enough steps.
 	PlansCounters bool
 
 	// FinishesHeldRates keeps a default model whose schedule holds its rate from stopping early.
@@ -118,6 +121,7 @@ func (v Version) Table() Table {
 		t.PlansStripes = true
 		t.PlansPowersOfTwo = true
 		t.NormalForm = true
+		t.RegularizesTexts = true
 		t.Preshuffles = true
 		t.MeasuresBitDepth = true
 		t.PlansCounters = true

@@ -177,6 +177,9 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	data := a.Data // lacks stratify while the job is automatic
 	data.Test.Stratify = a.Value("data.test.stratify") == true
 	data.Validation.Stratify = a.Value("data.validation.stratify") == true
+	if a.Defaults().RegularizesTexts {
+		return dataset.ReviewInputs(ctx, data, root, t)
+	}
 	return dataset.ReviewColumns(ctx, data, root, t, spec.Auto != nil && spec.Auto.TextEncoder != "")
 }
 

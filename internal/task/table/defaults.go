@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -26,6 +27,8 @@ type auto struct {
 	hfFeatures map[string]string
 	// imageRemedy ends the errors that data.hf_features would remove.
 	imageRemedy string
+	// start is the job of the start model, if that reads a table.
+	start *job.Spec
 }
 
 // complete fills in a job of format csv.
@@ -38,8 +41,8 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	if err != nil {
 		return err
 	}
-	start := a.startJob()
-	if retyped := start != nil && a.keepTypes(start); a.setMarkers(targets) || retyped {
+	a.start = a.startJob()
+	if retyped := a.start != nil && a.keepTypes(a.start); a.setMarkers(targets) || retyped {
 		if _, err = a.Apply(); err == nil {
 			targets, err = a.Profile(ctx)
 		}
@@ -49,7 +52,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	}
 	a.findTexts()
 	a.chooseTypes(targets)
-	if start == nil {
+	if a.start == nil {
 		if err := draft.Review(ctx, a.Spec, a.Root, a.Table); err != nil {
 			return err
 		}
@@ -85,7 +88,10 @@ func (a *auto) setTable(targets []profile.Column) error {
 	net.addBody()
 	net.addHeads("ensemble_head", targets)
 	a.Replace("model", net.layers)
-	a.SetTraining(net.training(), records)
+
+	training := net.training()
+	a.SetTraining(training, records) // which merges the job's fields into training.Optimizer
+	net.setWordGroups(targets, training.Optimizer["weight_decay"])
 	return nil
 }
 

@@ -20,6 +20,7 @@ type tableNet struct {
 
 	layers list
 	taken  []string // the names of inputs and layers
+	texts  []embeddedText
 	// features and macs estimate the length of all vectors, and the multiply-adds per record.
 	features, macs int
 }
@@ -90,10 +91,7 @@ func (n *tableNet) addInput(input string, columns []string) string {
 	name := n.name(input + "_vector")
 	switch kind := n.Table.Column(columns[0]).Type; {
 	case kind == profile.Text:
-		n.features += 32
-		n.Set("data.length", 256)
-		n.add("embedding", object{"dim": 32, "deviation": 0.01, "from": input})
-		n.add("sequence_pool", object{"kind": "mean", "name": name})
+		n.addText(input, name, n.Table.Column(columns[0]))
 	case kind == profile.Image:
 		n.features, n.macs = n.features+128, n.macs+10e6
 		n.Set("data.image.size", images.Side)

@@ -273,6 +273,15 @@ func (c *candidate) mayBeText() bool {
 	return c.Name != "" && !keyName.MatchString(c.Name) && c.isWorded() && !c.isNumbered()
 }
 
+// isPhrases reports whether the column may be a text, and has words that a model could learn from.
+func (c *candidate) isPhrases(targets [][][]float64) bool {
+	if !c.mayBeText() {
+		return false
+	}
+	fraction, _ := reading{tokens: c.tokenize(wordsOf)}.explains(targets)
+	return fraction > 0 || c.sharesWords()
+}
+
 // sharesWords reports whether most values have a word that some other values have too, but not all.
 func (c *candidate) sharesWords() bool {
 	t := c.tokenize(wordsOf)

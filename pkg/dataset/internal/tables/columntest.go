@@ -11,9 +11,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
+// TextPolicy says which columns of words must prove that they predict a target.
+type TextPolicy int
+
+const (
+	// TestTexts requires that of all.
+	TestTexts TextPolicy = iota
+	// KeepTexts requires it only of the short phrases that look like identifiers.
+	KeepTexts
+	// KeepPhrases also keeps those, if their words recur.
+	KeepPhrases
+)
+
 // ReviewColumns tests the columns of t against its targets, in one pass over the training rows. It finds identifiers that
-// predict a target, inputs that give one away, and inputs that a network would only memorize; but no such texts with keepTexts.
-func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, keepTexts bool) error {
+// predict a target, inputs that give one away, and inputs that a network would only memorize.
+func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, texts TextPolicy) error {
 	if !slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
 		return nil
 	}
@@ -32,7 +44,8 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 	}
 
 	identifiers := newIdentifierTest(s.opts, t, candidates)
-	noise := newNoiseTest(s.opts, t, suspectsOf(&given, t, keepTexts))
+	identifiers.keepsPhrases = texts == KeepPhrases
+	noise := newNoiseTest(s.opts, t, suspectsOf(&given, t, texts != TestTexts))
 	leaks := newLeakTest(s.opts, namesOf(t))
 	for _, c := range candidates {
 		if c.Type == core.ColIgnore { // it may become an input

@@ -69,6 +69,7 @@ type identifierTest struct {
 	targets         []*sampledTarget
 	dates           string
 	wanted, labeled uint64 // rows
+	keepsPhrases    bool
 }
 
 func newIdentifierTest(o *CSV, t *profile.Table, candidates []*candidate) *identifierTest {
@@ -102,6 +103,9 @@ func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, 
 	for _, c := range test.candidates {
 		usable := s.opts.rules().ReviewsColumns() && (given.Missing != "drop" || c.Missing == 0) // the split must stay
 		used, message := c.judge(targets, usable)
+		if !used && usable && test.keepsPhrases && c.isPhrases(targets) {
+			used, message = true, ""
+		}
 		if used {
 			texts[c.Name] = core.ColText
 		}
@@ -109,7 +113,12 @@ func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, 
 			warnings = append(warnings, profile.Warning{Column: c.Name, Message: message})
 		}
 	}
-	err := csvSource{WithDefaults(new(Sniffing(given))), s.env, s.Split}.retype(ctx, t, texts, "words that predict the target")
+
+	reason := "words that predict the target"
+	if test.keepsPhrases {
+		reason = "short phrases"
+	}
+	err := csvSource{WithDefaults(new(Sniffing(given))), s.env, s.Split}.retype(ctx, t, texts, reason)
 	t.Warnings = append(t.Warnings, warnings...)
 	return err
 }
