@@ -22,6 +22,9 @@ import (
 // feedPoll is the longest time for which Poll and Await wait.
 const feedPoll = time.Second
 
+// turnTimeout is the longest time for which a stored shard waits for the earlier ones, which were sent before it.
+const turnTimeout = time.Minute
+
 // packedLogVersion is the log version from which every possible leader can serve packed batches.
 const packedLogVersion = 6
 
@@ -144,15 +147,22 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 }
 
 // commitInTurn proposes a shard once the earlier ones are committed. If one of those fails, the client cancels the call.
+// After turnTimeout the error is cluster.ErrStale, so a client that is still there sends the shard again.
 func (s *feed) commitInTurn(ctx context.Context, c *Clients, j *cluster.Job, op *cluster.AppendFeed) error {
 	due := func(j *cluster.Job, _ cluster.FeedPlan) bool {
 		return !j.Feed.Open || j.Feed.Next >= op.Shard.First || j.Call.Replaced(op.Lease)
 	}
 
-	for !due(c.awaitFeed(ctx, j, due)) {
-		if _, _, err := s.ofOwner(ctx, j.ID); err != nil || ctx.Err() != nil { // the leadership may have ended
-			return cmp.Or(ctx.Err(), err)
+	for began := time.Now(); !due(c.awaitFeed(ctx, j, due)) && ctx.Err() == nil; {
+		if _, _, err := s.ofOwner(ctx, j.ID); err != nil { // the leadership may have ended
+			return err
 		}
+		if time.Since(began) >= turnTimeout {
+			return cluster.ErrStale
+		}
+	}
+	if ctx.Err() != nil { // the window may have gone back, and come here again with other batches
+		return ctx.Err()
 	}
 
 	c.Read(func(s *cluster.State) { s.Trim(op) })
