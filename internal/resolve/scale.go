@@ -148,6 +148,10 @@ func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps i
 // normalizesBatch reports whether the job has a batch_norm over the batch, for which workers communicate.
 func (j *Fitted) normalizesBatch() bool { return strings.HasPrefix(j.Plan.WholeBatch(), "batch_norm") }
 
+// isRecipe reports whether an adjustable setting is part of a training's recipe. A job that names all of those, as a
+// PyTorch script does, leaves the plan nothing to trade. The lanes and the warm-up only follow from them.
+func isRecipe(setting string) bool { return setting != "lanes" && setting != "warmup" }
+
 // plan changes the one-machine job into the variant that its field scale asks for.
 func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if !r.spec.NeedsPlan() {
@@ -164,7 +168,7 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if d.Has("workers.max") && d.Workers.Max > d.Lanes {
 		d.Replace("workers.max", d.Lanes)
 	}
-	if open := d.Scale.Adjust; len(open) > 0 && len(c.named) > 0 {
+	if open := d.Scale.Adjust; slices.ContainsFunc(open, isRecipe) && len(c.named) > 0 {
 		d.Note(fmt.Sprintf("scale keeps the named %s, so its plan for %s may differ; %s lets it change all",
 			strings.Join(c.named, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
 	}

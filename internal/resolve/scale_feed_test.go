@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -25,6 +26,20 @@ func TestPlansOfFedJobs(t *testing.T) {
 		}
 		if steps, _ := s.Length(s.FeedSteps); steps*factor < 100*1001 || joins && s.Scale.Planned < 2 {
 			t.Errorf("%s: %d steps on %d machines", adjust, steps, s.Scale.Planned)
+		}
+	}
+}
+
+func TestAJobWithAWholeRecipeGetsNoNoteOnNamedSettings(t *testing.T) {
+	root := t.TempDir()
+	noError(t, fedjob.Write(root))
+	text := strings.ReplaceAll(fedjob.Text, "lanes: 4\n", "")
+
+	for adjust, want := range map[string]int{"scale.adjust=[]": 0, "scale.adjust=[global_batch]": 1} {
+		spec, err := job.Decode("job.yaml", []byte(text), []string{"global_batch=50", "epochs=100", "optimizer={sgd: {lr: 0.1}}", eight, adjust})
+		noError(t, err)
+		if notes := defaults.Of(resolveScaled(t, root, spec).Spec).Notes; len(notes) != want {
+			t.Errorf("%s: %q", adjust, notes)
 		}
 	}
 }
