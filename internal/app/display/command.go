@@ -9,24 +9,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 )
 
-type argumentsKey struct{}
+type adjustKey struct{}
 
 var (
 	adjustHint = regexp.MustCompile(regexp.QuoteMeta(phrase.RepeatWith) + "`--machines [0-9]+ --adjust`")
 	plainWord  = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 )
 
-// WithArguments returns a context that has the arguments of the running command, for [SpellOut].
+// WithArguments returns a context in which [SpellOut] shows the running command with --adjust, quoted for a shell.
 func WithArguments(ctx context.Context, args []string) context.Context {
-	return context.WithValue(ctx, argumentsKey{}, args)
-}
-
-// SpellOut replaces a job's hint to add --adjust by the whole command, quoted for a shell. Outside a command it changes nothing.
-func SpellOut(ctx context.Context, note string) string {
-	args, ok := ctx.Value(argumentsKey{}).([]string)
-	if !ok {
-		return note
-	}
 	words := slices.Concat([]string{"lockstep"}, args, []string{"--"})
 	words = slices.Insert(words, slices.Index(words, "--"), "--adjust")[:len(words)]
 	for i, w := range words {
@@ -34,5 +25,19 @@ func SpellOut(ctx context.Context, note string) string {
 			words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 		}
 	}
-	return adjustHint.ReplaceAllLiteralString(note, "run `"+strings.Join(words, " ")+"`")
+	return context.WithValue(ctx, adjustKey{}, "run `"+strings.Join(words, " ")+"`")
+}
+
+// ForPython returns a context in which [SpellOut] shows an argument of the Python call that runs the command.
+func ForPython(ctx context.Context) context.Context {
+	return context.WithValue(ctx, adjustKey{}, "add `adjust=True` to the call")
+}
+
+// SpellOut replaces a job's hint to add --adjust by what the user must type. Outside a command it changes nothing.
+func SpellOut(ctx context.Context, note string) string {
+	advice, ok := ctx.Value(adjustKey{}).(string)
+	if !ok {
+		return note
+	}
+	return adjustHint.ReplaceAllLiteralString(note, advice)
 }

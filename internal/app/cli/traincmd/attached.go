@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
@@ -89,7 +90,7 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	}
 	t.OptimizerFile = t.parent.stateFile
 	t.asJSON = true
-	return t.File.WithoutPlaces(t.execute(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr()))
+	return t.File.WithoutPlaces(t.execute(display.ForPython(ctx), cmd.OutOrStdout(), cmd.ErrOrStderr()))
 }
 
 // open sets the pipe, and returns the context of the training.
