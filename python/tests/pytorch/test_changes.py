@@ -4,7 +4,7 @@ import random
 import re
 from collections import deque
 from collections.abc import Callable
-from functools import partial
+from functools import partial, reduce
 from types import SimpleNamespace
 from typing import Any
 
@@ -334,7 +334,7 @@ def test_data_that_cannot_be_read_again_get_a_warning() -> None:
         Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "transforms", [Noise(True)]))
 
 
-LEVEL = {"noise": 0.1}
+LEVEL = {"noise": 0.1, "jitter": 1.0}
 
 
 class Global(Curriculum):
@@ -346,3 +346,64 @@ def test_a_random_dataset_that_reads_a_global_variable() -> None:
     with pytest.raises(lockstep.Error, match="data .*noise.* after epoch 1"):
         Script().fit(data=DataLoader(Global(), 16), on_epoch=lambda _: LEVEL.update(noise=2 * LEVEL["noise"]))
     assert LEVEL["noise"] == 0.2
+
+
+class Jitter:
+    """Its strength is in many places."""
+
+    of_class = 1.0
+
+    def __init__(self) -> None:
+        self.limits, self.kind, self._private, self.scale = (0.0, 1.0), "weak", 1.0, torch.ones(4)
+
+    def __call__(self, x: Tensor) -> Tensor:
+        strength = self.of_class * self.limits[1] * len(self.kind) * self._private * self.scale * LEVEL["jitter"]
+        return x + 0.01 * strength * torch.randn(4)
+
+
+class Augmented(Dataset):
+    def __init__(self) -> None:
+        self.transforms: list[Any] = [Jitter()]
+
+    def __len__(self) -> int:
+        return len(X)
+
+    def __getitem__(self, i: int) -> Batch:
+        return reduce(lambda x, transform: transform(x), self.transforms, X[i]), Y[i]
+
+
+CHANGES: dict[str, Callable[[list[Any]], object]] = {
+    "tuple": lambda transforms: setattr(transforms[0], "limits", (0.0, 2.0)),
+    "string": lambda transforms: setattr(transforms[0], "kind", "strong"),
+    "private": lambda transforms: setattr(transforms[0], "_private", 2.0),
+    "class": lambda _: setattr(Jitter, "of_class", 2.0),
+    "new attribute": lambda transforms: setattr(transforms[0], "of_class", 2.0),
+    "global": lambda _: LEVEL.update(jitter=2.0),
+    "appended": lambda transforms: transforms.append(torch.tanh),
+    "replaced": lambda transforms: transforms.__setitem__(0, torch.tanh),
+}
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_any_change_of_a_fed_transform(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def record() -> Tensor:
+        with torch.random.fork_rng():
+            torch.manual_seed(0)
+            return records[0][0]
+
+    def change(_: object) -> None:
+        CHANGES[name](records.transforms)
+        changed.append(record())
+
+    monkeypatch.setattr(Jitter, "of_class", 1.0)
+    monkeypatch.setitem(LEVEL, "jitter", 1.0)
+    records, changed = Augmented(), list[Tensor]()
+    with pytest.raises(lockstep.Error, match="training data.* after epoch 1"):
+        Script().fit(data=DataLoader(records, 16), on_epoch=change)
+    assert record().equal(changed[0])  # the check has left the change in place
+
+
+def test_a_fed_tensor_that_is_written_to_gets_a_warning() -> None:
+    records = Augmented()
+    with pytest.warns(UserWarning, match=r"attribute Augmented.transforms\[0\].scale"):
+        Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: records.transforms[0].scale.mul_(2))

@@ -15,7 +15,8 @@ from torch.utils.data import DataLoader
 from lockstep._warnings import warn
 from lockstep.torch._capture._lines import quote
 from lockstep.torch._capture._modes import in_modes, modes_of
-from lockstep.torch._capture._variables import Number, changes, definitions, numbers
+from lockstep.torch._capture._variables import Number, changes
+from lockstep.torch._feed._attributes import attributes_of
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._probe import can_probe, probe
@@ -27,7 +28,6 @@ from lockstep.torch._weights import named_tensors
 _FRACTION = 0.02  # of the time that checks may take
 _FREE_SECONDS = 1.0  # beyond that
 _LARGE, _STRIDE = 1 << 18, 251  # elements
-_DATA_DEPTH = 6  # references from a loader to a number, as in loader.dataset.transform.transforms[1].std
 
 
 class Changed(Exception):
@@ -96,12 +96,13 @@ class Monitor:
 
         present = self._attributes() if attributes else {}
         names = changes(attributes, present)
+        public = [name for name in names if "._" not in name]  # the others may be caches
         if is_fed:  # reading could disturb a running loader, so that needs a suspicion
-            self._records = self._earlier({name: (attributes[name], present[name]) for name in names}) if names else None
-        if is_due or names:
-            self._check_data(callback, names)
-        if names and self._records is None:
-            warn(f"a callback has changed the attribute {names[0]}, but batches that were read ahead keep its old value; {in_stages()}")
+            self._records = self._earlier(attributes, present) if names else None
+        if is_due or is_fed or public:
+            self._check_data(callback, public or names)
+        if public and self._records is None:
+            warn(f"a callback has changed the attribute {public[0]}, but batches that were read ahead keep its old value; {in_stages()}")
         self.is_behind = not is_due
         if is_due:
             self.check_loss()
@@ -128,15 +129,20 @@ class Monitor:
         self._can_probe = records is not None and records == self._probe()
         return records if self._can_probe else None
 
-    def _earlier(self, changed: Mapping[str, tuple[Number, Number]]) -> object:
-        """Return the baseline with the old values of some attributes, or None if they cannot be set."""
-        with ExitStack() as undo:
-            for old, new in changed.values():
-                if not old.set or not new.set:
-                    return None
-                undo.callback(new.set, new.value)
-                old.set(old.value)
-            return self._baseline()
+    def _earlier(self, before: Mapping[str, Number], present: Mapping[str, Number]) -> object:
+        """Return the baseline with the attributes as they were before, or None if they cannot be set."""
+        if not self._can_probe:
+            return None
+
+        with suppress(Exception), ExitStack() as undo:  # a container may refuse
+            for name in changes(before, present):
+                old, new = before[name], present[name]
+                if old.set and new.set:  # otherwise it may be a part of a tuple, which is set as a whole
+                    undo.callback(new.set, new.value)
+                    old.set(old.value)
+            if not changes(before, self._attributes()):
+                return self._baseline()
+        return None
 
     def _probe(self) -> object:
         """Return None if the data cannot be read again."""
@@ -149,20 +155,9 @@ class Monitor:
         return None
 
     def _attributes(self) -> dict[str, Number]:
-        """Return the numbers of the data, and the identities of their parts. They name the cause of a change, and stand in for records that cannot be read again."""
-        parts = parts_of(self._data)
-        if isinstance(self._data, list | tuple):
-            return {}
-
-        found = numbers({type(part).__name__: part for part in parts} | definitions(map(type, parts)), _DATA_DEPTH, without=[self._job.step.module])
-        if self._job.data.batched:  # the callback may call set_epoch, as each pass does
-            counted = tuple(f"{type(part).__name__}." for part in parts if hasattr(part, "set_epoch"))
-            found = {name: x for name, x in found.items() if not (name.startswith(counted) and type(x.value) is int)}
-
-        for part in parts:
-            own = getattr(part, "__dict__", {})
-            found |= {f"{type(part).__name__}.{name}": _identity(own, name) for name, x in own.items() if not isinstance(x, int | float)}
-        return {name: x for name, x in found.items() if "._" not in name}
+        """Attributes name the cause of a change, and stand in for records that cannot be read again."""
+        with self._timed():
+            return attributes_of(self._data, without=[self._job.step.module], sets_epoch=self._job.data.batched)
 
     def _recipe(self, loaded: Collection[str]) -> dict[tuple[str, str], object]:
         """Return what a callback must not change, by its name and a remedy."""
@@ -181,12 +176,6 @@ class Monitor:
         how = remedy("pass an LRScheduler as scheduler=", trainer="give the Trainer an LRScheduler in optimizers=")
         advice = f"{how}, such as a LambdaLR with your formula, and do not step it yourself"
         return found | {("the optimizer or its scheduler", advice): (groups, getattr(schedule.scheduler, "last_epoch", None))}
-
-
-def _identity(owner: dict[str, Any], name: str) -> Number:
-    """Return a number that stands for the present value of an attribute, and sets it again."""
-    value = owner[name]
-    return Number(id(value), lambda _: owner.update({name: value}))
 
 
 def _sampled(x: Tensor) -> Tensor:

@@ -47,6 +47,11 @@ Symbolic = torch.SymInt | torch.SymFloat | torch.SymBool
 make_wrapper_subclass = Tensor._make_wrapper_subclass
 
 
+def version(x: Tensor) -> int:
+    """Return a number that grows when a tensor is written to."""
+    return 0 if x.is_inference() else x._version
+
+
 def at(value: Any, records: int) -> Any:
     """Return a symbolic number for a batch of some records."""
     if not isinstance(value, Symbolic):

@@ -10,10 +10,10 @@ from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
 
-from torch import nn
+from torch import Tensor, nn
 
 from lockstep.torch._capture._lines import LIBRARIES, is_users
-from lockstep.torch._private import is_traced, tree_leaves
+from lockstep.torch._private import is_traced, tree_leaves, version
 
 _DEPTH, _WIDTH = 4, 256  # bound the search: references that it follows in a row, and from one object
 _SETTINGS = 32  # a longer list is taken for data
@@ -56,28 +56,35 @@ def _walk(level: list[tuple[str, Any]], depth: int, longest: float = math.inf, w
 
 
 class _Attributes(dict[str, Any]):
-    """A copy of the attributes of a class, which cannot be set through it."""
+    """A copy of the attributes of a class. Setting an item changes the class."""
+
+    def __init__(self, kind: type, attributes: Mapping[str, Any]) -> None:
+        super().__init__(attributes)
+        self._kind = kind
+
+    def __setitem__(self, name: str, value: Any) -> None:
+        setattr(self._kind, name, value)
 
 
 def definitions(kinds: Iterable[type]) -> dict[str, Any]:
     """Return the methods and attributes of modules and of the user's own classes, as named roots."""
     roots: dict[str, Any] = {}
-    for base in {base: None for kind in kinds for base in kind.__mro__ if issubclass(base, nn.Module) or not _is_installed(base)}:
+    for base in {base: None for kind in kinds for base in kind.__mro__ if issubclass(base, nn.Module) or not is_installed(base)}:
         own = {name: x.__func__ if isinstance(x, staticmethod | classmethod) else x for name, x in vars(base).items()}
         roots |= {x.__qualname__: x for x in own.values() if inspect.isfunction(x) and is_users(x.__code__)}
-        roots[f"class {base.__qualname__}"] = _Attributes({name: x for name, x in own.items() if not name.startswith("__") and not callable(x)})
+        roots[f"class {base.__qualname__}"] = _Attributes(base, {name: x for name, x in own.items() if not name.startswith("__") and not callable(x)})
     return roots
 
 
-def _is_installed(kind: type) -> bool:
+def is_installed(kind: type) -> bool:
     """Report whether a class belongs to Python or to a package."""
     file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
     return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
 
 
-def instances(roots: Mapping[str, object], kinds: tuple[type, ...]) -> dict[str, Any]:
+def instances(roots: Mapping[str, object], kinds: tuple[type, ...], without: Sequence[object] = ()) -> dict[str, Any]:
     """Return the objects of some types that named roots lead to."""
-    return {path: x for _, _, found in _walk(list(roots.items()), _DEPTH) for path, x in found.items() if issubclass(type(x), kinds)}
+    return {path: x for _, _, found in _walk(list(roots.items()), _DEPTH, without=without) for path, x in found.items() if issubclass(type(x), kinds)}
 
 
 class Number(NamedTuple):
@@ -95,6 +102,39 @@ def numbers(roots: Mapping[str, object], depth: int = _DEPTH, without: Sequence[
     return result
 
 
+def identities(roots: Mapping[str, object], depth: int, without: Sequence[object] = ()) -> dict[str, Number]:
+    """Like numbers, for all other references, the lengths of lists and the names of attributes. Each set restores the present state."""
+    result: dict[str, Number] = {}
+    for name, owner, found in _walk(list(roots.items()), depth, _SETTINGS, without):
+        if others := {path: x for path, x in found.items() if path not in result and not issubclass(type(x), int | float)}:
+            setters = _setters(owner, name)
+            result |= {path: _identity(x, setters.get(path)) for path, x in others.items()}
+
+        if type(owner) is list:
+            result[f"len({name})"] = Number(len(owner), partial(_restore_list, owner, owner.copy()))
+        elif not inspect.ismodule(owner) and type(own := getattr(owner, "__dict__", None)) is dict:
+            result[f"vars({name})"] = Number(hash(frozenset(own)), partial(_restore_names, own, own.copy()))
+    return result
+
+
+def _identity(x: Any, setter: Callable[[Any], None] | None) -> Number:
+    """A tensor that is written to gets another number, and cannot be restored."""
+    value = hash((id(x), version(x)) if issubclass(type(x), Tensor) else x if type(x) is str else id(x))
+    return Number(value, (lambda _: setter(x)) if setter else None)
+
+
+def _restore_list(items: list[Any], first: list[Any], _: object) -> None:
+    items[:] = first
+
+
+def _restore_names(own: dict[str, Any], first: dict[str, Any], _: object) -> None:
+    for name in own.keys() ^ first.keys():
+        if name in first:
+            own[name] = first[name]
+        else:
+            del own[name]
+
+
 def changes(before: Mapping[str, Number], after: Mapping[str, Number]) -> list[str]:
     """Return the names of the numbers that have another value."""
     return [name for name, x in after.items() if name in before and repr(x.value) != repr(before[name].value)]
@@ -106,7 +146,7 @@ def _setters(x: Any, name: str) -> dict[str, Callable[[Any], None]]:
         cells = zip(x.__code__.co_freevars, x.__closure__ or (), strict=True)
         outer: dict[str, Callable[[Any], None]] = {key: partial(x.__globals__.__setitem__, key) for key in x.__code__.co_names}
         return outer | {key: partial(setattr, cell, "cell_contents") for key, cell in cells} | {key: partial(setattr, x, key) for key in vars(x)}
-    if isinstance(x, dict | list) and not isinstance(x, _Attributes):
+    if isinstance(x, dict | list):
         return {f"{name}[{key!r}]": partial(x.__setitem__, key) for key in islice(x if isinstance(x, dict) else range(len(x)), _WIDTH)}
     return {f"{name}.{key}": partial(vars(x).__setitem__, key) for key in getattr(x, "__dict__", {})}
 
