@@ -1,6 +1,8 @@
 """With machines=, a random loader still runs beside the training. A plan that raises the batch joins the loader's."""
 
+import re
 from collections.abc import Iterator
+from itertools import islice
 from typing import Any
 
 import pytest
@@ -15,7 +17,7 @@ from torch.utils import data as D
 
 import lockstep
 
-pytestmark = pytest.mark.filterwarnings("ignore:scale. plans for", "ignore:scale keeps the named")
+pytestmark = pytest.mark.filterwarnings("ignore:scale. plans for", "ignore:scale keeps the named optimizer")
 
 
 def test_joined_steps_end_with_their_epoch_also_after_a_restart() -> None:
@@ -96,10 +98,11 @@ class Growing(D.Dataset):
         return torch.full((1 + (self.epoch > 1), 3), (i + self.epoch) % 7 / 7), int(i % 7 > 4)
 
 
-def test_a_plan_joins_batches_until_another_job_follows() -> None:
-    def build() -> nn.Module:
-        return nn.Sequential(nn.Linear(3, 256), nn.Tanh(), nn.Linear(256, 256), nn.Tanh(), nn.Linear(256, 2))
+def wide() -> nn.Module:
+    return nn.Sequential(nn.Linear(3, 256), nn.Tanh(), nn.Linear(256, 256), nn.Tanh(), nn.Linear(256, 2))
 
+
+def test_a_plan_joins_batches_until_another_job_follows() -> None:
     def loss(scores: Tensor, y: Tensor) -> Tensor:
         return F.cross_entropy(scores[:, 0], y) / 20  # far from convergence, each update shows
 
@@ -112,13 +115,13 @@ def test_a_plan_joins_batches_until_another_job_follows() -> None:
     scale = {"machines": 2, "cores": 1, "network": "100Gbit", "adjust": ["global_batch", "lanes", "epochs"]}
     overrides = {"scale": scale, "gradients": "int32", "schedule": {"constant": {"warmup": 0}}}
     with pytest.warns(UserWarning) as said:
-        got, model = fit(D.DataLoader(Growing(), 8), build, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
+        got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
     assert any("adjust ends with the first job: after step 250" in str(w.message) for w in said)
     assert seen == [(1, 125), (2, 250), (3, 375)]
 
     def expected(sizes: list[int]) -> Tensor:
         seed()
-        module, data = build(), Growing()
+        module, data = wide(), Growing()
         optimizer = torch.optim.SGD(module.parameters(), 0.05)
         for epoch, size in enumerate(sizes):
             data.set_epoch(epoch)
@@ -130,3 +133,107 @@ def test_a_plan_joins_batches_until_another_job_follows() -> None:
 
     matches = [size for size in (8, 16, 32, 64, 128) if got.allclose(expected([size, size, 8]), atol=1e-4, rtol=0)]
     assert len(matches) == 1 and matches != [8], model.notes
+
+
+FAST_LINKS = {"cores": 1, "network": "100Gbit", "latency": "5us"}
+
+
+def test_a_plan_speaks_to_a_script() -> None:
+    options = {"machines": 8, "overrides": {"scale": FAST_LINKS}, "on_epoch": lambda epoch: epoch.stop()}
+    with pytest.warns(UserWarning) as said:
+        _, model = fit(D.DataLoader(Growing(), 8), wide, loss=lambda scores, y: F.cross_entropy(scores[:, 0], y), epochs=2000, **options, **LOCAL)
+    texts = [str(w.message) for w in said]
+    assert any(text.endswith("add `adjust=True` to the call") for text in texts), texts
+    assert not re.search("keeps the named|--attached|--machines", "".join([*texts, model.notes]))
+
+
+def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster: Cluster, recwarn: pytest.WarningsRecorder) -> None:
+    def interrupt(_: object) -> None:
+        raise KeyboardInterrupt
+
+    def writes_ahead(**first: Any) -> bool:
+        options: dict[str, Any] = {"epochs": 3, "machines": 2, "cluster": plain_cluster.addresses["c1"], "on_epoch": interrupt}
+        for more in (first, {}):
+            recwarn.clear()
+            with pytest.raises(KeyboardInterrupt):
+                fit(D.DataLoader(Noisy(), 4), lambda: nn.Sequential(nn.Linear(3, 2)), **options, **more)
+        return any("written ahead, to continue" in str(w.message) for w in recwarn)
+
+    assert not writes_ahead(draws=2)
+    assert writes_ahead(overrides={"version": "0.8"})
+
+
+# With these, a plan joins batches. The script has 24 epochs of 25 batches of 32 records.
+JOINING = {"scale": {"machines": 2, **FAST_LINKS, "adjust": ["global_batch", "lanes", "epochs", "lr"]}, "gradients": "int32"}
+RATE = 0.002
+
+
+class Moving(D.Dataset):
+    """Each epoch has other records."""
+
+    epoch = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self.epoch = epoch
+
+    def __len__(self) -> int:
+        return 800
+
+    def __getitem__(self, i: int) -> dict[str, Any]:
+        return {"x": torch.full((3,), (i + self.epoch) % 7 / 7), "labels": int(i % 7 > 4)}
+
+
+class Classifier(nn.Module):
+    def __init__(self) -> None:
+        super().__init__()
+        seed()
+        self.layers = wide()
+
+    def forward(self, x: Tensor, labels: Tensor) -> dict[str, Tensor]:
+        return {"loss": F.cross_entropy(self.layers(x), labels)}
+
+
+def curve(step: int) -> float:
+    """It rises by itself, so the plan adds no warm-up."""
+    return min((step + 1) / 40, (600 - step) / 560)
+
+
+def recipe(module: nn.Module) -> tuple[torch.optim.SGD, torch.optim.lr_scheduler.LambdaLR]:
+    optimizer = torch.optim.SGD(module.parameters(), RATE)
+    return optimizer, torch.optim.lr_scheduler.LambdaLR(optimizer, curve)
+
+
+def follow_plan(got: nn.Module, notes: str) -> dict[int, float]:
+    """Check the weights against a loop with the plan's batch, rate and length. Return its losses, by the loader's batches so far."""
+    plan = re.search(r"global_batch (\d+), lanes \d+, lr (\S+), (\d+) steps", notes)
+    assert plan and int(plan[1]) > 32, notes
+    size, rate, updates = int(plan[1]), float(plan[2]), int(plan[3])
+
+    module, data, losses, batches = Classifier(), Moving(), dict[int, float](), 0
+    optimizer = torch.optim.SGD(module.parameters())
+    while len(losses) < updates:
+        for batch in islice(D.DataLoader(data, size), updates - len(losses)):
+            optimizer.param_groups[0]["lr"] = rate * curve(len(losses) * 600 // updates)
+            optimizer.zero_grad()
+            (loss := module(**batch)["loss"]).backward()
+            optimizer.step()
+            batches += len(batch["x"]) // 32
+            losses[batches] = loss.item()
+        data.set_epoch(data.epoch + 1)
+
+    torch.testing.assert_close(got.state_dict(), module.state_dict(), atol=1e-5, rtol=0)
+    return losses
+
+
+def test_a_scheduler_is_stretched_over_joined_batches() -> None:
+    module, seen = Classifier(), list[lockstep.torch.Epoch]()
+    optimizer, scheduler = recipe(module)
+    options: dict[str, Any] = {"scheduler": scheduler, "scheduler_step": "batch", "on_step": seen.append, "on_step_every": 30} | LOCAL
+    model = lockstep.torch.fit(
+        module, D.DataLoader(Moving(), 32), step=lambda batch: module(**batch)["loss"], optimizer=optimizer, epochs=24, overrides=JOINING, **options
+    )
+
+    steps = list(follow_plan(module, model.notes))
+    assert [epoch.step for epoch in seen] == steps[29::30] and steps[-1] > 600
+    assert [epoch.lr[0] for epoch in seen] == pytest.approx([RATE * curve((epoch.step - 1) * 600 // steps[-1]) for epoch in seen])
+    assert scheduler.last_epoch == 600

@@ -130,6 +130,14 @@ def test_a_continued_call_has_its_own_intervals_and_patience() -> None:
     assert ours.pop_callback(transformers.EarlyStoppingCallback).early_stopping_patience == 20
 
 
+def test_a_continued_call_with_longer_intervals_and_a_new_callback_keeps_its_log() -> None:
+    interrupted(classifier(**BY_STEPS, metric_for_best_model="loss"), 6)
+    ours = classifier(**BY_STEPS | {"eval_steps": 10, "save_steps": 10}, metric_for_best_model="loss")
+    ours.add_callback(transformers.EarlyStoppingCallback(20))
+    lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
+    assert list(logged(ours, "eval_loss")) == [2, 4, 6, 10, 12]
+
+
 def test_the_evaluations_of_other_labels_are_not_continued() -> None:
     def corrected(folder: str) -> Any:
         trainer = classifier(folder, **BY_STEPS)

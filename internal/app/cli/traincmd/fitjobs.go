@@ -3,6 +3,7 @@ package traincmd
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +19,8 @@ import (
 // maxFitJobs bounds the job files that fit-jobs downloads and decodes.
 const maxFitJobs = 16
 
-// fitJob is a job of a PyTorch module on a cluster. Seed and Draws are as in resume.Fit, but a job that has ended
-// for good has no Draws.
+// fitJob is a job of a PyTorch module on a cluster. Seed and Draws are as in resume.Fit, but a job has no Draws
+// if it has ended for good, or if its call has asked for them.
 type fitJob struct {
 	Job   string `json:"job"`
 	Seed  uint64 `json:"seed"`
@@ -72,10 +73,13 @@ func fitJobs(ctx context.Context, c *client.Client, r job.Reader, name string) (
 		}
 
 		fit := fitJob{Job: j.Id, Seed: spec.Seed}
-		if continues(j) {
+		if continues(j) && !slices.ContainsFunc(j.Settings, namesDraws) {
 			fit.Draws = resume.PlannedDraws(spec)
 		}
 		found = append(found, fit)
 	}
 	return found, nil
 }
+
+// namesDraws reports whether an override is of the field draws. From release 0.9 on, fit repeats that argument as one.
+func namesDraws(setting string) bool { return strings.HasPrefix(setting, "draws=") }

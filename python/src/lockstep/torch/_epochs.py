@@ -18,6 +18,7 @@ from lockstep._model import Model
 from lockstep._train import Feeder, Hooks, Logger
 from lockstep._warnings import warn
 from lockstep.torch._changes import Changed, Monitor
+from lockstep.torch._feed._joining import Joining
 from lockstep.torch._job import Job
 from lockstep.torch._weights import File, named_tensors
 
@@ -55,6 +56,7 @@ class Callbacks:
     first_step: int = 0  # every also counts this many steps before the call
     logger: Logger | None = None
     on_job: Callable[[int], None] | None = None  # gets the checksum of the call's first job
+    on_plan: Callable[[Joining, int], None] | None = None  # gets that of a fed job, and the loader's steps in the training
     only_logs: bool = False  # the logger can do the work of on_epoch, unless the job needs the script anyway
     with_order: bool = False  # on_step gets the indices in the dataset of the epoch's further records, if they are fixed
 
@@ -99,6 +101,13 @@ class Epochs:
         waits = own.on_step or (own.on_epoch and (feeder or not own.only_logs))
         steps = {"every": list(own.every), "offset": own.first_step + self._start, "with_losses": bool(own.logger), "with_order": own.with_order}
         return Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None)
+
+    def follow_plan(self) -> None:
+        """Note that the field scale has chosen the batch and the length of a fed job."""
+        assert self._preview
+        self._schedule.planned_steps = self._preview.total_steps() - self._start
+        if self._callbacks.on_plan:
+            self._callbacks.on_plan(self._preview.joining, self._preview.total_steps())
 
     def finish(self, model: Model) -> None:
         """Check that the script has meant this job up to its last step."""

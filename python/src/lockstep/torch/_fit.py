@@ -159,8 +159,14 @@ def _run(
 ) -> tuple[Model, bool]:
     """Train one job, and report whether the training ends with it."""
     flags = {**training.flags, **job.state.flags()}
+    overrides = dict(training.overrides)
+    if training.draws and training.plans() and cluster is not None and "draws" in job.data.order:
+        overrides = {"draws": job.data.order["draws"]} | overrides  # it changes nothing, but tells fit-jobs that they were asked for
+
     with Epochs(callbacks, job) as lent:
-        model = train_with(lent.hooks(feeder), file, None, cluster, training.overrides, out, training.progress, flags, temporary=True, loading=loading)
+        if feeder:
+            feeder.on_plan = lent.follow_plan
+        model = train_with(lent.hooks(feeder), file, None, cluster, overrides, out, training.progress, flags, temporary=True, loading=loading)
         job.state.finish(model._steps)
         if not flags.get("unfinished"):
             lent.finish(model)

@@ -127,7 +127,7 @@ class Job:
     def checksum(self) -> int:
         """Tell the written job from one with other data, start weights or settings. The seed stands for the weights."""
         settings = {key: value for key, value in self._training.changed().items() if key.partition(".")[0] not in PLACEMENT}
-        plan = [self._training.flags.get(name) for name in ("machines", "adjust")]
+        plan = [self._training.flags.get(name) or None for name in ("machines", "adjust", "network", "network_latency")]
         total = zlib.crc32(repr((settings, plan)).encode())
         for path in [self._folder / JOB_FILE, *sorted(self._folder.glob("*/*.npy"))]:
             with path.open("rb") as file:

@@ -40,12 +40,14 @@ class Feeder:
         self._parts: list[dict[str, Any]] = []  # of the job's next step, which a plan may join from several
         self._held: list[Pieces] = []  # those of them that the stream has given
         self.on_request: Callable[[], None] = lambda: None
+        self.on_plan: Callable[[], None] = lambda: None
         for steps in preview.passes:
             self._check_pass(steps)
 
     def request(self, message: Mapping[str, Any]) -> None:
         if "plan" in message:
             self._preview.follow_plan(message["plan"]["global_batch"], message["plan"]["steps"])
+            self.on_plan()
             return
 
         self.on_request()

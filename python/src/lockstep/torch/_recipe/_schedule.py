@@ -46,6 +46,7 @@ class Schedule:
         self.peaks = peaks
         self.optimizer, self.scheduler = plain_optimizer(optimizer), _unwrapped(scheduler, "scheduler")
         self.steps, self.steps_per_epoch = steps, steps_per_epoch
+        self.planned_steps = steps  # a plan may stretch the curve over more or fewer
         self._every = 1
         self._calls = 0  # of the user's scheduler
         self._first: list[tuple[dict[str, Any], dict[str, Any]]] = []  # what those change, each with a copy
@@ -74,7 +75,9 @@ class Schedule:
         """Return the rates of the groups in a step, which counts from 1."""
         if self.scheduler is None:
             return [float(group["lr"]) for group in self.optimizer.param_groups]
-        return [float(rate) for rate in self._values[(min(step, self.steps) - 1) // self._every, :, 0]]
+
+        at = (min(step, self.planned_steps) - 1) * self.steps // self.planned_steps
+        return [float(rate) for rate in self._values[at // self._every, :, 0]]
 
     def advance(self, steps: int) -> None:
         """Bring the user's scheduler to where a loop would have it after that many steps of the job."""

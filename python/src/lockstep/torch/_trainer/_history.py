@@ -49,21 +49,23 @@ class History:
         with suppress(FileNotFoundError):  # a subclass may save elsewhere
             save_order(self._output / f"checkpoint-{self._trainer.state.global_step}", self.remaining)
 
-    def write(self, own: dict[str, Any]) -> None:
-        """Store the Trainer's state, and some values of the caller. Without it, a later call warns."""
+    def write(self, every: list[int], own: dict[str, Any]) -> None:
+        """Store the Trainer's state, the intervals of the job's waits, and some values of the caller. Without it, a later call warns."""
         state = asdict(self._trainer.state) | {"stateful_callbacks": self._callback_states()}
         if not self._is_overtaken():
             with suppress(OSError, TypeError):  # a log may have values that JSON lacks
                 partial = self._output / f"{_FILE}.part"
-                partial.write_text(json.dumps({"job": self._job, "state": state, "own": own}))
+                partial.write_text(json.dumps({"job": self._job, "state": state, "every": every, "own": own}))
                 os.replace(partial, self._output / _FILE)
+
+    def has_other_waits(self, step: int, every: list[int]) -> bool:
+        """Report whether the stored state is from a step up to one, and from a call whose job waited at other intervals."""
+        saved = self._read()
+        return bool(saved) and saved["state"]["global_step"] <= step and saved.get("every") != every
 
     def restore(self, step: int) -> dict[str, Any] | None:
         """Load the last state of the job, which has made some steps, and return the values of write; None if there is none."""
-        saved = {}
-        with suppress(OSError, ValueError):
-            saved = json.loads((self._output / _FILE).read_text())
-        if saved.get("job") != self._job:
+        if not (saved := self._read()):
             if not (old := [state for state in self._old_states if state["global_step"] <= step]):
                 return None
             saved = {"state": max(old, key=lambda state: state["global_step"]), "own": {}}
@@ -71,9 +73,9 @@ class History:
         trainer, state = self._trainer, saved["state"]
         if best := state.get("best_model_checkpoint"):  # the folder may have moved
             state["best_model_checkpoint"] = str(self._output / Path(best).name)
-        for name, present in self._callback_states().items():  # this call may have other settings
-            if name != "TrainerControl" and isinstance(present, dict) and isinstance(state["stateful_callbacks"].get(name), dict):
-                state["stateful_callbacks"][name]["args"] = present.get("args", {})
+        earlier = state["stateful_callbacks"]
+        state["stateful_callbacks"] = {name: _continued(x, earlier.get(name)) for name, x in self._callback_states().items()}
+        state["stateful_callbacks"]["TrainerControl"] = earlier["TrainerControl"]  # its arguments are its state
         vars(trainer.state).update({name: x for name, x in state.items() if name not in _INTERVALS})
         with replaced(trainer.args, "restore_callback_states_from_checkpoint", True):
             trainer._load_callback_state()
@@ -83,6 +85,13 @@ class History:
         """Delete the stored state."""
         with suppress(OSError):
             (self._output / _FILE).unlink()
+
+    def _read(self) -> dict[str, Any]:
+        """Return what write has stored for this job, if anything."""
+        with suppress(OSError, ValueError):
+            saved: dict[str, Any] = json.loads((self._output / _FILE).read_text())
+            return saved if saved.get("job") == self._job else {}
+        return {}
 
     def _callback_states(self) -> dict[str, Any]:
         """Return the states of the callbacks as a checkpoint has them."""
@@ -119,3 +128,10 @@ class History:
                 if file.read_text() == hashlib.sha256(call + text).hexdigest():
                     states.append(json.loads(text))
         return states
+
+
+def _continued(present: Any, earlier: Any) -> Any:
+    """Return the state of this call's callback, with the progress of the earlier call's. Several of one class have a list."""
+    if isinstance(present, list):
+        return list(map(_continued, present, earlier)) if isinstance(earlier, list) and len(earlier) == len(present) else present
+    return earlier | {"args": present.get("args", {})} if isinstance(earlier, dict) else present

@@ -178,7 +178,8 @@ class _Loop:
             every=every,
             first_step=first,
             logger=self._reports.log,
-            on_job=self._history.identify if every or waits_for_epochs else None,
+            on_job=self._history.identify if every or has_epochs else None,
+            on_plan=self._reports.follow_plan,
             only_logs=not waits_for_epochs,
             with_order=trainer.args.save_strategy != "no" and not any(key.startswith("data") for key in overrides),
         )
@@ -193,7 +194,7 @@ class _Loop:
         self._reports.end_step(epoch.step, epoch.metrics)
 
         before, self._last_step = min(self._last_step, epoch.step - 1), epoch.step
-        is_due = self._users.is_due(self._first_step + before, self._first_step + epoch.step)
+        is_due = self._users.is_due(self._reports.updates(self._first_step + before), self._reports.updates(self._first_step + epoch.step))
         return self._users_turn(self._users.on_step if is_due else None, epoch)
 
     def _after_epoch(self, epoch: Epoch) -> object:

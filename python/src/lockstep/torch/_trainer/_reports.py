@@ -10,6 +10,7 @@ from typing import Any
 
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._feed._joining import Joining
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._trainer import _review
 from lockstep.torch._trainer._history import History
@@ -37,6 +38,22 @@ class Reports:
         self._first = self._epoch_end = self._trainer.state.global_step
         self._last = self._first + schedule.steps
         self._has_met = False  # the job has waited for this call, or the call has caught up with it
+        self._joining = Joining()
+
+    def follow_plan(self, joining: Joining, steps: int) -> None:
+        """Take the plan of a fed job, and the number of the loader's batches in it. The Trainer goes on counting those."""
+        state = self._trainer.state
+        if self._last == state.max_steps:
+            state.max_steps = self._first + steps
+            for callback in self._trainer.callback_handler.callbacks:
+                if (bar := getattr(callback, "training_bar", None)) is not None:
+                    bar.total = state.max_steps
+        self._joining, self._last = joining, self._first + steps
+        self._schedule.planned_steps = steps
+
+    def updates(self, step: int) -> int:
+        """Return the number of updates up to one of the Trainer's steps. The job waits after the multiples of every."""
+        return self._first + self._joining.step_of(step - self._first)
 
     def log(self, losses: Mapping[int, float]) -> None:
         """Take the losses of some steps. The Trainer sees them up to the next wait, since a continued job may go back to that."""
@@ -72,15 +89,18 @@ class Reports:
 
     def _next_wait(self, step: int) -> int:
         """Return the first step after one at which the job shows its weights."""
-        intervals = [*self._every, self._per_epoch] if self._waits_for_epochs else self._every
-        return min([self._last, *((step // every + 1) * every for every in intervals)])
+        updates = [(self.updates(step) // every + 1) * every for every in self._every]
+        waits = [self._first + self._joining.unjoined(n - self._first) for n in updates]
+        if self._waits_for_epochs:
+            waits.append((step // self._per_epoch + 1) * self._per_epoch)
+        return min([self._last, *waits])
 
     def _catch_up(self, step: int, *, is_sure: bool = False) -> None:
         """Restore what the Trainer knew in an interrupted call, if the job has passed a wait without this one."""
         trainer = self._trainer
         first_wait = self._next_wait(self._first)
         has_passed = step > first_wait and step >= self._next_wait(first_wait)  # with local steps, a wait comes a little late
-        if self._has_met or not (is_sure or has_passed):
+        if self._has_met or not (is_sure or has_passed or self._history.has_other_waits(step, self._every)):
             return
 
         self._has_met = True
@@ -98,7 +118,7 @@ class Reports:
 
     def _write(self) -> None:
         own = {name: getattr(self, name) for name in _OWN} | {name: getattr(self._trainer, name) for name in _TRAINERS}
-        self._history.write(own)
+        self._history.write(self._every, own)
 
     def _restore(self, saved: Mapping[str, Any]) -> None:
         """Undo _write. The Trainer has its state again. Release 0.8 has saved none of these values."""
