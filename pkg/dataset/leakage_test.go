@@ -68,7 +68,7 @@ func TestGroupSplit(t *testing.T) {
 	}))})
 	fraction := map[string]any{"fraction": 0.2}
 	section := map[string]any{"format": "csv", "train": "t.csv", "test": fraction, "validation": fraction, "target": "y", "columns": map[string]any{"patient": "ignore"}}
-	wantWarnings(t, section, root, "validation.group=COLUMN", "test.group=COLUMN")
+	wantWarnings(t, section, root, "validation.group=COLUMN` (also in the test set: 64 of 64 records)") // the setting holds for both
 	wantWarnings(t, with(section, map[string]any{"test": "t.csv", "validation": nil}), root, "320 of 320 test records")
 
 	grouped := map[string]any{"fraction": 0.2, "group": "patient"}

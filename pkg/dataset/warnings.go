@@ -30,11 +30,10 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 		s.Baseline = baselineOf(s)
 	}
 	s.Warnings = []Warning{}
-	for _, p := range s.Parts() {
+	once := core.NewSplitWarnings(&s.Warnings)
+	for name, p := range s.Parts() {
 		for _, w := range core.NotesOf(p).Warnings {
-			if !slices.Contains(s.Warnings, w) { // both splits may be of one file
-				s.Warnings = append(s.Warnings, w)
-			}
+			once.Add(name, core.NotesOf(p).Topics[w], w)
 		}
 	}
 	length := m.Planes[0].Count
@@ -44,28 +43,32 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	}
 	concludeBitDepth(s, spec)
 	splitFolders := warnSplitFolders(s, spec)
-	warnText(s, length, m.Fit.Tokenizers)
+	warnText(s, once, length, m.Fit.Tokenizers)
 	warnClasses(s, spec)
-	warnFew(s)
+	warnFew(s, once)
 	for name, p := range s.Parts() {
 		if !core.NotesOf(p).Trained {
-			compareColumns(s, name, p)
+			compareColumns(s, once, name, p)
 			if !splitFolders {
-				compareClasses(s, name, p, spec)
+				compareClasses(s, once, name, p, spec)
 			}
-			compareRecords(s, name, p, spec)
+			compareRecords(s, once, name, p, spec)
 		}
 	}
 }
 
 func addWarning(s *Summary, field, file, format string, args ...any) {
-	s.Warnings = append(s.Warnings, Warning{Field: "data." + field, File: file, Message: fmt.Sprintf(format, args...)})
+	s.Warnings = append(s.Warnings, warningf(field, file, format, args...))
+}
+
+func warningf(field, file, format string, args ...any) Warning {
+	return Warning{Field: "data." + field, File: file, Message: fmt.Sprintf(format, args...)}
 }
 
 // warnText warns of texts of which a network sees little.
-func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
+func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []shard.Tokenizer) {
 	var all PartText
-	for _, p := range s.Parts() {
+	for name, p := range s.Parts() {
 		t := p.Text
 		if t == nil {
 			return
@@ -76,7 +79,9 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 			if train := s.Train.Text; train != nil && train.Unknown > 0 { // otherwise it has all training tokens already
 				advice = "raise vocabulary, or " + advice
 			}
-			addWarning(s, "vocabulary", p.File, "%d of %d tokens are not in the vocabulary; unless they are unique numbers or codes, %s", t.Unknown, t.Tokens, advice)
+			amount := fmt.Sprintf("%d of %d tokens", t.Unknown, t.Tokens)
+			once.Add(name, core.Topic{Kind: "unknown tokens", Amount: amount},
+				warningf("vocabulary", p.File, "%s are not in the vocabulary; unless they are unique numbers or codes, %s", amount, advice))
 		}
 	}
 	if s.Format == language.Format().Name { // it has its own warnings
@@ -129,10 +134,12 @@ func firstThree(items []string) string {
 }
 
 // warnFew warns of results that say little, as they are of few records.
-func warnFew(s *Summary) {
+func warnFew(s *Summary, once *core.SplitWarnings) {
 	for name, p := range s.Parts() {
 		if !core.NotesOf(p).Trained && p.Records < core.MinRows {
-			addWarning(s, name, p.File, "has only %s in this set, so that its results are a matter of chance; add some, or set aside a larger fraction", wording.Plural(int(p.Records), "record"))
+			amount := wording.Plural(int(p.Records), "record")
+			once.Add(name, core.Topic{Kind: "few records", Amount: amount},
+				warningf(name, p.File, "has only %s in this set, so that its results are a matter of chance; add some, or set aside a larger fraction", amount))
 		}
 	}
 }
@@ -146,11 +153,11 @@ const (
 
 // compareColumns warns of columns whose data are of another kind in the split called name
 // than in the training data.
-func compareColumns(s *Summary, name string, p *Part) {
+func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) {
 	for _, c := range p.Columns {
 		i := slices.IndexFunc(s.Train.Columns, func(t PartColumn) bool { return t.Name == c.Name })
 		if i < 0 {
-			addWarning(s, name, p.File, "column %q is not in the training set and is left out", c.Name)
+			once.Add(name, core.Topic{}, warningf(name, p.File, "column %q is not in the training set and is left out", c.Name))
 			continue
 		}
 		train := s.Train.Columns[i]
@@ -162,14 +169,15 @@ func compareColumns(s *Summary, name string, p *Part) {
 			continue
 		}
 		if *c.Mean > *train.High+span || *c.Mean < *train.Low-span {
-			addWarning(s, name, p.File, "column %q goes from %v to %v, but from %v to %v in the training set; is it in another unit?",
-				c.Name, *c.Low, *c.High, *train.Low, *train.High)
+			values := fmt.Sprintf("from %v to %v", *c.Low, *c.High)
+			once.Add(name, core.Topic{Kind: "range of " + c.Name, Amount: values},
+				warningf(name, p.File, "column %q goes %s, but from %v to %v in the training set; is it in another unit?", c.Name, values, *train.Low, *train.High))
 		}
 	}
 }
 
 // compareClasses warns of classes that are trained, but not in the split called name.
-func compareClasses(s *Summary, name string, p *Part, spec Spec) {
+func compareClasses(s *Summary, once *core.SplitWarnings, name string, p *Part, spec Spec) {
 	files := spec.Test
 	if name == "validation" {
 		files = spec.Validation
@@ -188,9 +196,9 @@ func compareClasses(s *Summary, name string, p *Part, spec Spec) {
 	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
 	case len(missing) == 0:
 	case core.HeldOut(files) && canStratify(spec.Format) && !files.Stratify && h.Group+h.Time == "":
-		addWarning(s, name+".stratify", p.File, "%s not in the %s set; use %s", subject, name, remedy.Set("data."+name+".stratify", true))
+		addWarning(s, name+".stratify", p.File, "%s not in the %s set; use %s", subject, name, remedy.Set("data."+name+".stratify", true)) // each split needs its setting
 	default:
-		addWarning(s, name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun)
+		once.Add(name, core.Topic{Kind: "absent classes", Amount: firstThree(missing)}, warningf(name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun))
 	}
 }
 
@@ -210,7 +218,7 @@ func canStratify(name string) bool {
 // compareRecords warns of records whose inputs a network has seen in training. In a table whose
 // columns can express few different rows, or whose ignored names tell the records apart, some repeat by chance;
 // the warning then needs more shared records than the repeats within the training set explain.
-func compareRecords(s *Summary, name string, p *Part, spec Spec) {
+func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, spec Spec) {
 	train, inputs := core.NotesOf(s.Train), &core.NotesOf(p).Inputs
 	shared := inputs.Overlap(&train.Inputs)
 	names := &core.NotesOf(p).Names
@@ -235,5 +243,6 @@ func compareRecords(s *Summary, name string, p *Part, spec Spec) {
 	if spec.hooks().Groups && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
 		advice += ", or keep related rows in one split with " + remedy.Set("data."+name+".group", remedy.Verbatim("COLUMN"))
 	}
-	addWarning(s, name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice)
+	once.Add(name, core.Topic{Kind: "trained inputs", Amount: fmt.Sprintf("%s of %d records", count, p.Records)},
+		warningf(name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice))
 }

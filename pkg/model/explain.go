@@ -66,7 +66,7 @@ func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, cl
 		e, err := m.explainer(output, class)
 		if err == nil {
 			err = s.EachWithCells(ctx, m.parts.Job.Data, func(r *dataset.Record, cells []dataset.Cell) error {
-				x := Explanation{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Forecast: r.Forecast}}
+				x := Explanation{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, ID: r.ID, Kept: r.Kept, Forecast: r.Forecast}}
 				var wrong error
 				if r.Err != nil {
 					wrong = &RecordError{r.Err}

@@ -3,6 +3,7 @@ package prepare
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
@@ -35,14 +36,26 @@ func (j *Job) isolate(old *startmodel.Model) {
 	j.FairStart = !resolve.InTrainingFile(files) || j.Isolated(judged)
 }
 
-// leaks returns a warning for each held-out split that the start model may have been trained on.
+// leaks warns of the held-out splits that the start model may have been trained on. Splits with the same remedy share a warning.
 func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
+	var drawn, ownFiles []string
 	for name := range j.Splits() {
 		if name == shard.Train || j.Spec.Start.Weights == "" || j.Isolated(name) {
 			continue
 		}
 		files := map[shard.Split]dataset.Files{shard.Test: j.Spec.Data.Test, shard.Validation: j.Spec.Data.Validation}[name]
-		cause, remedy := "its data or their splits were not those of this job", fmt.Sprintf("name a file of records that it has never seen in data.%s", name)
+		if resolve.InTrainingFile(files) {
+			drawn = append(drawn, string(name))
+		} else {
+			ownFiles = append(ownFiles, string(name))
+		}
+	}
+
+	for _, names := range [][]string{drawn, ownFiles} {
+		if len(names) == 0 {
+			continue
+		}
+		cause, remedy := "its data or their splits were not those of this job", "name a file of records that it has never seen in data."+strings.Join(names, " and data.")
 		switch {
 		case old.Splits == nil:
 			cause, remedy = "it does not record its data", "keep its data and their splits unchanged, or "+remedy
@@ -51,11 +64,11 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 		case old.Splits[shard.Train].SHA256 == startmodel.Digest(j.Train.Manifest):
 			cause = "it continued another model, whose data may have differed"
 		}
-		if !resolve.InTrainingFile(files) {
+		if slices.Equal(names, ownFiles) {
 			remedy = "make sure that they are new to it"
 		}
-		all = append(all, dataset.Warning{Field: "data." + string(name), Message: fmt.Sprintf(
-			"%s may have been trained on some of the %s records, as %s; the result would then look too good; %s", j.Spec.Start.Weights, name, cause, remedy)})
+		all = append(all, dataset.Warning{Field: "data." + names[0], Message: fmt.Sprintf(
+			"%s may have been trained on some of the %s records, as %s; the result would then look too good; %s", j.Spec.Start.Weights, strings.Join(names, " and "), cause, remedy)})
 	}
 	return all
 }

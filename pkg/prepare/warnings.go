@@ -27,7 +27,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	warnings := []dataset.Warning{}
 	if j.Table != nil {
 		for _, w := range TableWarnings(j.Table) {
-			if j.Data != nil && slices.ContainsFunc(j.Data.Warnings, func(d dataset.Warning) bool { return d.Message == w.Message }) {
+			if j.Data != nil && slices.ContainsFunc(j.Data.Warnings, func(d dataset.Warning) bool { return strings.HasPrefix(d.Message, w.Message) }) {
 				continue
 			}
 			warnings = append(warnings, dataset.Warning{Field: "data.columns." + w.Column, Message: w.Message})

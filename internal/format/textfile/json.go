@@ -197,6 +197,9 @@ func (s *JSONRows) Schema() *Schema { return &s.schema }
 // Names returns the names of the columns, nil if records are lists.
 func (s *JSONRows) Names() []string { return s.names }
 
+// IDs returns the key or the index of each record, or nil if the document has none.
+func (s *JSONRows) IDs() []string { return s.document.ids }
+
 // Lines reports whether each record is a line.
 func (s *JSONRows) Lines() bool { return s.lines != nil }
 

@@ -15,6 +15,7 @@ import (
 type document struct {
 	layout string // as in Schema
 	count  int
+	ids    []string           // of the records, or nil
 	record func(i int) []byte // the result is valid until the next call
 }
 

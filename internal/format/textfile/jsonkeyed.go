@@ -39,7 +39,7 @@ type keyed struct {
 	inner   []string          // their distinct keys
 }
 
-// keyedRecords returns the records of an object of objects. Their ids are left out.
+// keyedRecords returns the records of an object of objects. Their ids are not columns.
 func keyedRecords(object []byte, columns []string) document {
 	var k keyed
 	for name, value := range members(object) {
@@ -53,8 +53,10 @@ func keyedRecords(object []byte, columns []string) document {
 	switch layout {
 	case byID:
 		d = listed(k.objects...)
+		d.ids = k.outer
 	case byColumn:
 		d = k.transposed()
+		d.ids = k.inner
 	}
 	d.layout = layout
 	return d

@@ -16,6 +16,7 @@ const (
 type splitFrame struct {
 	Columns []json.RawMessage
 	Data    [][]json.RawMessage
+	Index   json.RawMessage // any value; only a list with an item for each row gives ids
 }
 
 // parseSplitFrame returns nil unless an object has columns, data, and at most an index beside them.
@@ -55,8 +56,17 @@ func (f *splitFrame) records(wanted []string) (document, error) {
 	}
 
 	d := framed(names, len(f.Data), func(row, column int) []byte { return f.Data[row][column] })
-	d.layout = namedByColumns
+	d.layout, d.ids = namedByColumns, f.ids()
 	return d, nil
+}
+
+// ids returns the index as texts, or nil.
+func (f *splitFrame) ids() []string {
+	var index []json.RawMessage
+	if json.Unmarshal(f.Index, &index) != nil || len(index) != len(f.Data) {
+		return nil
+	}
+	return textsOf(index)
 }
 
 func textsOf(values []json.RawMessage) (texts []string) {

@@ -19,6 +19,8 @@ type Prediction struct {
 	Line int
 	// File is the file of an image that has one of its own.
 	File string
+	// ID is the key of a record in JSON that is keyed by id, or its index in a frame of pandas; otherwise "".
+	ID string
 	// Kept has the fields of the columns that were asked for.
 	Kept []string
 	// Warnings name values of the record that the training set has nothing like, so that the

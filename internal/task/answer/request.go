@@ -28,6 +28,8 @@ type Request struct {
 	// Place is "" for a table without one. Files means that lines belong to several files.
 	Place Place
 	Files bool
+	// IDs means that the records have ids, which get a column.
+	IDs bool
 }
 
 // Frame adds to the layout of an answer what every record has: its place and kept columns before, and its error after.
@@ -36,6 +38,7 @@ func (q Request) Frame(l Layout) Layout {
 		{Name: "record", In: JSON, Value: func(r Row) any { return r.Record }},
 		{Name: "line", In: JSON, Value: func(r Row) any { return If(r.Line > 0, r.Line) }},
 		{Name: "file", In: JSON, Type: parquetfile.Text, Value: func(r Row) any { return r.File }},
+		{Name: "id", In: JSON, Value: idOf},
 		{Name: "kept", In: JSON, Value: q.kept},
 	}
 	switch {
@@ -47,6 +50,9 @@ func (q Request) Frame(l Layout) Layout {
 	if q.Place == Line {
 		before = append(before, Field{Name: "line", In: Table, Value: lineOf})
 	}
+	if q.IDs {
+		before = append(before, Field{Name: q.idColumn(), In: Table, Type: parquetfile.Text, Value: idOf})
+	}
 	if len(q.Keep) > 0 {
 		before = append(before, Field{In: Table, Columns: slices.Clone(q.Keep), Value: func(r Row) any { return r.Kept }})
 	}
@@ -56,7 +62,7 @@ func (q Request) Frame(l Layout) Layout {
 	l.Fields = append(append(before, l.Fields...), Field{Name: "error", In: JSON | Table, Type: parquetfile.Text, Always: true, Value: errorOf})
 	own := l.Text
 	l.Text = func(r Row) []string {
-		words := append([]string{r.place()}, r.Kept...)
+		words := append([]string{r.Where()}, r.Kept...)
 		if r.Err != nil {
 			return append(words, "error: "+r.Err.Error())
 		}
@@ -64,6 +70,17 @@ func (q Request) Frame(l Layout) Layout {
 	}
 	return l
 }
+
+// idColumn returns a name for the column of the ids that no kept column has.
+func (q Request) idColumn() string {
+	name := "id"
+	for slices.Contains(q.Keep, name) {
+		name = "record_" + name
+	}
+	return name
+}
+
+func idOf(r Row) any { return r.ID }
 
 func (q Request) kept(r Row) any {
 	if len(r.Kept) == 0 {
@@ -91,8 +108,13 @@ func errorOf(r Row) any {
 	return r.Err.Error()
 }
 
-func (r Row) place() string {
+// Where locates a record for a reader: by its id, its line, its file or its number.
+func (r Row) Where() string {
 	switch {
+	case r.File != "" && r.ID != "":
+		return r.File + " id " + r.ID
+	case r.ID != "":
+		return "id " + r.ID
 	case r.File != "" && r.Line > 0:
 		return fmt.Sprintf("%s line %d", r.File, r.Line)
 	case r.File != "":

@@ -59,7 +59,7 @@ func (w *Writer) predict(ctx context.Context, records []dataset.Record, lend Len
 		return fmt.Errorf("%s: %w", w.name, err)
 	}
 	for _, r := range records {
-		p := answer.Prediction{Record: r.Number, Line: r.Line, Kept: r.Kept, Warnings: r.Warnings}
+		p := answer.Prediction{Record: r.Number, Line: r.Line, ID: r.ID, Kept: r.Kept, Warnings: r.Warnings}
 		if r.Err == nil {
 			t := texts[0]
 			p.Text, p.Tokens, p.Stopped, p.Tools, texts = t.text, t.tokens, t.stopped, string(t.tools), texts[1:]

@@ -102,7 +102,10 @@ func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) 
 func addWarnings(t *profile.Table, warnings []dataset.Warning) {
 	known := t.Warnings
 	for _, w := range warnings {
-		if slices.ContainsFunc(known, func(k profile.Warning) bool { return strings.HasSuffix(k.Message, w.Message) }) {
+		_, placed := w.FieldPath() // it may go on to name other splits
+		if slices.ContainsFunc(known, func(k profile.Warning) bool {
+			return strings.HasSuffix(k.Message, w.Message) || strings.HasPrefix(placed, k.Message)
+		}) {
 			continue
 		}
 

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/number"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -106,6 +107,7 @@ type explained struct {
 	Record      int64            `json:"record"`
 	Line        int              `json:"line,omitempty"`
 	File        string           `json:"file,omitempty"`
+	ID          string           `json:"id,omitempty"`
 	Output      string           `json:"output,omitempty"`
 	Class       string           `json:"class,omitempty"`
 	Probability *jobjson.Number  `json:"probability,omitempty"`
@@ -157,7 +159,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 		case e.asJSON:
 			err = display.JSONLine(out, newExplained(x, err))
 		case err != nil:
-			_, err = fmt.Fprintf(out, "%s  error: %v\n", placeOf(x.Prediction), err)
+			_, err = fmt.Fprintf(out, "%s  error: %v\n", display.OneLine(placeOf(x.Prediction)), err)
 		case x.Map == nil:
 			err = e.print(out, x, len(m.Data().Fit.Columns) > 1)
 		default:
@@ -179,15 +181,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 	return c.report(warn, err)
 }
 
-func placeOf(p model.Prediction) string {
-	switch {
-	case p.File != "":
-		return p.File
-	case p.Line > 0:
-		return fmt.Sprint("line ", p.Line)
-	}
-	return fmt.Sprint("record ", p.Record)
-}
+func placeOf(p model.Prediction) string { return answer.Row{Prediction: &p}.Where() }
 
 func saidOf(x model.Explanation) string {
 	p, _ := x.Output(x.OutputName)
@@ -204,7 +198,7 @@ func saidOf(x model.Explanation) string {
 
 func newExplained(x model.Explanation, err error) explained {
 	p, _ := x.Output(x.OutputName)
-	v := explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: number.All(p.Values)}
+	v := explained{Record: x.Record, Line: x.Line, File: x.File, ID: x.ID, Output: p.Name, Class: p.Class, Of: x.Of, Values: number.All(p.Values)}
 	if err != nil {
 		v.Error = err.Error()
 		return v

@@ -51,10 +51,11 @@ are ignored. JSON has text, tokens, finish_reason and tool_calls.
 
 A record that cannot be read gets an error in its place and does not stop the others.
 Lines begin with the place of the record: its line in a table, its file, or its number.
+JSON that is keyed by id, or has the index of pandas, keeps its ids in every format.
 
 --format csv, json or jsonl (JSON Lines, like --json) prints predictions for programs;
 --out writes them to a file. A .parquet file has the columns of CSV, with types. The
-objects of JSON have the fields record (its number in the file, from 0), line or file,
+objects of JSON have the fields record (its number in the file, from 0), line, file or id,
 kept (the columns of --keep), class and probability, classes (for --top), values, labels
 (the likely ones of a multi-label target), target (if the data have one) and error. With
 --tally --json, one object is printed: records, and classes with class, records and mean

@@ -45,7 +45,8 @@ type predictionWriter struct {
 	csv     *display.CSV
 	parquet *parquetfile.Writer
 
-	rows, escaped int // the number of rows, and of cells that were escaped
+	rows, escaped int  // the number of rows, and of cells that were escaped
+	lostIDs       bool // a record has an id, but the table has no column for it
 }
 
 // lacksLogits reports whether the predictions are the logits of a language model, and the format is not JSON, which alone has them.
@@ -58,7 +59,8 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 	if w.fields != nil {
 		return nil
 	}
-	if w.request.Files = first.File != ""; w.request.Files {
+	w.request.Files, w.request.IDs = first.File != "", first.ID != ""
+	if w.request.Files || w.request.IDs {
 		w.layout = tasks.Layout(w.model, w.request)
 	}
 	if w.form = answer.JSON; w.format == formatCSV || w.format == formatParquet {
@@ -81,6 +83,7 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 // write writes the rows of a prediction, or of the error of its record.
 func (w *predictionWriter) write(p model.Prediction, bad error) error {
 	err := w.begin(&p)
+	w.lostIDs = w.lostIDs || p.ID != "" && !w.request.IDs && w.form == answer.Table
 	for _, row := range w.layout.Rows(w.form, &p, bad) {
 		if err == nil {
 			err = w.writeRow(row)
@@ -125,7 +128,7 @@ func (w *predictionWriter) writeCSV(cells []string) error {
 	return w.csv.Write(cells)
 }
 
-// close completes the output, and tells the user of escaped cells.
+// close completes the output, and tells the user of escaped cells and lost ids.
 func (w *predictionWriter) close(warn io.Writer) error {
 	err := w.begin(&model.Prediction{})
 	switch {
@@ -138,6 +141,9 @@ func (w *predictionWriter) close(warn io.Writer) error {
 		_, err = fmt.Fprintln(w.out, "[]")
 	case w.format == formatJSON:
 		_, err = fmt.Fprintln(w.out, "\n]")
+	}
+	if err == nil && w.lostIDs {
+		_, err = fmt.Fprintln(warn, "lockstep: warning: the ids of the records are left out, because the first record has none; --format jsonl keeps them")
 	}
 	if err == nil && w.escaped > 0 {
 		_, err = fmt.Fprintf(warn, "lockstep: warning: put ' before %s that a spreadsheet would evaluate; --verbatim or --format jsonl gives the exact text\n",

@@ -16,6 +16,8 @@ type Record struct {
 	Line int
 	// File is the file of an image, within the folder or archive; or of a row, if its table has several.
 	File string
+	// ID is the key of a record in JSON that is keyed by id, or its index in a frame of pandas; otherwise "".
+	ID string
 	// Kept has the fields of the columns that the stream keeps, as the file has them.
 	Kept []string
 	// Err says what is wrong with the record, which then has no values; nil if nothing is.

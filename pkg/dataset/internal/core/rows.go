@@ -13,13 +13,18 @@ func SkippedRows(rows *tablefile.Rows) (all []Skipped) {
 	return all
 }
 
+// NoteWarning returns a note of the reader as a warning of a split. p may be nil.
+func NoteWarning(p *Part, rows *tablefile.Rows, n tablefile.Note) Warning {
+	return About(p, Topic{Kind: "note: " + n.Kind()}, Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+}
+
 // NewNotes returns what the reader has noted since the last call, as warnings for the current record. rows may be nil.
 func NewNotes(rows *tablefile.Rows) (all []Warning) {
 	if rows == nil {
 		return nil
 	}
 	for _, n := range rows.NewNotes() {
-		all = append(all, Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+		all = append(all, NoteWarning(nil, rows, n))
 	}
 	return all
 }

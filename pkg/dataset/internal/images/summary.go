@@ -62,20 +62,20 @@ func warnImages(p *core.Part, field string, l *listing) {
 	if p == nil {
 		return
 	}
-	warn := func(message string) {
-		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: field, File: p.File, Message: message})
+	warn := func(topic core.Topic, message string) {
+		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.About(p, topic, core.Warning{Field: field, File: p.File, Message: message}))
 	}
 
 	remedies := map[string]string{SkipOutsideClass: "move them into one", SkipBroken: "replace them",
 		skipArchive: "a split is either loose images, or .tar, .tar.gz and .tar.zst files, which a pattern can name"}
 	for _, s := range p.Skipped {
 		if remedy, meant := remedies[s.Reason]; meant {
-			warn(fmt.Sprintf("images are left out: %v; %s", s, remedy))
+			warn(core.Topic{Kind: s.Reason}, fmt.Sprintf("images are left out: %v; %s", s, remedy))
 		}
 	}
 
 	for _, message := range l.warnings(field, true) {
-		warn(message)
+		warn(core.Topic{}, message)
 	}
 }
 

@@ -82,7 +82,8 @@ func (out omissions) report(l *log, s core.Split, repeats bool) {
 	skip(out.newUsers, "with a user that the training data lack")
 	skip(out.beyond, fmt.Sprintf("after the first %d items of their user", ranking.Cutoff))
 	if notes := core.NotesOf(&l.seen); out.newItems+out.newUsers > 0 {
-		notes.Warnings = append(notes.Warnings, core.Warning{Field: s.Path, File: s.Files.Path, Message: fmt.Sprintf(
-			"the metrics leave out %s with an item and %d with a user that the training data lack", wording.Plural(int(out.newItems), "row"), out.newUsers)})
+		topic := core.Topic{Kind: "new items and users", Amount: wording.Plural(int(out.newItems+out.newUsers), "row")}
+		notes.Warnings = append(notes.Warnings, core.About(&l.seen, topic, core.Warning{Field: s.Path, File: s.Files.Path, Message: fmt.Sprintf(
+			"the metrics leave out %s with an item and %d with a user that the training data lack", wording.Plural(int(out.newItems), "row"), out.newUsers)}))
 	}
 }

@@ -228,9 +228,10 @@ func (l *log) reportRepeats(p *core.Part) {
 		p.Skipped = append(p.Skipped, core.Skipped{Count: l.repeated, Reason: "repeating an item of their user"})
 	}
 	if 4*l.repeated >= l.rows {
-		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: "data.repeats", File: p.File, Message: fmt.Sprintf(
-			"%d of %d rows repeat an item of their user and are left out, because only new items are recommended; to recommend items again, train with %s",
-			l.repeated, l.rows, remedy.Set("data.repeats", true))})
+		topic := core.Topic{Kind: "repeats", Amount: fmt.Sprintf("%d of %d rows", l.repeated, l.rows)}
+		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.About(p, topic, core.Warning{Field: "data.repeats", File: p.File, Message: fmt.Sprintf(
+			"%s repeat an item of their user and are left out, because only new items are recommended; to recommend items again, train with %s",
+			topic.Amount, remedy.Set("data.repeats", true))}))
 	}
 }
 
@@ -257,13 +258,14 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 			p.Skipped = append(p.Skipped, s)
 		}
 	}
-	warn := func(field, format string, args ...any) {
-		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.Warning{Field: field, File: file, Message: fmt.Sprintf(format, args...)})
+	warn := func(topic core.Topic, field, format string, args ...any) {
+		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.About(&p, topic, core.Warning{Field: field, File: file, Message: fmt.Sprintf(format, args...)}))
 	}
 	for role, s := range r.missing {
 		if s.Count > 0 {
 			skip(s, "without a value of %q", r.Names[r.at[role]])
-			warn("data."+roles()[role], "%s without a value of %q: left out; the first is in line %d", wording.Plural(int(s.Count), "row"), r.Names[r.at[role]], s.Line)
+			topic := core.Topic{Kind: "missing " + roles()[role], Amount: wording.Plural(int(s.Count), "row")}
+			warn(topic, "data."+roles()[role], "%s without a value of %q: left out; the first is in line %d", topic.Amount, r.Names[r.at[role]], s.Line)
 		}
 	}
 	var all, liked int64
@@ -276,16 +278,16 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 	}
 	skip(core.Skipped{Count: all - liked}, "with a rating below %v, which only count as owned", l.minRating)
 	if 2*liked < all {
-		warn("data.min_rating", "is %v, so only %d of %d ratings count as liked; lower it, or leave out the rating if it is an amount", l.minRating, liked, all)
+		warn(core.Topic{Kind: "few liked", Amount: fmt.Sprintf("%d of %d", liked, all)}, "data.min_rating", "is %v, so only %d of %d ratings count as liked; lower it, or leave out the rating if it is an amount", l.minRating, liked, all)
 	}
 	if doubt := r.timeDoubt(); doubt != "" {
-		warn("data.time", "%s", doubt)
+		warn(core.Topic{Kind: "doubtful times"}, "data.time", "%s", doubt)
 	}
 	if l.sortedByItem() {
-		warn("data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; name the column of time, or shuffle the rows")
+		warn(core.Topic{}, "data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; name the column of time, or shuffle the rows")
 	}
 	for _, n := range r.Notes {
-		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.Warning{Field: r.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.NoteWarning(&p, r.Rows, n))
 	}
 	return p
 }

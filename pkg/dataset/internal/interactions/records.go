@@ -192,6 +192,7 @@ func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *
 	notes := core.NotesOf(&l.seen)
 	if p := s.Seen; p != nil && (s.Path != "data.train" || m.Split == shard.Train) {
 		p.Encoding, p.Separator, p.Columns, p.Skipped, core.NotesOf(p).Warnings = l.seen.Encoding, l.seen.Separator, l.seen.Columns, l.seen.Skipped, notes.Warnings
+		core.NotesOf(p).Topics = notes.Topics
 	}
 	t := &core.Table{Table: stored, Naive: from.popularMetrics(m.Fit.Classes, o.Repeats)}
 	if s.Path != "data.train" {

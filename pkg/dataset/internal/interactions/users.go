@@ -81,7 +81,7 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 	}
 	var waiting []core.Record
 	for err = rows.Next(); err != io.EOF; err = rows.Next() {
-		r := core.Record{Number: rows.Number, Line: rows.Line, File: rows.FileName(), Warnings: core.NewNotes(rows)}
+		r := core.Record{Number: rows.Number, Line: rows.Line, File: rows.FileName(), ID: rows.ID(), Warnings: core.NewNotes(rows)}
 		if r.Err, err = core.OfRow(err); err != nil {
 			return err
 		}

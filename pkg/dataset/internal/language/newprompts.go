@@ -39,7 +39,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	warned := "" // the file
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
-		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
+		r := core.Record{Number: n, Line: at.line, ID: at.table.ID(), Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
 		if at.blank > 0 && warned != at.file {
 			warned = at.file
 			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Line: at.blank, Message: "an empty line gets no answer; this is the first"})

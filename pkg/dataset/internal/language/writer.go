@@ -50,6 +50,9 @@ type sequenceWriter struct {
 type occurrences struct {
 	count int64
 	first place
+	// The splits share one warning of each kind.
+	kind  string
+	split *core.Part
 }
 
 func (o *occurrences) add(at place) {
@@ -70,7 +73,8 @@ func (o occurrences) warn(t *core.Table, field, message string) {
 		message = fmt.Sprintf("record %d: %s", o.first.record, message)
 	}
 	if o.count > 0 {
-		t.Warnings = append(t.Warnings, core.Warning{Field: field, File: o.first.file, Line: o.first.line, Message: message})
+		topic := core.Topic{Kind: o.kind, Amount: fmt.Sprint(o.count)}
+		t.Warnings = append(t.Warnings, core.About(o.split, topic, core.Warning{Field: field, File: o.first.file, Line: o.first.line, Message: message}))
 	}
 }
 
@@ -79,8 +83,12 @@ func (o occurrences) skipped(reason string) core.Skipped {
 }
 
 func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.Manifest) *sequenceWriter {
-	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, Prompter: p,
+	w := &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, Prompter: p,
 		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size)}
+	for i, o := range []*occurrences{&w.cut, &w.tooLong, &w.unanswered, &w.unreasoned, &w.unmasked, &w.mismatched, &w.closed, &w.unread} {
+		o.kind, o.split = fmt.Sprint("examples ", i), s.Seen
+	}
+	return w
 }
 
 // example queues the records of an example.

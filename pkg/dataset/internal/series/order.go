@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -136,7 +137,8 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		if t.Gaps > 1 {
 			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
 		}
-		out = append(out, warn(t.Gap, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing))
+		out = append(out, core.About(s.Seen, core.Topic{Kind: "gaps", Amount: wording.Plural(int(t.Gaps), "gap")},
+			warn(t.Gap, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing)))
 	}
 	if len(o.Time) > 0 {
 		return out

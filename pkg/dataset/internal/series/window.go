@@ -282,8 +282,9 @@ func (w *windows) forecast(subject string) error {
 // conclude reports the windows of a labelled split that were left out.
 func (w *windows) conclude(s core.Split) error {
 	if s.Seen != nil && w.dropped > 0 {
-		core.NotesOf(s.Seen).Warnings = append(core.NotesOf(s.Seen).Warnings, core.Warning{Field: "data.missing", File: s.Seen.File,
-			Message: fmt.Sprintf("%d of %d windows are left out as they lack a value; fill in the missing values", w.dropped, w.dropped+w.made)})
+		amount := fmt.Sprintf("%d of %d windows", w.dropped, w.dropped+w.made)
+		warning := core.Warning{Field: "data.missing", File: s.Seen.File, Message: amount + " are left out as they lack a value; fill in the missing values"}
+		core.NotesOf(s.Seen).Warnings = append(core.NotesOf(s.Seen).Warnings, core.About(s.Seen, core.Topic{Kind: "dropped windows", Amount: amount}, warning))
 	}
 	if w.made > 0 || s.Unlabelled {
 		return nil

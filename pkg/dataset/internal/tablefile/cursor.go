@@ -35,9 +35,10 @@ type facts struct {
 	Encoding string
 	// Of a text: a row that stray quotes may have made of several.
 	Swallowed textfile.Span
-	// Of JSON: the names of its objects, and whether they are lines.
+	// Of JSON: the names of its objects, whether they are lines, and their ids.
 	Names []string
 	Lines bool
+	IDs   []string
 	// Of a sheet.
 	Uncalculated int
 	Durations    []int

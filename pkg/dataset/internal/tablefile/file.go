@@ -90,6 +90,9 @@ type Note struct {
 	kind    string
 }
 
+// Kind is equal for notes with the same cause.
+func (n Note) Kind() string { return n.kind }
+
 // note adds the first note of a kind.
 func (f *file) note(kind string, line int, format string, args ...any) {
 	if !slices.ContainsFunc(*f.notes, func(n Note) bool { return n.kind == kind }) {

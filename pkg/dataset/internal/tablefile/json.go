@@ -105,9 +105,17 @@ func (f *file) openJSON(wanted []shard.Column) (keys []*textfile.Key, _ error) {
 		rows.SetNames(names)
 	}
 	rows.Null = null
-	f.Reader, f.json = rows, &facts{Names: names, Lines: rows.Lines()}
+	f.Reader, f.json = rows, &facts{Names: names, Lines: rows.Lines(), IDs: rows.IDs()}
 	f.useCache(f.settings...)
 	return schema.Root.Members, nil
+}
+
+// ID returns the key or the index of the row in a JSON document, or "". r may be nil.
+func (r *Rows) ID() string {
+	if r == nil || r.json == nil || r.position < 1 || r.position > int64(len(r.json.IDs)) {
+		return ""
+	}
+	return r.json.IDs[r.position-1]
 }
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.

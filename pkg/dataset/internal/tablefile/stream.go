@@ -49,6 +49,7 @@ func (s *stream) take(row *readRow) {
 	} else {
 		*row = *s.readFile()
 	}
+	row.position = s.reads
 }
 
 // readRow is a result of rowReader.
@@ -59,6 +60,7 @@ type readRow struct {
 	err    error
 	// emptyLines counts the lines without a field before it.
 	emptyLines int
+	position   int64 // among the rows of its file, from 1
 }
 
 // clone returns a copy that stays valid while further rows are read.
@@ -197,7 +199,7 @@ func (s *stream) facts() (f facts) {
 		return s.cursor.facts
 	}
 	if f.Encoding = s.Encoding(); s.json != nil {
-		f.Names, f.Lines = s.json.Names, s.json.Lines
+		f.Names, f.Lines, f.IDs = s.json.Names, s.json.Lines, s.json.IDs
 	}
 	if rows, ok := s.Reader.(*textfile.Rows); ok {
 		f.Swallowed = rows.Swallowed()

@@ -1,10 +1,12 @@
 package tables
 
 import (
+	"fmt"
 	"hash/fnv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
 const (
@@ -48,7 +50,8 @@ func (c *collisions) add(text string, tokens []byte) {
 func (w *warner) warnCollisions() {
 	if n := w.collisions.count; float64(n) > manyCollisions*float64(w.read.Texts) {
 		which := map[bool]string{true: "training", false: "held-out"}[w.training]
-		w.warn("columns", "%d of %d %s texts have the same tokens as a different text, so the model cannot tell them apart; "+
+		topic := core.Topic{Kind: "collisions", Amount: fmt.Sprintf("%d of %d texts", n, w.read.Texts)}
+		w.warnAbout(topic, "columns", "%d of %d %s texts have the same tokens as a different text, so the model cannot tell them apart; "+
 			"use a model or a vocabulary that knows their language, or raise length if they begin alike", n, w.read.Texts, which)
 	}
 }

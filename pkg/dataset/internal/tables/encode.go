@@ -82,6 +82,7 @@ func (c *RowEncoder) emitAll(kept []int) error {
 		}
 		empty = false
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept)
+		r.ID = rows.ID()
 		if r.Warnings = nil; c.Opts.unlabelled { // other records have a summary
 			r.Warnings = core.NewNotes(rows)
 		}

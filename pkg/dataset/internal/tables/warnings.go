@@ -29,6 +29,7 @@ const (
 // warner makes warnings of a table.
 type warner struct {
 	*RowEncoder
+	part      *core.Part
 	out       []core.Warning
 	constant  []string // columns with one value
 	dominated int      // inputs that warnDominant has named
@@ -38,21 +39,27 @@ func (w *warner) warn(field, format string, args ...any) {
 	w.out = append(w.out, core.Warning{Field: "data." + field, File: w.Rows.Source.Name, Message: fmt.Sprintf(format, args...)})
 }
 
+// warnAbout is warn for a message that may differ between the splits.
+func (w *warner) warnAbout(topic core.Topic, field, format string, args ...any) {
+	w.warn(field, format, args...)
+	core.About(w.part, topic, w.out[len(w.out)-1])
+}
+
 // warnings lists what is suspicious in the rows of a table.
 func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning {
-	w := &warner{RowEncoder: c}
+	w := &warner{RowEncoder: c, part: p}
 	if c.Opts.Encoding == "" && c.Rows.Encoding() == textfile.Windows1252 {
 		w.warn("encoding", "is not UTF-8 and was read as windows-1252; set another encoding if letters are wrong")
 	}
 	for _, n := range c.Rows.Notes {
-		w.out = append(w.out, core.Warning{Field: c.Rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+		w.out = append(w.out, core.NoteWarning(p, c.Rows, n))
 	}
 	leaking := w.warnLeaks()
 	for i := range columns {
 		col := &columns[i]
 		written := &c.Rows.Columns[col.At]
 		if written.Assumed != "" && c.Rows.Reader.Format().Separator != ',' {
-			w.warn("decimal", `column %q: %q was read with decimals; use %s if the point separates thousands`,
+			w.warnAbout(core.Topic{Kind: "decimals of " + col.Name}, "decimal", `column %q: %q was read with decimals; use %s if the point separates thousands`,
 				col.Name, written.Assumed, remedy.Set("data.decimal", ","))
 		}
 		if w.warnDominant(col, core.NotesOf(p).Trained); !core.NotesOf(p).Trained {

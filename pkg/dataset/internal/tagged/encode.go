@@ -118,6 +118,7 @@ func (o *Tagged) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		if in.err == nil {
 			r, in.err = c.record(in.sentence)
 		}
+		r.ID = in.table.ID()
 		if r.Number, r.Line, r.Kept = in.number, in.line, in.kept; s.Unlabelled {
 			r.Warnings = append(core.NewNotes(in.table), r.Warnings...)
 		}
@@ -235,7 +236,8 @@ func (t *tally) add(s *core.Sentence, classes []int32, line int) {
 func (t *tally) warnings(s core.Split, c *sentenceEncoder) (all []core.Warning) {
 	warn := func(field string, what core.Skipped, noun, message string) {
 		if what.Count > 0 {
-			all = append(all, core.Warning{Field: field, File: s.Files.Path, Line: what.Line, Message: wording.Plural(int(what.Count), noun) + " " + message})
+			amount := wording.Plural(int(what.Count), noun)
+			all = append(all, core.About(s.Seen, core.Topic{Kind: noun, Amount: amount}, core.Warning{Field: field, File: s.Files.Path, Line: what.Line, Message: amount + " " + message}))
 		}
 	}
 	warn("data.length", t.long, "sentence", fmt.Sprintf("of more than %d tokens (this is the first): read in overlapping windows, each of which is a record", c.tokenizer.Length))
