@@ -331,6 +331,31 @@ func TestVerify(t *testing.T) {
 	}
 }
 
+func TestVerifyWithoutAnIgnoredColumn(t *testing.T) {
+	t.Parallel()
+	dir, withNotes := table(t), t.TempDir()
+	rows, err := os.ReadFile(filepath.Join(dir, "t.csv"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(withNotes, "t.csv"), strings.ReplaceAll(string(rows), "\n", ",note\n"))
+	text := strings.Replace(sides, "columns: {", "columns: {note: ignore, ", 1)
+	_, file := train(t, lockstep.Job{Text: text, DataRoot: withNotes}, lockstep.Options{})
+	if err := lockstep.Verify(t.Context(), file, dir, lockstep.Options{}); err != nil {
+		t.Error(err)
+	}
+
+	content, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	content[len(content)-4] ^= 1
+	write(t, file, string(content))
+	if err := lockstep.Verify(t.Context(), file, dir, lockstep.Options{}); err == nil {
+		t.Error("a model with a changed weight is verified")
+	}
+}
+
 // A training that release 0.5 began has version 3 of the rules. Mixed precision changed with 0.6, which has version 4.
 func TestVerifyAcrossAKnownDifference(t *testing.T) {
 	t.Parallel()

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/input/layout"
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -26,28 +27,52 @@ const (
 )
 
 // Locate finds the data files that a pinned job does not name yet below root, and returns the job
-// with its data. Where no file has the recorded records, it takes the most similar one.
+// with its data. Where no file has the recorded records, it takes the most similar one. If that is a table that
+// the job cannot read, the error is *Unreadable. The job drops the ignored columns that its table lacks.
 func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenance) (*prepare.Job, error) {
 	if _, err := spec.Data.LoadTokenizers(root, nil); err != nil { // otherwise every file would seem unreadable
 		return nil, spec.Explain(err)
 	}
+	found := map[shard.Split]attempt{}
 	for _, split := range splits() {
 		fields := slices.DeleteFunc(unnamed(spec), func(f string) bool { return !strings.HasPrefix(f, "data."+string(split)) })
-		if len(fields) == 0 {
+		if len(fields) == 0 && (tableOptions(spec) == nil || resolve.InTrainingFile(filesOf(spec, split))) {
 			continue
 		}
-		names, err := candidates(root, spec.Data.Format, split)
+		best, err := newSearch(spec, root, split, p).find(ctx, spec, fields)
 		if err != nil {
-			return nil, fmt.Errorf("--data-root: %w", err)
-		}
-		if spec, err = (search{root, split, p.Data[split]}).best(ctx, spec, assignments(fields, names)); err != nil {
 			return nil, err
 		}
-		if spec == nil {
-			return nil, fmt.Errorf("found no file for data.%s below %s: name it with --set %s=PATH", split, root, strings.TrimSuffix(fields[0], ".path"))
-		}
+		spec, found[split] = best.spec, best
+	}
+
+	if err := checkDistinct(spec, found, root, p); err != nil {
+		return nil, err
 	}
 	return prepare.Outline(ctx, spec, root)
+}
+
+// checkDistinct returns an error if a split that was searched for has got the file of another split, for want of its own.
+func checkDistinct(spec *job.Spec, found map[shard.Split]attempt, root string, p *model.Provenance) error {
+	for _, split := range splits() {
+		for _, other := range splits() {
+			a, b := found[split], found[other]
+			shared := b.spec != nil && filesOf(spec, split) == filesOf(spec, other) && a.records == b.records && p.Data[split].SHA256 != p.Data[other].SHA256
+			if a.searched && !a.exact && shared && (b.exact || a.distance[1] > b.distance[1]) {
+				return notFound(split, "data."+string(split), root)
+			}
+		}
+	}
+	return nil
+}
+
+func notFound(split shard.Split, field, root string) error {
+	return fmt.Errorf("found no file for data.%s below %s: name it with --set %s=PATH", split, root, strings.TrimSuffix(field, ".path"))
+}
+
+// filesOf returns the files of a split.
+func filesOf(spec *job.Spec, split shard.Split) dataset.Files {
+	return map[shard.Split]dataset.Files{shard.Train: spec.Data.Train, shard.Validation: spec.Data.Validation, shard.Test: spec.Data.Test}[split]
 }
 
 // search looks for the files of one split.
@@ -55,38 +80,104 @@ type search struct {
 	root  string
 	split shard.Split
 	want  model.DataDigest
+	rows  int64 // the recorded records of all splits in these files
 }
 
-// best returns the job with the choice of files whose records are nearest to the wanted ones, or nil
-// if none can be read.
-func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Setting) (best *job.Spec, err error) {
-	var least []int64
-	for _, choice := range choices {
-		tried, err := spec.With(choice...)
-		if err != nil {
-			continue
-		}
-		got, ok := s.read(ctx, *tried)
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		if !ok {
-			continue
-		}
-		if got.SHA256 == s.want.SHA256 {
-			return tried, nil
-		}
-		equal := len(got.Shards) - len(changedShards(got, s.want))
-		distance := []int64{-int64(equal), max(got.Records-s.want.Records, s.want.Records-got.Records)}
-		if best == nil || slices.Compare(distance, least) < 0 {
-			best, least = tried, distance
+func newSearch(spec *job.Spec, root string, split shard.Split, p *model.Provenance) search {
+	s := search{root: root, split: split, want: p.Data[split]}
+	for _, part := range splits() {
+		if part == split || split == shard.Train && resolve.InTrainingFile(filesOf(spec, part)) {
+			s.rows += p.Data[part].Records
 		}
 	}
-	return best, nil
+	return s
 }
 
+// attempt is the result of reading a split with a choice of files.
+type attempt struct {
+	spec     *job.Spec
+	err      error // why the files cannot be read
+	exact    bool  // they have the recorded records
+	records  int64
+	distance []int64 // the equal shards, negated, and the difference in records
+	searched bool    // the user has not named the files
+}
+
+// find returns the choice of files for the open fields whose records are nearest to the recorded ones.
+func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (attempt, error) {
+	names, err := candidates(s.root, spec.Data.Format, s.split)
+	if err != nil {
+		return attempt{}, fmt.Errorf("--data-root: %w", err)
+	}
+	best, failed := s.best(ctx, spec, assignments(fields, names))
+
+	m := s.nearestMisfit(ctx, failed)
+	if m != nil && m.isNearerThan(best) {
+		m.attempt = s.withoutIgnored(ctx, m)
+		best = m.attempt
+	}
+	best.searched = len(fields) > 0
+
+	switch {
+	case ctx.Err() != nil:
+		return attempt{}, context.Cause(ctx)
+	case best.err != nil:
+		return attempt{}, s.explain(ctx, m)
+	case best.spec != nil:
+		return best, nil
+	case len(failed) > 0 && !best.searched:
+		return attempt{}, failed[0].err
+	}
+
+	err = notFound(s.split, append(fields, "data."+string(s.split))[0], s.root)
+	if len(failed) > 0 && tableOptions(spec) == nil {
+		err = fmt.Errorf("%w\nthe likeliest file cannot be read: %s", err, cause(failed[0].err))
+	}
+	return attempt{}, err
+}
+
+// best returns the nearest of the choices that can be read; its spec is nil if there is none. Unless it is exact,
+// it also returns those that cannot be read.
+func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Setting) (best attempt, failed []attempt) {
+	for _, choice := range choices {
+		tried, err := spec.With(choice...)
+		if err != nil || ctx.Err() != nil {
+			continue
+		}
+		switch a := s.try(ctx, tried); {
+		case a.exact:
+			return a, nil
+		case a.err != nil:
+			failed = append(failed, a)
+		case best.spec == nil || slices.Compare(a.distance, best.distance) < 0:
+			best = a
+		}
+	}
+	return best, failed
+}
+
+func (s search) try(ctx context.Context, spec *job.Spec) attempt {
+	got, err := s.read(ctx, *spec)
+	if err != nil {
+		return attempt{spec: spec, err: err}
+	}
+	equal := len(got.Shards) - len(changedShards(got, s.want))
+	return attempt{spec: spec, exact: got.SHA256 == s.want.SHA256, records: got.Records, distance: []int64{-int64(equal), difference(got.Records, s.want.Records)}}
+}
+
+// retry repeats a failed attempt with a changed job. If the settings make no valid job, it returns a.
+func (s search) retry(ctx context.Context, a attempt, settings ...job.Setting) attempt {
+	spec, err := a.spec.With(settings...)
+	if err != nil {
+		return a
+	}
+	return s.try(ctx, spec)
+}
+
+func difference(a, b int64) int64 { return max(a-b, b-a) }
+
 // read returns the digest of the split, read without the splits that have no files yet.
-func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, ok bool) {
+func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, err error) {
 	for _, f := range []*dataset.Files{&spec.Data.Validation, &spec.Data.Test} {
 		if f.Path == model.Unnamed || f.Images == model.Unnamed {
 			*f = dataset.Files{}
@@ -98,9 +189,9 @@ func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, ok
 	}
 	m := map[shard.Split]*shard.Manifest{shard.Train: all.Train, shard.Validation: all.Validation, shard.Test: all.Test}[s.split]
 	if err != nil || m == nil {
-		return d, false
+		return d, cmp.Or(err, fmt.Errorf("data.%s has no records", s.split))
 	}
-	return model.DigestOf(m), true
+	return model.DigestOf(m), nil
 }
 
 // assignments returns all ways to give each field one of the names.

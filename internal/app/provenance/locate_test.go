@@ -117,7 +117,7 @@ func TestDataOfContinuedModelAreFound(t *testing.T) {
 	must(err)
 	j, err = Locate(t.Context(), spec, root, p)
 	must(err)
-	if got, differences := j.Spec.Data.Train.Path, Compare(j, p); got != "b.csv" || len(differences) > 0 {
+	if got, differences := j.Spec.Data.Train.Path, Compare(j, p, nil); got != "b.csv" || len(differences) > 0 {
 		t.Errorf("found %s, with the differences %q; want b.csv", got, differences)
 	}
 }

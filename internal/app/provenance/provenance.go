@@ -1,7 +1,7 @@
 // Package provenance turns what a model records of its training into a job that can run again.
 //
 // A model records no paths, so that its hash does not depend on them. Job fills in those that the
-// user gives, Locate finds the data files by their content, and Compare says where they differ from
+// user gives, Locate finds the data files by their content, and Compare says how they differ from
 // the recorded ones.
 package provenance
 
@@ -19,7 +19,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -115,39 +114,6 @@ func unnamed(spec *job.Spec) (fields []string) {
 		}
 	}
 	return fields
-}
-
-// Compare returns a line for each split whose records are not the recorded ones.
-func Compare(j *prepare.Job, p *model.Provenance) []string {
-	lines := []string{}
-	for split, s := range j.Splits() {
-		got, want := model.DigestOf(s.Manifest), p.Data[split]
-		changed := changedShards(got, want)
-		switch {
-		case got.SHA256 == want.SHA256:
-		case got.Records != want.Records:
-			lines = append(lines, fmt.Sprintf("data.%s has %d records, expected %d", split, got.Records, want.Records))
-		case len(changed) == 0 || len(changed) == len(got.Shards):
-			lines = append(lines, fmt.Sprintf("data.%s has other records; one changed number can do that to all, through normalization", split))
-		case s.Manifest.Preshuffled: // a shard has records from all parts of the files
-			lines = append(lines, fmt.Sprintf("data.%s differs in %d of its %d shards", split, len(changed), len(got.Shards)))
-		default:
-			first := s.Manifest.Shards[changed[0]]
-			lines = append(lines, fmt.Sprintf("data.%s differs in %d of its %d shards, first among records %d to %d",
-				split, len(changed), len(got.Shards), first.First+1, first.First+first.Records))
-		}
-	}
-	return lines
-}
-
-// changedShards returns the indices of the shards of got that want does not have at that place.
-func changedShards(got, want model.DataDigest) (changed []int) {
-	for i, s := range got.Shards {
-		if i >= len(want.Shards) || s != want.Shards[i] {
-			changed = append(changed, i)
-		}
-	}
-	return changed
 }
 
 // Print writes the recorded job, with the edition and the digests of the data as comments.

@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -93,10 +94,20 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	reading, end := display.Reading(ctx, v.On.Log)
 	j, err := provenance.Locate(reading, spec, root, p)
 	end()
-	if err != nil {
+	result := &Verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}}
+	if table, ok := errors.AsType[*provenance.Unreadable](err); ok {
+		fmt.Fprintf(v.On.Log, "%s: %s\n", table.Field, table.File)
+		result.Files[table.Field], result.Differences = table.File, table.Differences
+		return result, nil
+	} else if err != nil {
 		return nil, usererr.Usage(v.Sources.Explain(err))
 	}
-	result := &Verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}, Differences: provenance.Compare(j, p)}
+
+	var fit *shard.Fit
+	if data, err := file.Data(); err == nil { // otherwise the new model will show the difference
+		fit = &data.Fit
+	}
+	result.Differences = provenance.Compare(j, p, fit)
 	for _, fields := range []iter.Seq2[string, string]{j.Spec.Data.Fields(), j.Spec.Start.Fields(), j.Spec.Models()} {
 		for field, name := range fields {
 			result.Files[field] = cmp.Or(result.Files[field], name)
@@ -104,10 +115,28 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 		}
 	}
 
+	absent := absentColumns(spec, j)
+	for _, name := range absent {
+		fmt.Fprintf(v.On.Log, "data.train lacks the column %q, which does not count, because the job ignores it\n", name)
+	}
+
 	if len(result.Differences) > 0 {
 		result.Reasons = edition.RecordReasons(p.Edition, provenance.Traits(j))
 	} else if !v.DataOnly {
-		err := v.retrain(ctx, j, func(again *model.File) { result.compare(file, again, j) })
+		err := v.retrain(ctx, j, func(again *model.File) error {
+			if len(absent) == 0 {
+				result.compare(file, again, j)
+				return nil
+			}
+			path := again.Path + ".restored"
+			if err := restoreColumns(path, again, j, spec, p); err != nil {
+				return err
+			}
+			return withModel(path, func(restored *model.File) error {
+				result.compare(file, restored, j)
+				return nil
+			})
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +154,7 @@ func stateRules(spec *job.Spec) (*job.Spec, error) {
 }
 
 // retrain trains the job, and calls use with its model.
-func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*model.File)) error {
+func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*model.File) error) error {
 	dir, err := os.MkdirTemp("", "lockstep-verify-")
 	if err != nil {
 		return err
@@ -160,14 +189,18 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 	if err != nil {
 		return err
 	}
-	again, err := model.ReadFileFor(path, "")
+	return withModel(path, use)
+}
+
+// withModel calls use with the model file at path.
+func withModel(path string, use func(*model.File) error) error {
+	file, err := model.ReadFileFor(path, "")
 	if err != nil {
 		return err
 	}
-	defer again.Close() // read only: nothing can be lost
+	defer file.Close() // read only: nothing can be lost
 
-	use(again)
-	return nil
+	return use(file)
 }
 
 // checkLabels makes the user of a cluster whose workers have labels say which ones may get the data. A model does not

@@ -30,7 +30,7 @@ of its data and base model, and its edition. verify finds the data below
 It trains on this machine, or on the cluster that --coordinators names.
 
 It exits with 0 if the files are identical; for a model of release 0.6 or older,
-if the tensors are. Otherwise it names the records, tensors or metadata that
+if the tensors are. Otherwise it says how the data, the tensors or the metadata
 differ, and exits with 1. If a known difference between releases can explain
 them, the result is undecided: it names that difference, and exits with 3.
 It exits with 2 if it lacks an input, such as the batches that a loader has fed.
