@@ -82,28 +82,55 @@ func EpochLine(e *pb.EpochResult, epochs int32, width int) string {
 	return fit(width, parts)
 }
 
+// newestResult returns the held-out loss and metrics of the newest epoch for the bar, or nil if it has none.
+func newestResult(history []*pb.EpochResult) []part {
+	if len(history) == 0 {
+		return nil
+	}
+	switch e := history[len(history)-1]; {
+	case e.ValidationLoss != nil:
+		return append(always("validation "+display.Number(e.GetValidationLoss())), weighing(4, display.MetricTexts("", e.GetValidationMetrics())...)...)
+	case e.TestLoss != nil:
+		return append(always("test "+display.Number(e.GetTestLoss())), weighing(4, display.MetricTexts("", e.GetTestMetrics())...)...)
+	}
+	return nil
+}
+
 // status returns a line with the fraction of the steps that are done, loss, metrics, speed and
 // time left. On a terminal, whose width is not 0, a bar fills the rest of the line.
 func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	total, step, share := p.specs.TotalSteps(j), p.position(j), 0.0
+
+	var result []part
+	ofEpoch, ofSpeed := 2, 0 // weights
+	if p.condenses(j) {      // no other line has the epoch and its result
+		result, ofEpoch = newestResult(j.GetHistory()), 1
+	}
+	if result != nil {
+		ofSpeed = 3
+	}
+
 	epoch := cmp.Or(p.point.GetCursor(), j.GetCursor()).GetEpoch()
-	parts := weighing(2, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
+	parts := weighing(ofEpoch, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
 	if runner.RefitSteps(j) > 0 {
-		parts = weighing(2, "refit")
+		parts = weighing(ofEpoch, "refit")
 	}
 	if total > 0 {
 		share = min(step/float64(total), 1)
-		parts = append(parts, always(fmt.Sprintf("%3.0f%%", 100*share))...)
+		parts = append(parts, weighing(ofSpeed, fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	if p.long && int64(step) < total {
-		parts = append(parts, always(fmt.Sprintf("step %.2f/%d", step, total))...)
+	if p.long && int64(step) < total { // like the epoch, the one that is being computed
+		parts = append(parts, weighing(ofSpeed, fmt.Sprintf("step %d/%d", int64(step)+1, total))...)
 	}
 	if p.point != nil {
 		parts = append(parts, always("train loss "+display.Number(p.point.GetLoss()))...)
-		parts = append(parts, weighing(1, display.MetricTexts("", p.point.GetMetrics())...)...)
+		if result == nil {
+			parts = append(parts, weighing(1, display.MetricTexts("", p.point.GetMetrics())...)...)
+		}
 	}
+	parts = append(parts, result...)
 	if rate := cmp.Or(p.point.GetRecordsPerSecond(), j.GetRecordsPerSecond()); rate > 0 {
-		parts = append(parts, always(display.Throughput(rate)+" records/s")...)
+		parts = append(parts, weighing(ofSpeed, display.Throughput(rate)+" records/s")...)
 	}
 	parts = append(parts, p.timeLeft(j, now, total)...)
 	if limit := j.GetFeedLimit(); limit != "" {

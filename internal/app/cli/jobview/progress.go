@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -20,7 +22,8 @@ import (
 
 // progress prints the progress of a job. On a terminal, the last line is a bar that is
 // redrawn. Otherwise, a plain line appears every few seconds. Epochs and changes of state or
-// members get lines that stay.
+// members get lines that stay. Many epochs would push everything else off a terminal, so there the bar
+// shows their results, and only the epoch that gave the model gets a line.
 type progress struct {
 	specs runner.SpecCache
 	out   io.Writer
@@ -33,13 +36,16 @@ type progress struct {
 	warnings   []string // that were printed and still hold
 	rollbacks  int
 	repeats    bool          // the job may be computing steps again, for which no points come
-	epochs     int           // number of epochs printed
+	epochs     int           // number of epochs seen
 	point      *pb.StepPoint // the newest
 	long       bool          // steps take so long that the progress within them is shown
 	bar        bool          // the current line has a bar
 	drawn      time.Time
 	first      sample // the first one seen, for the estimate of the time left
 }
+
+// maxListedEpochs is the number of epochs up to which a terminal gets a line for each.
+const maxListedEpochs = 5
 
 // sample is the number of steps done at a time.
 type sample struct {
@@ -62,7 +68,9 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 		if start := runs.Start(j.GetHistory()); start != nil && p.epochs == 0 {
 			p.epoch(start, j.GetEpochs())
 		}
-		p.epoch(e, j.GetEpochs())
+		if !p.condenses(j) {
+			p.epoch(e, j.GetEpochs())
+		}
 		if p.epochs = int(e.GetEpoch()) + 1; e.GetRefitSteps() > 0 {
 			p.line("refit: training anew on all rows, for " + display.Plural(int(e.GetRefitSteps()), "step"))
 		}
@@ -71,6 +79,25 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 	p.long = p.long || j.GetStepFraction() > 0
 	if running(j) && (p.point != nil || p.long) {
 		p.draw(j)
+	}
+}
+
+// condenses reports whether the results of the epochs go into the bar.
+func (p *progress) condenses(j *pb.Job) bool {
+	return p.width() > 0 && j.GetEpochs() > maxListedEpochs
+}
+
+// lastEpoch prints the epoch that a condensed job has ended with: that of its model, or else the newest.
+func (p *progress) lastEpoch(j *pb.Job) {
+	history := j.GetHistory()
+	switch {
+	case !p.condenses(j) || p.epochs == 0 || len(history) == 0:
+	case j.GetState() == pb.JobState_JOB_STATE_FAILED, j.GetState() == pb.JobState_JOB_STATE_CANCELLED:
+		p.epoch(history[len(history)-1], j.GetEpochs())
+	case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED:
+		if e := runs.OfModel(history); e.GetEpoch() >= 0 { // the start has its line, and the result has the held-out metrics
+			p.epoch(&pb.EpochResult{Epoch: e.Epoch, TrainLoss: e.TrainLoss, TrainMetrics: e.TrainMetrics, Kept: e.Kept}, j.GetEpochs())
+		}
 	}
 }
 
@@ -98,13 +125,12 @@ func (p *progress) changes(j *pb.Job) {
 		return
 	}
 	joined := p.state == j.GetState() && j.GetGeneration() == p.generation
+	if p.state != j.GetState() {
+		p.lastEpoch(j)
+	}
 	p.state, p.generation, p.reason = j.GetState(), j.GetGeneration(), j.GetReason()
 	if joined || !running(j) {
-		text := j.GetId() + "  " + jobjson.State(j.GetState())
-		if r := j.GetReason(); r != "" && r != jobjson.State(j.GetState()) {
-			text += "  " + r
-		}
-		p.line(text)
+		p.stateLine(j)
 		return
 	}
 	var ids []string
@@ -112,6 +138,23 @@ func (p *progress) changes(j *pb.Job) {
 		ids = append(ids, m.GetWorkerId())
 	}
 	p.line(fmt.Sprintf("%s  running  on %s: %s", j.GetId(), display.Plural(len(ids), "worker"), strings.Join(ids, ", ")))
+}
+
+// stateLine prints the state of a job. In a terminal, its reason is wrapped beside it.
+func (p *progress) stateLine(j *pb.Job) {
+	state, reason := jobjson.State(j.GetState()), j.GetReason()
+	text := j.GetId() + display.Gap + state
+	switch width := p.width(); {
+	case reason == "" || reason == state:
+		p.line(text)
+	case width == 0:
+		p.line(text + display.Gap + reason)
+	default:
+		indent := min(utf8.RuneCountInString(text+display.Gap), width/2)
+		for _, line := range wrap.Paragraph(text, indent, display.OneLine(reason), width-1) {
+			p.line(line)
+		}
+	}
 }
 
 func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNNING }

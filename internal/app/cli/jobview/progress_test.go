@@ -99,7 +99,7 @@ func TestBarIsRedrawnInPlace(t *testing.T) {
 			}
 		}
 	}
-	if !strings.Contains(got, "\r[##.........]   25%  train loss +Inf  12,345 records/s  ETA 1m15s\x1b[K") {
+	if !strings.Contains(got, "\r[##........]  epoch 3/10  train loss +Inf  test 0.2000  ETA 1m15s\x1b[K") {
 		t.Errorf("no bar in %q", got)
 	}
 	if !strings.HasSuffix(got, "\r\x1b[Kdigits-1  succeeded\n") && !strings.HasSuffix(got, "\ndigits-1  succeeded\n") {
@@ -111,8 +111,8 @@ func TestBarIsRedrawnInPlace(t *testing.T) {
 func TestEightyColumns(t *testing.T) {
 	got := scene(80)
 	for _, want := range []string{
-		"\r[######...................]   25%  train loss +Inf  12,345 records/s  ETA 1m15s\x1b[K",
-		"\repoch  1/10  train: loss 1.2000  test: loss 0.2000  accuracy 0.9000\n",
+		"\r[####..............]  epoch 3/10   25%  train loss +Inf  test 0.2000  ETA 1m15s\x1b[K",
+		"\repoch  1/10  train: loss 1.2000  accuracy 0.6100\n",
 	} {
 		if !strings.Contains(strings.ReplaceAll(got, "\r\x1b[K", "\r"), want) {
 			t.Errorf("no %q in\n%q", want, got)
@@ -169,11 +169,11 @@ func TestProgressWithinLongSteps(t *testing.T) {
 		j.Cursor, j.StepFraction = &pb.Cursor{Step: c.step}, c.fraction
 		p.Update(j, c.points)
 	}
-	want := `epoch 1/1    7%  step 0.70/10
-epoch 1/1    8%  step 0.80/10  ETA 1h32m0s
-epoch 1/1    9%  step 0.90/10  ETA 1h31m0s
-epoch 1/1   10%  step 1.00/10  train loss 2.0000  ETA 1h30m0s
-epoch 1/1   11%  step 1.10/10  train loss 2.0000  0.0033 records/s  ETA 1h29m0s
+	want := `epoch 1/1    7%  step 1/10
+epoch 1/1    8%  step 1/10  ETA 1h32m0s
+epoch 1/1    9%  step 1/10  ETA 1h31m0s
+epoch 1/1   10%  step 2/10  train loss 2.0000  ETA 1h30m0s
+epoch 1/1   11%  step 2/10  train loss 2.0000  0.0033 records/s  ETA 1h29m0s
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

@@ -1,4 +1,4 @@
-// Package jobview prints a job while it runs and when it has ended: a progress bar, one line per epoch,
+// Package jobview prints a job while it runs and when it has ended: a progress bar, the results of its epochs,
 // and the validation and test results. All commands that follow a job share it.
 package jobview
 
@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -60,7 +61,11 @@ func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*da
 	if err := runner.ClusterOutcome(j); err != nil {
 		return err
 	}
-	var lines []string
+	return display.Lines(out, conclusion(j, learned, baselines, display.TerminalWidth(out)))
+}
+
+// conclusion returns the lines of a result. A terminal, whose width is not 0, gets one line for each split, and only one changed answer.
+func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline, width int) (lines []string) {
 	if n := j.GetRepeatedSteps(); n >= minRepeats && float64(n) >= minRepeatedFraction*float64(runner.FinishedSteps(j)) {
 		lines = append(lines, "repeated steps "+display.Thousands(n)+": gradients grew suddenly, which cost time; the learning rate may be too high")
 	}
@@ -69,21 +74,38 @@ func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*da
 		lines = append(lines, text)
 	}
 	if e != nil && e.ValidationLoss != nil {
-		lines = append(lines, "validation loss "+display.Number(e.GetValidationLoss()))
-		lines = append(lines, display.MetricTexts("validation ", e.GetValidationMetrics())...)
+		lines = append(lines, splitLines("validation", e.GetValidationLoss(), e.GetValidationMetrics(), width)...)
 	}
 	if e != nil && e.TestLoss != nil {
-		lines = append(lines, "test loss "+display.Number(e.GetTestLoss()))
-		lines = slices.Concat(lines, display.MetricTexts("test ", e.GetTestMetrics()), NaiveTexts(j.GetNaive(), e.GetTestMetrics()))
+		lines = slices.Concat(lines, splitLines("test", e.GetTestLoss(), e.GetTestMetrics(), width), NaiveTexts(j.GetNaive(), e.GetTestMetrics()))
 	}
 	for _, b := range baselines {
 		lines = append(lines, b.String())
 	}
-	lines = append(lines, runner.HeldOutLines(j, learned)...)
+	lines = append(lines, learnedLines(j, learned, width)...)
 	for _, text := range runner.Shortfalls(j, learned) {
 		lines = append(lines, "warning: "+text)
 	}
-	return display.Lines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
+	return append(lines, "weights sha256:"+j.GetWeightsSha256())
+}
+
+// splitLines returns the loss and the metrics of a split.
+func splitLines(split string, loss float64, metrics map[string]float64, width int) []string {
+	first := []string{split + " loss " + display.Number(loss)}
+	if width == 0 {
+		return append(first, display.MetricTexts(split+" ", metrics)...)
+	}
+	return display.WrapLine(strings.Join(append(first, display.MetricTexts("", metrics)...), display.Gap), width)
+}
+
+// learnedLines says what a job did with its held-out records.
+func learnedLines(j *pb.Job, learned *model.HeldOut, width int) []string {
+	if width == 0 || learned == nil || learned.Answers == nil || len(learned.Answers.Changed) == 0 {
+		return runner.HeldOutLines(j, learned)
+	}
+	brief, scores := *learned, *learned.Answers
+	brief.Answers, scores.Changed = &scores, nil
+	return append(runner.HeldOutLines(j, &brief), changeLines(learned.Answers.Changed[0], width)...)
 }
 
 // compareWithStart returns a sentence if the model is worse than its start weights, or else "".
