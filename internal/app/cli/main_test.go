@@ -92,7 +92,7 @@ func TestUnknownCommands(t *testing.T) {
 		}
 	}
 	for line, want := range map[string]string{
-		"zebra --workers 2": "`lockstep --help` lists the commands", "cluster zebra": "`lockstep cluster --help` lists the commands", "cluster kill": "`lockstep cluster --help` lists the commands",
+		"zebra --workers 2": "`lockstep help` lists the commands", "cluster zebra": "`lockstep cluster --help` lists the commands", "cluster kill": "`lockstep cluster --help` lists the commands",
 	} {
 		if _, err := typed(t, strings.Fields(line)...); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("lockstep %s: %v; want %s", line, err, want)
@@ -183,9 +183,9 @@ func TestStopSignals(t *testing.T) {
 	}
 }
 
-// The help must tell newcomers what lockstep is and what to type next.
-func TestBareCommandExplains(t *testing.T) {
-	out, err := typed(t)
+// The full help must tell newcomers what lockstep is and what to type next.
+func TestHelpCommandExplains(t *testing.T) {
+	out, err := typed(t, "help")
 	if err != nil {
 		t.Fatal(err)
 	}

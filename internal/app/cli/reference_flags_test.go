@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 )
 
@@ -69,6 +70,26 @@ func describeFlags(out *strings.Builder, flags []flagText, common []flagGroup) {
 	if len(links) > 0 {
 		fmt.Fprintf(out, "\nCommon flags: %s.\n", strings.Join(links, ", "))
 	}
+}
+
+// byPurpose lists the flags of a group. Those for training get the headings of their help.
+func byPurpose(g flagGroup) (text string) {
+	if g.title != "Training" {
+		return flagList(g.flags)
+	}
+	rest := g.flags
+	for _, purpose := range cliflag.Groups() {
+		var flags []flagText
+		for _, entry := range purpose.Flags {
+			if i := slices.IndexFunc(rest, func(f flagText) bool { return f.name == strings.Fields(entry)[0] }); i >= 0 {
+				flags = append(flags, rest[i])
+			}
+		}
+		if rest = without(rest, flags); len(flags) > 0 {
+			text += "\n" + purpose.Title + ":\n" + flagList(flags)
+		}
+	}
+	return flagList(rest) + text
 }
 
 func without(flags, others []flagText) []flagText {

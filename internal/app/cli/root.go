@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 )
@@ -97,7 +96,7 @@ func (p Program) root() *cobra.Command {
 	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)), clustercmd.NewHealth())
 	root.AddCommand(traincmd.NewFitInfo(p.reader()), traincmd.NewFitJobs(p.reader()))
 	config.Bind(root, os.LookupEnv)
-	wrap.Help(root)
+	setHelp(root)
 	bound := root.PersistentPreRunE
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		if err := bound(cmd, args); err != nil {

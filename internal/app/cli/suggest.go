@@ -52,6 +52,9 @@ func unknownCommand(root *cobra.Command, line []string) error {
 		}
 	}
 	todo := "`" + cmd.CommandPath() + " --help` lists the commands"
+	if cmd == root {
+		todo = "`lockstep help` lists the commands"
+	}
 	if near != "" {
 		todo = "did you mean `" + near + "`?"
 	}

@@ -23,8 +23,12 @@ func Help(root *cobra.Command) {
 				lines = append(lines, listItem(line)...)
 			}
 		}
-		_, _ = cmd.OutOrStdout().Write([]byte(strings.Join(lines, "\n") + "\n")) // cobra takes no error from help
+		writeHelp(cmd, lines)
 	})
+}
+
+func writeHelp(cmd *cobra.Command, lines []string) {
+	_, _ = cmd.OutOrStdout().Write([]byte(strings.Join(lines, "\n") + "\n")) // cobra takes no error from help
 }
 
 // isExample reports whether line is one of the examples of cmd.

@@ -142,7 +142,7 @@ func NewDownload() *cobra.Command {
 	var withoutBase bool
 	cmd := &cobra.Command{
 		Use:   "download JOB",
-		Short: "Download the model of a job that has succeeded, or of the winner of a search",
+		Short: "Download the model of a job, or of the winner of a search",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if path == "" {

@@ -47,7 +47,7 @@ func NewUp(r job.Reader) *cobra.Command {
 	u := &sharedUp{config: localcluster.Config{DataCache: r.Decoding.Cache}}
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Run a cluster on this machine until Ctrl-C; with --listen, others can join",
+		Short: "Run a cluster on this machine; with --listen, others can join",
 		Long:  upHelp,
 		Example: "  lockstep up --coordinators 3 --workers 4\n  lockstep up --listen 10.0.0.1:7400\n  lockstep up --listen 0.0.0.0 --keep-for 365d --service\n" +
 			"  lockstep up --listen 10.0.0.2:7400 --join 10.0.0.1:7400 --authority authority",

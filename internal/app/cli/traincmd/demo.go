@@ -23,7 +23,7 @@ func NewDemo(r job.Reader) *cobra.Command {
 	t := trainCommand{Training: training.Training{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r}, Example: true, Resume: training.Resumption{Dir: training.NoCheckpoints}}}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Try it: train a network that reads handwritten digits on this machine",
+		Short: "Try it: train a network that reads handwritten digits",
 		Long: `Try lockstep in less than a minute: start a coordinator and two workers as
 processes on this machine, train a network that reads handwritten digits, print
 its test accuracy, the path of the model and the hash of its weights, and stop

@@ -42,11 +42,14 @@ func NewSubmit(r job.Reader) *cobra.Command {
 	var model string
 	var parent attachment
 	cmd := &cobra.Command{
-		Use:     "submit FILE",
-		Short:   "Queue a job on a running cluster",
-		Long:    submitHelp + cliflag.AutoHelp,
-		Example: "  lockstep submit examples/digits/job.yaml --watch\n  lockstep submit job.yaml --out model.safetensors\n  lockstep submit job.yaml --data-root /data --set epochs=20",
-		Args:    cliflag.OneFile,
+		Use:   "submit FILE",
+		Short: "Queue a job on a running cluster",
+		Long:  submitHelp + cliflag.AutoHelp,
+		Example: `  lockstep submit customers.csv --target churn --out churn.safetensors
+  lockstep submit examples/digits/job.yaml --watch
+  lockstep submit job.yaml --machines all -c 10.0.0.1:7400
+  lockstep submit job.yaml --data-root /data --set epochs=20`,
+		Args: cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
 			if parent.attached {

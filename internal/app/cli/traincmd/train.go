@@ -56,10 +56,12 @@ func NewTrain(r job.Reader) *cobra.Command {
 	t := trainCommand{Training: training.Training{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r}}}
 	cmd := &cobra.Command{
 		Use:   "train FILE",
-		Short: "Train a job file or a table on a temporary cluster on this machine",
+		Short: "Train or fine-tune a model on this machine, from data or a job file",
 		Long: `Train a job file: start coordinators and workers as processes on this machine,
 submit the job, follow it, download the model, and stop everything. The
 measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
+A terminal shows the epochs of a long training in its progress bar; a pipe or a
+file gets a line for each.
 
 After Ctrl-C, a kill or a reboot, the same command continues from the newest
 checkpoint, and gives the same model as an uninterrupted training. So does a
@@ -74,8 +76,12 @@ on the test data or, if there is none, on the validation or the training data.
 
 For text embeddings and rerankers, nDCG, MRR and recall before and after training
 are printed too, and are in retrieval: on the test data, or on --corpus.` + cliflag.AutoHelp,
-		Example: "  lockstep train customers.csv --target churn\n  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
-		Args:    cliflag.OneFile,
+		Example: `  lockstep train customers.csv --target churn
+  lockstep train sales.csv --target units --time day --by shop --horizon 7
+  lockstep train photos/ --out photos.safetensors
+  lockstep train chats.jsonl --model hf://HuggingFaceTB/SmolLM2-135M-Instruct
+  lockstep train job.yaml --workers 3 --set epochs=1 --json`,
+		Args: cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
 			t.Others = []outfile.Output{{Flag: "--trace", Path: t.trace}, {Flag: "--epoch-file", Path: t.parent.epochFile}}

@@ -1,0 +1,19 @@
+package cliflag
+
+import "github.com/lockstep-ml/lockstep/internal/app/wrap"
+
+// Groups returns the flags of the commands that take data in place of a job file, by purpose and in the order of their help.
+func Groups() []wrap.FlagGroup {
+	return []wrap.FlagGroup{
+		{Title: "Data", Flags: []string{"target COLUMN", "quantiles LEVELS", "anomalies", "test FILE", "split-group COLUMN", "split-time COLUMN", "data-root DIR"}},
+		{Title: "Pretrained models", Flags: []string{"model MODEL", "prompt-column KEY", "answer-column KEY", "text-encoder MODEL", "image-encoder MODEL"}},
+		{Title: "Forecasts", Flags: []string{"time COLUMN", "horizon N", "by COLUMNS", "known COLUMNS", "period PERIOD", "combine HOW", "gaps HOW"}},
+		{Title: "Recommendations", Flags: []string{"user COLUMN", "item COLUMN", "rating COLUMN"}},
+		{Title: "Retrieval", Flags: []string{"corpus DIR", "qrels FILE", "retriever MODEL", "candidates N"}},
+		{Title: "Machines", Flags: []string{"workers N", "threads N", "coordinators", "machines N", "adjust", "network RATE", "network-latency TIME"}},
+		{Title: "Connection", Flags: []string{"upload WHEN", "reconnect-timeout TIME", "proxy", "tls-ca FILE", "tls-cert FILE", "tls-key FILE"}},
+		{Title: "Interruptions", Flags: []string{"fresh", "unfinished", "checkpoint-dir DIR"}},
+		{Title: "Output", Flags: []string{"out FILE", "watch", "json", "without-base", "runs DIR", "trace FILE"}},
+		{Title: "General", Flags: []string{"set FIELD=VALUE", "config FILE", "help"}},
+	}
+}

@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+)
+
+// setHelp gives the program two levels of help. The flags -h and --help print the short one, and the command help all of it.
+func setHelp(root *cobra.Command) {
+	full := new(bool)
+	root.InitDefaultHelpCmd()
+	help, _, _ := root.Find([]string{"help"})
+	help.Short, help.Long = "List all commands, or explain one", ""
+	explain := help.Run
+	help.Run = func(cmd *cobra.Command, args []string) {
+		*full = true
+		explain(cmd, args)
+	}
+
+	wrap.Help(root)
+	groupFlags(root, full)
+
+	complete := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		if cmd == root && !*full {
+			fmt.Fprint(cmd.OutOrStdout(), firstScreen(root))
+		} else {
+			complete(cmd, args)
+		}
+	})
+}
+
+// groupFlags groups the flags of the commands that take data in place of a job file, which have dozens.
+func groupFlags(cmd *cobra.Command, full *bool) {
+	if cmd.Flags().Lookup("horizon") != nil && cmd.Flags().Lookup("machines") != nil {
+		wrap.GroupedHelp(cmd, cliflag.Groups(), full)
+	}
+	for _, c := range cmd.Commands() {
+		groupFlags(c, full)
+	}
+}
+
+// firstScreen returns the help for a newcomer: the commands of the README, in less than 24 lines of 80 columns.
+func firstScreen(root *cobra.Command) string {
+	var text strings.Builder
+	list := func(title string, names ...string) {
+		fmt.Fprintf(&text, "\n%s:\n", title)
+		for _, name := range names {
+			cmd, _, _ := root.Find([]string{name})
+			fmt.Fprintf(&text, "  %-10s%s\n", name, cmd.Short)
+		}
+	}
+
+	text.WriteString("Train and fine-tune neural networks on CPUs, with bit-identical results.\n" +
+		"New here? Run `lockstep demo`, then `lockstep train table.csv --target COLUMN`.\n\n" +
+		"Usage: lockstep COMMAND [flags]\n")
+	list("On this machine", "demo", "train", "predict", "serve", "bench")
+	list("On a cluster", "up", "join", "token", "submit", "watch", "download")
+	text.WriteString("\n`lockstep help` lists all commands, and `lockstep help COMMAND` explains one.\n")
+	return text.String()
+}
