@@ -124,4 +124,6 @@ def test_the_bar_moves_within_a_long_step(capsys: pytest.CaptureFixture[str]) ->
 
     with serving(Watch=watch) as client, pytest.raises(lockstep.JobFailed):
         client.job("a-1").wait(progress=True)
-    assert "3.37/10" in capsys.readouterr().err
+    shown = capsys.readouterr().err
+    assert " 34%|" in shown
+    assert "| 3/10 " in shown

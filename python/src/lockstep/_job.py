@@ -12,7 +12,7 @@ from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
 from lockstep._outfile import check_output
 from lockstep._predict import F, predict
-from lockstep._progress import bar, bytes_bar, set_status
+from lockstep._progress import bytes_bar, set_status, steps_bar
 from lockstep._remedy import spell
 from lockstep._scratch import scratch
 from lockstep._status import Event, Status, Update, status_of, step_row
@@ -100,7 +100,7 @@ class Job:
         progress shows a progress bar; by default in a terminal or a notebook. Each of Status.warnings becomes a Python warning, once.
         """
         warned: set[str] = set()
-        with bar(progress, self.id, unit="step", miniters=0) as shown, closing(self.watch(timeout=timeout)) as updates:
+        with steps_bar(progress, self.id) as shown, closing(self.watch(timeout=timeout)) as updates:
             loss = ""
             for update in updates:
                 status = update.status

@@ -29,6 +29,12 @@ def say(line: str) -> None:
         bar(False, "").write(escape(line), file=sys.stderr)
 
 
+def steps_bar(progress: bool | None, description: str) -> Any:
+    """Return a bar that moves within a long step, but counts whole steps."""
+    layout = "{l_bar}{bar}| {n:.0f}/{total_fmt} [{elapsed}<{remaining}, {rate_fmt}{postfix}]"
+    return bar(progress, description, unit="step", miniters=0, bar_format=layout)
+
+
 def bytes_bar(progress: bool | None, description: str) -> Any:
     """Return a bar for a transfer, which appears only if that takes a while."""
     return bar(progress, description, unit="B", unit_scale=True, unit_divisor=1024, delay=0.5)

@@ -18,7 +18,7 @@ from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._pipe import Child, Ending, Event, Reply
 from lockstep._program import as_flags
-from lockstep._progress import bar, say, set_status
+from lockstep._progress import say, set_status, steps_bar
 from lockstep._queries import address_flags
 from lockstep._remedy import spell
 from lockstep._spec import Encoder
@@ -255,7 +255,7 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
     if feeder:
         child.widen_input()
 
-    with bar(progress, "training", unit="step", miniters=0) as shown:
+    with steps_bar(progress, "training") as shown:
         for event in child.events(feeder.has_work) if feeder else child.events():
             _note(event, reply)
             match event:
