@@ -47,6 +47,18 @@ func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Sp
 	}
 }
 
+// settled returns where an added token begins in s, or 0. However s continues, the text from there on has the
+// same tokens by itself as within s, and the tokens before it stay the same.
+func (t *Tokenizer) settled(s string) (at int) {
+	last := len(s) - t.longestAdded - utf8.UTFMax // whether a token matches before it does not depend on what follows s
+	t.splitAdded(t.rawAdded, newText(s), func(id int32, from Span) {
+		if from.Start <= last && strings.HasPrefix(s[from.Start:], t.added[id].Content) {
+			at = from.Start
+		}
+	}, func(text) {})
+	return at
+}
+
 func touchesWord(before, after string) bool {
 	last, _ := utf8.DecodeLastRuneInString(before)
 	first, _ := utf8.DecodeRuneInString(after)

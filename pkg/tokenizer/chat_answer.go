@@ -136,10 +136,7 @@ func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	start := 0 // of the content
-	for start < min(len(closed), len(other)) && closed[start] == other[start] {
-		start++
-	}
+	start := commonPrefix(closed, other) // of the content
 	const anchorBytes = len(" [/INST]")
 	anchor := header[max(len(header)-anchorBytes, 0):]
 	at := strings.LastIndex(closed[:start], anchor) + len(anchor)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Conversation is a conversation encoded for training.
@@ -27,17 +26,6 @@ func (c *Chat) EncodePrompt(messages []Message) ([]int32, error) {
 		return nil, err
 	}
 	return c.encode(text, c.findAnswers(text, messages)).IDs, nil
-}
-
-// findAnswers returns the answers that can be located in text, without a loss. No ids need to match
-// for the others, which are not trained on in this form.
-func (c *Chat) findAnswers(text string, messages []Message) (answers []answerSpan) {
-	for i := range messages {
-		if found, err := c.addAnswer(answers, text, messages[:i+1], false); err == nil {
-			answers = found
-		}
-	}
-	return answers
 }
 
 // EncodeLastAnswer encodes a conversation for training on its last message, which must be an answer.
@@ -70,20 +58,15 @@ var errNoAnswer = errors.New(`the conversation has no answer to learn: add a mes
 // are exactly those that EncodePrompt returns for the messages before it: no token spans the start
 // of an answer. Otherwise the ids are those of the whole text, as in transformers.
 //
-// The conversation is rendered and tokenized up to each answer, so the cost is its length times the
-// number of answers.
+// The cost is linear in the length of the conversation, unless the template rewrites turns far before the last question.
 func (c *Chat) EncodeConversation(messages []Message) (Conversation, error) {
 	text, err := c.renderWhole(messages, false)
 	if err != nil {
 		return Conversation{}, err
 	}
-	var answers []answerSpan
-	for i, m := range messages {
-		if found, err := c.addAnswer(answers, text, messages[:i+1], !m.NoLoss); err == nil {
-			answers = found
-		} else if !m.NoLoss {
-			return Conversation{}, fmt.Errorf("message %d: %w", i+1, err)
-		}
+	answers, err := c.locateAnswers(text, messages, true)
+	if err != nil {
+		return Conversation{}, err
 	}
 	if !slices.ContainsFunc(answers, func(a answerSpan) bool { return a.loss }) {
 		return Conversation{}, errNoAnswer
@@ -91,42 +74,34 @@ func (c *Chat) EncodeConversation(messages []Message) (Conversation, error) {
 	return c.encode(text, answers), nil
 }
 
-// addAnswer appends where the last message lies in text, if it is an answer. A greeting that opens the
-// conversation answers nothing.
-func (c *Chat) addAnswer(answers []answerSpan, text string, messages []Message, loss bool) ([]answerSpan, error) {
-	if last := len(messages) - 1; last == 0 || messages[last].Role != "assistant" {
-		return answers, nil
-	}
-	a, err := c.lastAnswer(messages)
-	if err != nil {
-		return nil, err
-	}
-	if !strings.HasPrefix(text, a.prompt+a.turn[:a.end]) || len(answers) > 0 && len(a.prompt) < answers[len(answers)-1].End {
-		return nil, errPromptDiffers
-	}
-	return append(answers, a.span(loss)), nil
-}
-
 func (a answer) span(loss bool) answerSpan {
 	return answerSpan{Span{len(a.prompt), len(a.prompt) + a.end}, loss}
 }
 
-// encode tokenizes text in parts that end where answers start and end.
+// encode tokenizes text in parts that end where answers start and end. A part is tokenized in context, because some
+// tokenizers put a space before a new text. That context begins at a recent added token: what precedes it changes no later token.
 func (c *Chat) encode(text string, answers []answerSpan) Conversation {
-	ids := func(s string) []int32 { return c.tokenizer.Encode(s, Options{NoSpecialTokens: true}).IDs }
 	var out Conversation
-	var done int
-	var before []int32 // ids(text[:done])
+	var start, done int // of the context
+	var context []token // of text[start:done]
+	sameID := func(a, b token) bool { return a.id == b.id }
+
 	extend := func(end int, answer bool) {
-		// A part is tokenized in context, because some tokenizers put a space before a new text.
-		all := ids(text[:end])
-		part := all[min(len(before), len(all)):]
-		if !slices.Equal(all[:len(all)-len(part)], before) { // a token spans the boundary
-			part = ids(text[done:end])
+		all := c.tokenizer.tokenize(text[start:end])
+		part := all[min(len(context), len(all)):]
+		if !slices.EqualFunc(all[:len(all)-len(part)], context, sameID) { // a token spans the boundary
+			part = c.tokenizer.tokenize(text[done:end])
 		}
-		out.IDs, out.Answer = append(out.IDs, part...), append(out.Answer, slices.Repeat([]bool{answer}, len(part))...)
-		done, before = end, all
+		for _, t := range part {
+			out.IDs = append(out.IDs, t.id)
+			out.Answer = append(out.Answer, answer)
+		}
+
+		skipped := c.tokenizer.settled(text[start:end])
+		context = slices.DeleteFunc(all, func(t token) bool { return t.span.Start < skipped })
+		start, done = start+skipped, end
 	}
+
 	for _, a := range answers {
 		extend(a.Start, false)
 		extend(a.End, a.loss)

@@ -22,6 +22,7 @@ type Tokenizer struct {
 	added                     map[int32]addedToken
 	addedIDs                  vocabulary
 	rawAdded, normalizedAdded *prefixIndex
+	longestAdded              int // the bytes of a token of rawAdded
 
 	config        config
 	truncatesLeft bool // as tokenizer.json says
@@ -85,6 +86,7 @@ func (t *Tokenizer) addTokens(tokens []addedToken) {
 			normalized[a.Content] = a.ID
 		} else {
 			raw[a.Content] = a.ID
+			t.longestAdded = max(t.longestAdded, len(a.Content))
 		}
 		t.added[a.ID], t.tokens[a.ID] = a, a.Content
 	}
