@@ -68,7 +68,7 @@ func withTurnTokens(t *testing.T, name string, flags ...string) *Tokenizer {
 	plain := tiny(t, name, nil)
 
 	var ends []int32
-	for i, content := range append(slices.Clone(turnTokens), "<|im_end|>\n\n") { // the last begins as another does
+	for i, content := range append(slices.Clone(turnTokens), "<|im_end|>\n\n", "x</s>yy") { // these contain others
 		id, ok := plain.ID(content)
 		if !ok {
 			id = int32(plain.VocabSize() + i)
@@ -181,6 +181,34 @@ func TestLongChatsAreEncodedAsByDefinition(t *testing.T) {
 	}
 	if located < 20*len(templates) {
 		t.Errorf("only %d answers were located", located)
+	}
+}
+
+func TestTextAfterASettledTokenStandsAlone(t *testing.T) {
+	ids := func(tokens []token, before int) (ids []int32) {
+		for _, t := range tokens {
+			if t.span.Start < before {
+				ids = append(ids, t.id)
+			}
+		}
+		return ids
+	}
+
+	r := rand.New(rand.NewPCG(7, 8))
+	for _, flags := range [][]string{nil, {"lstrip", "rstrip"}, {"single_word"}} {
+		tok := withTurnTokens(t, "llama2", flags...)
+		for range 300 {
+			var text string
+			for range 24 {
+				text += []string{"x</s>yy", "x", "y", "</s>", " ", "\n", "<|im_end|>"}[r.IntN(7)]
+			}
+			start := text[:r.IntN(len(text))]
+			at := tok.settled(start)
+			got := slices.Concat(ids(tok.tokenize(start), at), ids(tok.tokenize(text[at:]), len(text)))
+			if want := ids(tok.tokenize(text), len(text)); !slices.Equal(got, want) {
+				t.Fatalf("%v: %q is not settled at %d after %d bytes", flags, text, at, len(start))
+			}
+		}
 	}
 }
 
