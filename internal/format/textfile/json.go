@@ -1,19 +1,17 @@
 package textfile
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"unicode/utf8"
 )
 
 const (
-	// MaxJSON bounds the bytes of a JSON document, which is held in memory. JSON Lines have no bound.
+	// MaxJSON bounds the bytes of a JSON document, which is held in memory. JSON Lines and lists of objects have no bound.
 	MaxJSON     = 1 << 30
 	maxJSONLine = 64 << 20
 )
@@ -21,27 +19,18 @@ const (
 // ErrJSON means that a document or a record is not valid JSON.
 var ErrJSON = errors.New("is not valid JSON")
 
-// JSONRows gives the records of a JSON document as the rows of a table. A record is an
-// object, whose names are those of the columns, or a list. The document is
-//
-//	JSON Lines   one record per line
-//	a list       of records
-//	an object    with such a list, such as {"train": [...], "test": [...]}
-//	an object    of records by their ids, or of columns that each map ids to values
-//	an object    with the lists "columns" and "data"
+// JSONRows gives JSONRecords as the rows of a table. A record is an object, whose names are those of the columns, or a list.
 type JSONRows struct {
 	// Null stands for null, and for a name that the object lacks.
 	Null string
 
-	lines    *jsonLines      // nil if the document is not JSON Lines
-	document document        // otherwise
-	read     int             // of its records
-	names    []string        // of the columns; nil if records are lists
-	columns  map[string]int  // their places
-	parents  map[string]bool // the paths of the objects that hold columns; nil without Select
-	schema   Schema
-	fields   []string
-	path     [maxPath]byte // a buffer
+	records *JSONRecords
+	names   []string        // of the columns; nil if records are lists
+	columns map[string]int  // their places
+	parents map[string]bool // the paths of the objects that hold columns; nil without Select
+	schema  Schema
+	fields  []string
+	path    [maxPath]byte // a buffer
 }
 
 // JSONOptions say where the records are in a document that is one object.
@@ -52,6 +41,8 @@ type JSONOptions struct {
 	Columns []string
 	// Single makes the object one record if it has the Columns, whatever lists it has.
 	Single bool
+	// AnyColumn makes the object one record if it has one of the Columns, whatever lists it has.
+	AnyColumn bool
 	// Keyed allows an object of objects to be a table.
 	Keyed bool
 	// Header allows a list "columns" to name the values in the rows of "data".
@@ -80,107 +71,43 @@ func IsJSON(head []byte) bool {
 	}
 }
 
-// NewJSONRows reads a document. open returns the text from its beginning. JSON Lines are read once for the
-// names of their columns, and again row by row; other documents are measured, and then held in memory.
+// NewJSONRows reads the records once for the names of their columns, and prepares to read them again row by row.
+// open returns the text from its beginning.
 func NewJSONRows(open func() (io.Reader, error), o JSONOptions) (*JSONRows, error) {
-	r, err := open()
+	records, err := NewJSONRecords(open, o)
 	if err != nil {
 		return nil, err
 	}
-	s, all := new(JSONRows), &io.LimitedReader{R: r, N: math.MaxInt64}
+
+	s := &JSONRows{records: records}
 	s.schema.Root.limited = o.Limited
-	isLines, err := s.learnLines(newJSONLines(all))
-	if err == nil && !isLines {
-		_, err = io.Copy(io.Discard, io.LimitReader(all, MaxJSON+1))
-	}
-	size := math.MaxInt64 - all.N
-	switch {
-	case err != nil:
+	s.schema.Layout = records.document.layout
+	if err := s.learn(); err != nil {
 		return nil, err
-	case !isLines && size > MaxJSON:
-		return nil, fmt.Errorf("is one JSON document of more than %d MiB; convert it to JSON Lines or CSV", MaxJSON>>20)
-	}
-	if r, err = open(); err != nil {
-		return nil, err
-	}
-	if isLines {
-		s.lines = newJSONLines(r)
-	} else {
-		err = s.readDocument(r, size, o)
 	}
 	s.SetNames(Paths(s.schema.Root.Members))
-	return s, err
+	return s, records.rewind()
 }
 
-// jsonLines gives the lines of a text that are not blank.
-type jsonLines struct {
-	scanner *bufio.Scanner
-	line    int
-}
-
-func newJSONLines(r io.Reader) *jsonLines {
-	l := &jsonLines{scanner: bufio.NewScanner(r)}
-	l.scanner.Buffer(make([]byte, bufferSize), maxJSONLine)
-	return l
-}
-
-// next returns the next line, which is valid until the next call, or io.EOF.
-func (l *jsonLines) next() ([]byte, error) {
-	for l.scanner.Scan() {
-		l.line++
-		if text := bytes.TrimSpace(l.scanner.Bytes()); len(text) > 0 {
-			return StandardJSON(text), nil
-		}
-	}
-	return nil, cmp.Or(l.scanner.Err(), io.EOF)
-}
-
-// learnLines reports whether the text is JSON Lines, and then learns their names. Otherwise it stops early.
-func (s *JSONRows) learnLines(lines *jsonLines) (bool, error) {
-	var first []byte // it is a record only if another line follows
-	for n := 0; ; n++ {
-		record, err := lines.next()
+// learn finds the keys of all records. A line that is not valid is left to Next, so that the other rows can be read.
+func (s *JSONRows) learn() error {
+	for {
+		record, err := s.records.Next()
 		switch {
-		case err == io.EOF && n > 1:
-			return true, nil
-		case err == io.EOF, n == 0 && (errors.Is(err, bufio.ErrTooLong) || err == nil && !json.Valid(record)):
-			return false, nil
-		case errors.Is(err, bufio.ErrTooLong):
-			return false, fmt.Errorf("line %d is longer than %d MiB; write one record per line", lines.line+1, maxJSONLine>>20)
+		case err == io.EOF:
+			return nil
 		case err != nil:
-			return false, err
+			return err
+		case s.records.list != nil:
+			err = checkDocument(record, s.records.Line())
 		case !utf8.Valid(record):
-			return false, fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, lines.line)
+			err = fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, s.records.Line())
 		}
 
-		switch n {
-		case 0:
-			first = bytes.Clone(record)
-		case 1:
-			err = cmp.Or(s.schema.learn(first), s.schema.learn(record))
-		default:
-			err = s.schema.learn(record)
-		}
-		if err != nil {
-			return false, err
+		if err = cmp.Or(err, s.schema.learn(record)); err != nil {
+			return err
 		}
 	}
-}
-
-// readDocument reads the records of a document of size bytes.
-func (s *JSONRows) readDocument(r io.Reader, size int64, o JSONOptions) error {
-	text := make([]byte, size)
-	_, err := io.ReadFull(r, text)
-	if err != nil {
-		return err
-	}
-
-	s.document, err = parseDocument(StandardJSON(text), o)
-	s.schema.Layout = s.document.layout
-	for i := 0; err == nil && i < s.document.count; i++ {
-		err = s.schema.learn(s.document.record(i))
-	}
-	return err
 }
 
 // SetNames makes these keys of the records the columns. Their values stay as they are written.
@@ -198,14 +125,14 @@ func (s *JSONRows) Schema() *Schema { return &s.schema }
 func (s *JSONRows) Names() []string { return s.names }
 
 // Lines reports whether each record is a line.
-func (s *JSONRows) Lines() bool { return s.lines != nil }
+func (s *JSONRows) Lines() bool { return s.records.Lines() }
 
 // Line returns the line of the last row; 0 if records are not lines.
 func (s *JSONRows) Line() int {
-	if s.lines == nil {
+	if !s.Lines() {
 		return 0
 	}
-	return s.lines.line
+	return s.records.Line()
 }
 
 // Format returns how a list writes its fields, for messages.
@@ -214,7 +141,7 @@ func (s *JSONRows) Format() Format { return Format{Separator: ','} }
 // Next returns the fields of the next row; the slice is used again. It returns io.EOF after
 // the last row.
 func (s *JSONRows) Next() ([]string, error) {
-	record, err := s.nextRecord()
+	record, err := s.records.Next()
 	if err != nil {
 		return nil, err
 	}
@@ -226,7 +153,7 @@ func (s *JSONRows) Next() ([]string, error) {
 		}
 		return s.fields, nil
 	}
-	object := isObject(record) && (s.lines == nil || json.Valid(record))
+	object := isObject(record) && (!s.Lines() || json.Valid(record))
 	if !object && string(record) != "null" {
 		return nil, &RowError{s.Line(), s.wrongKind(record)}
 	}
@@ -237,17 +164,6 @@ func (s *JSONRows) Next() ([]string, error) {
 		s.setFields(record, s.path[:0])
 	}
 	return s.fields, nil
-}
-
-func (s *JSONRows) nextRecord() (record []byte, err error) {
-	if s.lines != nil {
-		return s.lines.next()
-	}
-	if s.read == s.document.count {
-		return nil, io.EOF
-	}
-	s.read++
-	return s.document.record(s.read - 1), nil
 }
 
 // wrongKind says why a record is not a row.

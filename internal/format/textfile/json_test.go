@@ -53,6 +53,7 @@ func TestJSONRows(t *testing.T) {
 		"[[NaN,\nInfinity]]":                                               "\n0 -|inf",
 		`[]`:                                                               "",
 		`[{"a": 1}`:                                                        "is not valid JSON: line 1: unexpected end of JSON input",
+		"{\n\"a\": 1}\n{\n\"a\": 2}":                                       "a\n0 1\n0 2",
 	} {
 		if got := jsonRowsOf(t, text, JSONOptions{List: "train"}); got != want {
 			t.Errorf("%s\ngives %q\nwant  %q", text, got, want)

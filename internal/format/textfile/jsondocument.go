@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// document has the records of a text that is not JSON Lines.
+// document has the records of a text that is held in memory.
 type document struct {
 	layout string // as in Schema
 	count  int
@@ -24,7 +24,7 @@ func listed(records ...json.RawMessage) document {
 
 // parseDocument finds the records of a text.
 func parseDocument(text []byte, o JSONOptions) (document, error) {
-	if err := checkDocument(text); err != nil {
+	if err := checkDocument(text, 1); err != nil {
 		return document{}, err
 	}
 
@@ -49,9 +49,9 @@ func parseDocument(text []byte, o JSONOptions) (document, error) {
 	return listed(list...), nil
 }
 
-// checkDocument names the first line that is not valid.
-func checkDocument(text []byte) error {
-	line := 0
+// checkDocument names the first line that is not valid. The text begins in line first of its file.
+func checkDocument(text []byte, first int) error {
+	line := first - 1
 	for l := range bytes.Lines(text) {
 		line++
 		if !utf8.Valid(l) {
@@ -64,7 +64,7 @@ func checkDocument(text []byte) error {
 
 	err := json.Unmarshal(text, new(json.RawMessage))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		line = 1 + bytes.Count(text[:min(int(syntax.Offset), len(text))], []byte("\n"))
+		line = first + bytes.Count(text[:min(int(syntax.Offset), len(text))], []byte("\n"))
 	}
 	return fmt.Errorf("%w: line %d: %w", ErrJSON, line, err)
 }
@@ -91,12 +91,17 @@ func recordsOfObject(object []byte, o JSONOptions) (document, error) {
 	}
 
 	switch {
-	case len(names) == 0, o.Single && isOneRecord(object, list, o.Columns):
+	case len(names) == 0, o.hasAnyColumn(object), o.Single && isOneRecord(object, list, o.Columns):
 		return listed(object), nil
 	case list == nil:
 		return document{}, fmt.Errorf("has the lists %s, but none called %s; put the records into a file of their own", strings.Join(names, ", "), o.List)
 	}
 	return listed(list...), nil
+}
+
+// hasAnyColumn reports whether AnyColumn applies to an object.
+func (o JSONOptions) hasAnyColumn(object []byte) bool {
+	return o.AnyColumn && countColumns(keysOf(object), o.Columns) > 0
 }
 
 // isOneRecord reports whether an object fits the columns better than the records of its list, which may be nil.
