@@ -118,7 +118,7 @@ func (u *uploaded) count(ctx context.Context, found *pb.DescribeUploadResponse) 
 func (u *uploaded) dataOf(split string) (dataset.Spec, error) {
 	data, model := map[string]any{"format": "images"}, "auto"
 	if u.Tables { // only the job of a pretrained model may lack a target
-		data, model = map[string]any{"format": "table", "hf_features": true, "rules": int(rules.Newest)}, "./unused"
+		data, model = map[string]any{"format": "table", "hf_features": true, "rules": int(rules.NewestOfTables)}, "./unused"
 	}
 	data["train"] = u.Field(u.path, split)
 	spec, err := u.reader.Decode(u.path, []byte("name: upload\n"+field("data", data)+field("model", model)), nil)

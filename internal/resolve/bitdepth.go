@@ -12,6 +12,10 @@ import (
 
 // Summary describes the data of a job as resolving reads them, without fitting its network.
 func Summary(ctx context.Context, spec *job.Spec, root string) (*dataset.Summary, error) {
+	spec, err := withChatSettings(ctx, spec, root)
+	if err != nil {
+		return nil, err
+	}
 	_, seen, err := dataset.Inspect(ctx, Data(spec, root), root)
 	if err != nil {
 		return nil, err

@@ -40,6 +40,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).claim, defaults.Default, "the data show the task"},
 		{(*resolver).splitter, defaults.StartModel, "the same data are split as they were"},
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
+		{(*resolver).chatLength, defaults.Default, "the training conversations need it"},
 	}
 	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{

@@ -68,7 +68,11 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	}
 
 	if wanted > int(rules.Default) { // workers of release 0.7 refuse such a job
-		wanted = min(wanted, dataset.NeededRules(ctx, d.Data, r.root))
+		needed := dataset.NeededRules(ctx, d.Data, r.root)
+		if needed > wanted { // the rules between change nothing for these data
+			needed = int(rules.Default)
+		}
+		wanted = needed
 	}
 	limited := d.Has("edition") && d.Edition == edition.First && wanted > int(rules.Default)
 	if limited {

@@ -511,10 +511,12 @@ type Interactions = interactions.Interactions
 //		Table bool
 //		// Encoding names how bytes stand for characters; "" recognizes it.
 //		Encoding string
-//		// Rules is the version of the rules by which conversations are formatted; 0 means the newest.
+//		// Rules is the version of the rules by which conversations are formatted; 0 means 5.
 //		Rules int
 //		// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
 //		Tokenizers []core.Tokenizer
+//		// Context is the most tokens that the model reads, or 0 if that is unknown. No warning advises a longer record.
+//		Context int
 //	}
 //
 //	// Chat returns the chat template that formats the conversations for a model's tokenizer, or nil if there

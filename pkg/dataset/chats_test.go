@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,13 +56,24 @@ func readChatGolden(t testing.TB) (g chatGolden) {
 	return g
 }
 
-// data returns a file as the data of a model with a published template.
-func (g chatGolden) data(t *testing.T, template, file, content string) (languageData, *Language) {
+// load returns the tiny tokenizer with a published template, or the tokenizer of a folder with an absolute path.
+func (g chatGolden) load(t *testing.T, template string) *tokenizer.Tokenizer {
 	t.Helper()
-	tok, err := tokenizer.Load(fstest.MapFS{"tokenizer.json": {Data: g.Tokenizer}, "tokenizer_config.json": {Data: g.Templates[template].Config}})
+	var files fs.FS = fstest.MapFS{"tokenizer.json": {Data: g.Tokenizer}, "tokenizer_config.json": {Data: g.Templates[template].Config}}
+	if filepath.IsAbs(template) {
+		files = os.DirFS(template)
+	}
+	tok, err := tokenizer.Load(files)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return tok
+}
+
+// data returns a file as the data of a model with a published template.
+func (g chatGolden) data(t *testing.T, template, file, content string) (languageData, *Language) {
+	t.Helper()
+	tok := g.load(t, template)
 	d := newLanguageData(t, file, content, 0, "")
 	o := d.spec.Options.(*Language)
 	o.Tokenizers[0].Tokenizer = shard.Tokenizer{Input: LanguageInput, Size: tok.VocabSize(), Length: 2048, Loaded: tok}

@@ -144,7 +144,7 @@ func TestTruncationKeepsTheAnswer(t *testing.T) {
 	if diff := cmp.Diff([]string{"^?a$\n![b$]", "^?firstxxxxxxxxlast$\n![answer$]", "^?a$\n![bb$]"}, got); diff != "" {
 		t.Error(diff)
 	}
-	if s := seen.Train.Skipped; len(s) != 1 || s[0].Count != 1 || s[0].Line != 3 || seen.Train.Text.Cut != 2 || len(seen.Warnings) != 2 {
+	if s := seen.Train.Skipped; len(s) != 1 || s[0].Count != 1 || s[0].Line != 3 || seen.Train.Text.Cut != 2 || len(seen.Warnings) != 1 {
 		t.Errorf("skipped %v, cut %d, warnings %v", s, seen.Train.Text.Cut, seen.Warnings)
 	}
 	d := newLanguageData(t, "a.jsonl", line("a", "answer"), 8, "")

@@ -3,10 +3,12 @@ package dataset
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -20,9 +22,13 @@ func (s Spec) Rules() int {
 	return 0
 }
 
-// NeededRules returns the data.rules for a new job: the newest version if it reads the training files differently, and
-// otherwise the default, which earlier releases know too. It reads the keys of JSON files, and leaves their errors to Build.
+// NeededRules returns the data.rules for a new job: the newest version that reads its files differently, and otherwise
+// the default, which earlier releases know too. It reads the keys of a JSON table, or all chats, and leaves their errors to Build.
 func NeededRules(ctx context.Context, spec Spec, root string) int {
+	if chats, ok := spec.Options.(*Language); ok && spec.Local() == nil {
+		return int(neededRulesOfChats(ctx, spec, chats, root))
+	}
+
 	table, _ := spec.Options.(*CSV)
 	if series, ok := spec.Options.(*Series); ok {
 		table = &series.CSV
@@ -36,6 +42,37 @@ func NeededRules(ctx context.Context, spec Spec, root string) int {
 
 	train, _, _ := spec.splits()
 	return int(tables.NeededRules(ctx, table, spec.env(root), train))
+}
+
+func neededRulesOfChats(ctx context.Context, spec Spec, o *Language, root string) rules.Version {
+	splits := spec.sets()
+	splits[0].Fitted = true
+	needed, _ := remember(ctx, spec, root, "rules", func() (*rules.Version, error) { // an error only keeps it from the cache
+		return new(language.NeededRules(ctx, o, spec.env(root), splits)), ctx.Err()
+	})
+	return *needed
+}
+
+// NeededLength returns the data.length for a new job of format language: that of its tokenizer, doubled until a sample of
+// the training conversations keeps 99% of the answer tokens that limit keeps, and at most limit. It is 0 for other
+// formats, and leaves the errors of the data to Build.
+func NeededLength(ctx context.Context, spec Spec, root string, limit int) int {
+	o, ok := spec.Options.(*Language)
+	if !ok || len(o.Tokenizers) == 0 {
+		return 0
+	}
+	if o.Tokenizers[0].Length >= limit || !o.HasExamples(spec.Train.Path) || spec.Local() != nil {
+		return o.Tokenizers[0].Length
+	}
+
+	train, _, _ := spec.splits()
+	load := func() ([]shard.Tokenizer, error) { return spec.LoadTokenizers(root, nil) }
+	kind := fmt.Sprint("length", limit, o.Tokenizers[0].Length, o.Tokenizers[0].SHA256)
+	needed, _ := remember(ctx, spec, root, kind, func() (*int, error) { // an error only keeps it from the cache
+		length, err := language.NeededLength(ctx, o, spec.env(root), train.All(), limit, load)
+		return &length, err
+	})
+	return *needed
 }
 
 // TrainedBy returns s, the data of a model file's job, with the rules by which they were read in training.

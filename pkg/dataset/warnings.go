@@ -29,8 +29,12 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	} else {
 		s.Baseline = baselineOf(s)
 	}
-	s.Warnings = []Warning{}
+	var splits []*Part
 	for _, p := range s.Parts() {
+		splits = append(splits, p)
+	}
+	s.Warnings = append([]Warning{}, language.Warnings(splits)...)
+	for _, p := range splits {
 		for _, w := range core.NotesOf(p).Warnings {
 			if !slices.Contains(s.Warnings, w) { // both splits may be of one file
 				s.Warnings = append(s.Warnings, w)

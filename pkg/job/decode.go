@@ -92,6 +92,9 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	if spec.Start.Standalone {
 		spec.Data.TokenizerFile = spec.Start.Weights
 	}
+	if data, ok := spec.Data.Options.(*dataset.Language); ok && len(spec.Pretrained) > 0 && spec.Pretrained[0].Network != nil {
+		data.Context = spec.Pretrained[0].Network.MaxLength
+	}
 	spec.source = &s
 	return spec, nil
 }

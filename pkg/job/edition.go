@@ -51,6 +51,9 @@ func (d *decoder) fieldOfEdition11() string {
 	if d.root.field("feed") != nil && d.root.field("scale") != nil {
 		return "scale with feed"
 	}
+	if d.dataRules() > rules.NewestOfTables {
+		return "data.rules"
+	}
 	return ""
 }
 
@@ -62,10 +65,16 @@ func (d *decoder) fieldOfEdition10() string {
 	if d.root.field("start").field("optimizer") != nil {
 		return "start.optimizer"
 	}
-	if v, _ := strconv.Atoi(fmt.Sprint(scalarOf(d.root.field("data").field("rules")))); v > int(rules.Default) {
+	if d.dataRules() > rules.Default {
 		return "data.rules"
 	}
 	return ""
+}
+
+// dataRules returns the field data.rules, or 0.
+func (d *decoder) dataRules() rules.Version {
+	v, _ := strconv.Atoi(fmt.Sprint(scalarOf(d.root.field("data").field("rules")))) // the schema reports other values
+	return rules.Version(v)
 }
 
 // hasOutlierChannels returns the value of nn.Spec.OutlierChannels. Random initial weights have no outliers to find.

@@ -21,7 +21,7 @@ func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.namesModel() || !a.hasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}
-	data := map[string]any{"format": "table", "train": f.trainPath(), "hf_features": true, "rules": int(rules.Newest)} // as train reads it
+	data := map[string]any{"format": "table", "train": f.trainPath(), "hf_features": true, "rules": int(rules.NewestOfTables)} // as train reads it
 	model := "auto"
 	if a.Target != "" {
 		data["target"] = strings.FieldsFunc(a.Target, func(r rune) bool { return r == ',' })

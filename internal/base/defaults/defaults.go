@@ -57,6 +57,8 @@ type Table struct {
 	Preshuffles bool
 	// MeasuresBitDepth sets bit_depth for dim 16-bit images.
 	MeasuresBitDepth bool
+	// MeasuresChats raises data.length for conversations that do not fit the usual one.
+	MeasuresChats bool
 
 	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
 	TunesMuon bool
@@ -120,6 +122,8 @@ func (v Version) Table() Table {
 		t.NormalForm = true
 		t.Preshuffles = true
 		t.MeasuresBitDepth = true
+		t.DataRules = 7
+		t.MeasuresChats = true
 		t.PlansCounters = true
 		t.FinishesHeldRates = true
 		t.SkipsUnreadPositions = true

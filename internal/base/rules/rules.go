@@ -8,6 +8,7 @@
 //	4        0.6
 //	5        from 0.7 on
 //	6        from 0.8 on, for the jobs whose data it reads differently; it implies edition 10
+//	7        from 0.9 on, for the jobs whose chats it reads differently; it implies edition 11
 //
 // A job has version 5 unless data.rules names another. The job in a model file names its version,
 // unless the edition in its provenance implies it.
@@ -30,8 +31,10 @@ const (
 	First Version = 1
 	// Default is the version of a job that names none. It never changes, because resolved jobs rely on it.
 	Default Version = 5
+	// NewestOfTables is the last version that has changed how tables are read.
+	NewestOfTables Version = 6
 	// Newest is the highest version that a job may name.
-	Newest Version = 6
+	Newest Version = 7
 	// Unstated is the version of a model file that names none, and has no edition.
 	Unstated Version = 2
 )
@@ -126,3 +129,15 @@ func (v Version) KeysOfWholeTable() bool { return v.since(6) }
 
 // RecordsGaps reports whether a fit marks every column that has gaps as optional. Otherwise only an indicator shows them.
 func (v Version) RecordsGaps() bool { return v.since(6) }
+
+// MasksOfOtherTools reports whether marks such as "train": false and "loss_weight": 0 take the loss from an answer.
+// Otherwise only "weight": 0 does.
+func (v Version) MasksOfOtherTools() bool { return v.since(7) }
+
+// MessagesInStrings reports whether a prompt or completion that spells a list of messages, in JSON or as Python prints
+// it, is those messages. Otherwise it is the text of one message.
+func (v Version) MessagesInStrings() bool { return v.since(7) }
+
+// ChatsBeforeTheirText reports whether a record is a conversation if its "text" only repeats that, as in Alpaca.
+// Otherwise it is a document.
+func (v Version) ChatsBeforeTheirText() bool { return v.since(7) }

@@ -135,6 +135,9 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 	return nil
 }
 
+// RecordLength is the usual data.length of a language model's documents and conversations. Resolving raises it for long conversations.
+const RecordLength = 1024
+
 // TokenizerFields returns an element of data.tokenizers.
 func TokenizerFields(model string, t shard.Tokenizer) object {
 	fields := object{"input": t.Input, "model": model, "size": t.Size, "length": t.Length, "sha256": t.SHA256}

@@ -67,7 +67,7 @@ func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	p.Replace(e.Path+".from", dataset.LanguageInput)
 	length := 512 // every window of a text file is full
 	if data, _ := p.Data.Options.(*dataset.Language); cmp.Or(data, &dataset.Language{}).HasExamples(p.Data.Train.Path) || p.Sets("data.table") && !p.Has("data.table") {
-		length = 1024
+		length = finetune.RecordLength
 	}
 	return p.AddTokenizer(e, dataset.LanguageInput, length)
 }

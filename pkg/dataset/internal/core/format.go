@@ -71,7 +71,7 @@ func EncodingField() nn.Field {
 // RulesField returns the field data.rules.
 func RulesField() nn.Field {
 	return nn.Field{Name: "rules", Type: nn.TypeInteger, Min: Bound(float64(rules.First)), Max: Bound(float64(rules.Newest)),
-		Summary: "version of the rules for reading; by default 5, or that of the model that is used or continued. 1 reads as release 0.3 did, 2 as 0.4, 3 as 0.5, 4 as 0.6, 5 as 0.7. An automatic job gets 6 if that gives its JSON files other columns"}
+		Summary: "version of the rules for reading; by default 5, or that of the model that is used or continued. 1 reads as release 0.3 did, 2 as 0.4, 3 as 0.5, 4 as 0.6, 5 as 0.7. An automatic job gets 6 if that gives its JSON files other columns, and a new job 7 if that reads its chats differently"}
 }
 
 // CheckEncoding reports the name of a text encoding that is not known.

@@ -43,6 +43,7 @@ type partNotes struct {
 	Trained  bool  // the training split
 	Expected int64 // records, as far as is known before they are encoded
 	Warnings []Warning
+	Findings any // what the format turns into warnings about all splits together
 	Sample   []Piece
 	Bits     imagefile.BitCounts // of its 16-bit images
 	Naive    map[string]float64  // of a series, as in its manifest

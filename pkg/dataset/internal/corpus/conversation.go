@@ -83,73 +83,36 @@ func (e Encoder) RawPrompt(text string) []int32 {
 }
 
 // Records encodes a conversation as one record. If the template rewrites answers once further turns
-// follow, each answer gets a record of its own, with the history that generation would see.
-func (e Encoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut bool, err error) {
+// follow, each answer gets a record of its own, with the history that generation would see. ErrTooLong comes with its Cut.
+func (e Encoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut Cut, err error) {
 	e, messages = e.once(messages)
 	c, cut, err := e.fit(messages, e.encode)
 	if err == nil || e.Chat == nil || errors.Is(err, ErrTooLong) || errors.Is(err, tokenizer.ErrTemplateLimit) || errors.Is(err, tokenizer.ErrToolsDropped) {
 		return []tokenizer.Conversation{c}, cut, err
 	}
+
 	for i := 1; i < len(messages); i++ {
 		if !isLearned(messages[i]) {
 			continue
 		}
-		var shortened bool
-		c, shortened, err = e.fit(messages[:i+1], e.Chat.EncodeLastAnswer)
-		if records != nil && (shortened || errors.Is(err, ErrTooLong)) {
-			return records, true, nil
+		var own Cut
+		c, own, err = e.fit(messages[:i+1], e.Chat.EncodeLastAnswer)
+		cut.Needed = max(cut.Needed, own.Needed)
+
+		switch tooLong := errors.Is(err, ErrTooLong); {
+		case tooLong && records == nil:
+			return nil, e.cutFrom(cut, c, messages, i), err
+		case tooLong, own.Needed > 0 && records != nil:
+			return records, e.cutFrom(cut, c, messages, i), nil
+		case err != nil:
+			return records, cut, err
 		}
-		if err != nil {
-			break
-		}
-		records, cut = append(records, c), cut || shortened
+		records = append(records, c)
 	}
 	return records, cut, err
 }
 
 func isLearned(m tokenizer.Message) bool { return m.Role == "assistant" && !m.NoLoss }
-
-// fit encodes a conversation up to its last answer. If that is too long, it is cut: later
-// turns go first, then the middle of the longest messages before the first answer. No answer is
-// ever cut, for the model would not see it end.
-func (e Encoder) fit(messages []tokenizer.Message, encode func([]tokenizer.Message) (tokenizer.Conversation, error)) (c tokenizer.Conversation, cut bool, err error) {
-	messages = slices.Clone(messages)
-	for previous := -1; ; cut = true {
-		if c, err = encode(messages); err != nil {
-			return c, false, withRemedy(err)
-		}
-		var ends []int // of the answers
-		for i, answer := range c.Answer {
-			if answer && (i+1 == len(c.IDs) || !c.Answer[i+1]) {
-				ends = append(ends, i+1)
-			}
-		}
-		if fit, _ := slices.BinarySearch(ends, e.Length+2); fit > 0 {
-			return tokenizer.Conversation{IDs: c.IDs[:ends[fit-1]], Answer: c.Answer[:ends[fit-1]]}, cut || fit < len(ends), nil
-		}
-		if len(ends) == 0 || previous >= 0 && ends[0] >= previous {
-			return c, false, ErrTooLong
-		}
-		previous = ends[0]
-		e.shorten(messages, ends[0]-e.Length-1)
-	}
-}
-
-// shorten removes up to a number of tokens from the middle of the longest message before the first
-// answer. Instructions and questions usually stand at one of its ends.
-func (e Encoder) shorten(messages []tokenizer.Message, excess int) {
-	var longest *string
-	var spans []tokenizer.Span
-	for i := 0; i < len(messages) && (i == 0 || !isLearned(messages[i])); i++ {
-		if s := e.Tokenizer.Encode(messages[i].Content, tokenizer.Options{NoSpecialTokens: true}).Spans; len(s) > len(spans) {
-			longest, spans = &messages[i].Content, s
-		}
-	}
-	const margin = 4 // tokens may share a character, and new ones may form at the joint
-	if keep := max(len(spans)-excess-margin, minPrompt); keep < len(spans) {
-		*longest = (*longest)[:spans[keep/2].Start] + (*longest)[spans[len(spans)-(keep+1)/2].Start:]
-	}
-}
 
 func (e Encoder) encode(messages []tokenizer.Message) (tokenizer.Conversation, error) {
 	if e.Chat != nil {

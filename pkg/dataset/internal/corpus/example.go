@@ -7,6 +7,7 @@
 package corpus
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -28,6 +30,21 @@ type Example struct {
 	Unanswered bool
 	// Unread lists the keys of the record that were not read, and may change its meaning.
 	Unread []string
+	// Unapplied describes the marks of the loss that cannot be honored, such as a weight of 0.5.
+	Unapplied []string
+	// Outdated says what goes wrong because the rules are not the newest, or is "" if those read the record alike.
+	Outdated string
+
+	rules  rules.Version
+	masked bool // a mark has taken the loss from some answer
+}
+
+// revise returns whether the rules have a newer reading of the record, and otherwise notes the consequence.
+func (e *Example) revise(newer bool, consequence string) bool {
+	if !newer {
+		e.Outdated = cmp.Or(e.Outdated, consequence)
+	}
+	return newer
 }
 
 const forms = `"messages", "prompt" and "completion", "text", "conversations" (ShareGPT), or "instruction" and "output" (Alpaca)`
@@ -35,15 +52,31 @@ const forms = `"messages", "prompt" and "completion", "text", "conversations" (S
 // ErrSyntax means that a record is not valid JSON. Say how the file should be written.
 var ErrSyntax = errors.New("is not valid JSON")
 
-// Parse reads a record, which is a JSON object. Its keys tell its form; the first form that fits is taken.
+// Parse reads a record, which is a JSON object or a list of messages. Its keys tell its form; the first form that fits is taken.
 func (k Keys) Parse(record []byte) (e Example, err error) {
 	var object fields
 	err = json.Unmarshal(record, &object)
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return e, fmt.Errorf("%w (%w)", ErrSyntax, err)
+	} else if isConversation(record) {
+		object = fields{"messages": record}
 	} else if object == nil {
 		return e, errors.New("is not a JSON object; expected one with " + forms)
 	}
+	return k.read(object)
+}
+
+// isConversation reports whether a value is a list that begins with a message.
+func isConversation(v value) bool {
+	if !bytes.HasPrefix(v, []byte("[")) {
+		return false
+	}
+	list, _ := listOf(v)
+	return len(list) > 0 && (objectOf(list[0]).has("role") || objectOf(list[0]).has("from"))
+}
+
+func (k Keys) read(object fields) (e Example, err error) {
+	e.rules = k.Rules
 	named, err := k.rename(object)
 	switch has := object.has; {
 	case err != nil:
@@ -56,11 +89,7 @@ func (k Keys) Parse(record []byte) (e Example, err error) {
 	case has("completion"):
 		err = e.readCompletion(object, k.PromptsOnly)
 	case has("text"):
-		if e.Text, err = object.content("text"); err == nil && !object.lacks("tools") {
-			err = errors.New(`has "tools" beside "text"; tools belong to a conversation`)
-		}
-		e.noteUnread("", object)
-		return e, err
+		return k.readText(object)
 	case isPreference(object):
 		err = errors.New(`has a chosen and a rejected answer; preference tuning (DPO, ORPO) is not supported. To train on the chosen answers, write them as "completion" or "messages"`)
 	case has("conversations"):
@@ -77,8 +106,47 @@ func (k Keys) Parse(record []byte) (e Example, err error) {
 	if err == nil {
 		err = cmp.Or(readRating(object), e.checkMedia(object), e.readSystem(object), e.readSettings(object))
 	}
+	if e.masked && err == nil && !slices.ContainsFunc(e.Messages[1:], isLearned) {
+		e.Unanswered = true
+	}
 	e.noteUnread("", object)
 	return e, err
+}
+
+// readText reads a document, or the conversation beside it if the text only spells that out.
+func (k Keys) readText(object fields) (e Example, err error) {
+	if e.Text, err = object.content("text"); err != nil {
+		return e, err
+	}
+
+	if object.has("instruction") || object.has("conversations") {
+		chat, err := k.read(maps.Clone(object))
+		if err == nil && repeats(e.Text, chat.Messages) &&
+			e.revise(k.Rules.ChatsBeforeTheirText(), `"text" is trained in place of the conversation that it repeats, without template and mask`) {
+			return chat, nil
+		}
+	}
+
+	if !object.lacks("tools") {
+		return e, errors.New(`has "tools" beside "text"; tools belong to a conversation`)
+	}
+	if e.Outdated == "" {
+		e.noteUnread("", object)
+	}
+	return e, nil
+}
+
+// repeats reports whether there are messages, and a text has the first line of each, in their order.
+func repeats(text string, messages []tokenizer.Message) bool {
+	for _, m := range messages {
+		line, _, _ := strings.Cut(strings.TrimSpace(m.Content), "\n")
+		at := strings.Index(text, strings.TrimSpace(line))
+		if at < 0 {
+			return false
+		}
+		text = text[at:]
+	}
+	return len(messages) > 0 && strings.TrimSpace(messages[0].Content) != ""
 }
 
 // isPreference reports whether a record has keys such as "chosen" and "rejected", or "chosen_response" and "rejected_response".
@@ -116,7 +184,7 @@ func (e *Example) readShareGPT(object fields) error {
 		return err
 	}
 	e.Unanswered = !slices.ContainsFunc(e.Messages[1:], func(m tokenizer.Message) bool { return m.Role == "assistant" })
-	if tools, ok := listOf(object["tools"]); ok {
+	if tools, ok := listOf(fromPython(object["tools"])); ok {
 		object["tools"] = asFunctions(tools)
 	}
 	return nil
@@ -145,7 +213,7 @@ func asFunctions(tools []value) value {
 // readAlpaca reads an instruction, its input and the output, as LLaMA-Factory does: a line break is
 // between the first two, and "history" has earlier pairs. Dolly calls the last two context and response.
 func (e *Example) readAlpaca(object fields, optional bool) error {
-	history, ok := historyOf(object.take("history"))
+	history, ok := historyOf(fromPython(object.take("history")))
 	if !ok {
 		return errors.New(`"history" must be a list like [["question", "answer"]]`)
 	}
@@ -230,7 +298,7 @@ func (e *Example) readSettings(object fields) error {
 	if arguments := unquoted(object.take("chat_template_kwargs")); !isEmpty(arguments) && string(arguments) != "{}" {
 		e.Arguments = tokenizer.JSON(arguments)
 	}
-	given := object.take("tools")
+	given := fromPython(object.take("tools"))
 	tools, ok := listOf(given)
 	if !ok && !isEmpty(unquoted(given)) {
 		return errors.New(`"tools" must be a list of JSON schemas, or a string that holds one`)

@@ -118,7 +118,7 @@ func (m Markup) Prompt(x Example) []int32 {
 }
 
 // Records encodes a formatted example. A text is a document, with a loss on every token.
-func (m Markup) Records(x Example) (records []tokenizer.Conversation, err error) {
+func (m Markup) Records(x Example) (records []tokenizer.Conversation, cut Cut, err error) {
 	if x.Messages == nil {
 		d := m.encoder.NewDocument(nil, func(c tokenizer.Conversation) error {
 			records = append(records, c)
@@ -126,15 +126,15 @@ func (m Markup) Records(x Example) (records []tokenizer.Conversation, err error)
 		})
 		d.ids = m.ended(m.withoutNextPrompt(x.Text), m.tokens)
 		err = d.flush(2)
-		return records, err
+		return records, cut, err
 	}
 	if len(x.Messages) == 1 {
-		return nil, errNoAnswer
+		return nil, cut, errNoAnswer
 	}
 	prompt, answer := m.split(x)
 	c := answered(m.tokens(prompt), m.ended(answer, func(text string) []int32 { return offload.Continuation(m.encoder.Tokenizer, text) }))
 	if len(c.IDs) > m.encoder.Length+1 {
-		return nil, ErrTooLong
+		return nil, Cut{Lost: Learned(c.Answer), Needed: len(c.IDs) - 1}, ErrTooLong
 	}
-	return []tokenizer.Conversation{c}, nil
+	return []tokenizer.Conversation{c}, cut, nil
 }

@@ -17,11 +17,16 @@ type Keys struct {
 	Prompt, Answer string
 	// PromptsOnly means that a record needs no answer. One without is Unanswered.
 	PromptsOnly bool
-	// Rules say whether "functions" are read.
+	// Rules are those of the job.
 	Rules rules.Version
 }
 
 const nameKeys = "or name the two with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+
+// Names returns the keys that show an object to be a record.
+func (k Keys) Names() []string {
+	return []string{cmp.Or(k.Prompt, "prompt"), cmp.Or(k.Answer, "completion"), "prompt", "messages", "conversations", "instruction", "text"}
+}
 
 // rename gives the prompt and the answer of a record their usual keys, and reports whether it has done so.
 // A conversation that has neither stays as it is, so that a model can be tested on files in the usual forms.

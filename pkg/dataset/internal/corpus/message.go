@@ -1,6 +1,7 @@
 package corpus
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -13,11 +14,11 @@ import (
 // addMessages reads a list of messages or, if a role is given, a string.
 func (e *Example) addMessages(object fields, key, role string) error {
 	given := object.take(key)
-	if text, ok := contentOf(given); ok && role != "" {
+	if text, ok := contentOf(given); ok && role != "" && !e.spellsTurns(given, key, role) {
 		e.Messages = append(e.Messages, tokenizer.Message{Role: role, Content: text})
 		return nil
 	}
-	list, _ := listOf(given)
+	list, _ := listOf(fromPython(given))
 	switch {
 	case len(list) > 0:
 	case role != "":
@@ -27,14 +28,40 @@ func (e *Example) addMessages(object fields, key, role string) error {
 	}
 	for i, item := range list {
 		object := objectOf(item)
-		m, err := readMessage(object)
+		m, off, err := e.readMessage(object)
 		if err != nil {
 			return fmt.Errorf("message %d: %w", i+1, err)
+		}
+		if m.NoLoss = role != "user" && e.masks(off); m.NoLoss { // a prompt has no loss anyway
+			e.masked = true
 		}
 		e.Messages = append(e.Messages, m)
 		e.noteUnread(key+"[].", object)
 	}
 	return nil
+}
+
+// spellsTurns reports whether a string is to be read as the list of messages that it spells: a prompt that awaits
+// an answer, or a completion that begins with one. Any other list may be what a user asks about.
+func (e *Example) spellsTurns(given value, key, role string) bool {
+	if !bytes.HasPrefix(given, []byte(`"[`)) {
+		return false
+	}
+
+	list, _ := listOf(fromPython(given))
+	var roles []string
+	for _, item := range list {
+		m, _, err := new(Example).readMessage(objectOf(item))
+		if err != nil {
+			return false
+		}
+		roles = append(roles, m.Role)
+	}
+
+	if len(roles) == 0 || role == "user" && roles[len(roles)-1] == "assistant" || role == "assistant" && roles[0] != role {
+		return false
+	}
+	return e.revise(e.rules.MessagesInStrings(), fmt.Sprintf("the list of messages in %q is read as plain text", key))
 }
 
 // roleOf returns the role that templates know for one of OpenAI's API or of ShareGPT, or "".
@@ -46,19 +73,23 @@ func roleOf(name string) string {
 		return "user"
 	case "assistant", "gpt", "chatgpt", "bing", "bard", "model", "function_call":
 		return "assistant"
-	case "tool", "function", "observation", "function_response":
+	case "tool", "function", "observation", "function_response", "ipython":
 		return "tool"
 	}
 	return ""
 }
 
-func readMessage(object fields) (m tokenizer.Message, err error) {
+// readMessage also returns the result of readMarks.
+func (e *Example) readMessage(object fields) (m tokenizer.Message, off string, err error) {
 	if object == nil {
-		return m, errors.New(`expected an object with "role" and "content", or with "from" and "value"`)
+		return m, "", errors.New(`expected an object with "role" and "content", or with "from" and "value"`)
 	}
 	role, _ := object.text(object.first("role", "from"))
 	if m.Role = roleOf(role); m.Role == "" {
-		return m, fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(role))
+		return m, "", fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(role))
+	}
+	if off, err = e.readMarks(object, m.Role); err != nil {
+		return m, "", err
 	}
 	switch m.Role {
 	case "assistant":
@@ -67,14 +98,9 @@ func readMessage(object fields) (m tokenizer.Message, err error) {
 		m.Name, _ = textOf(object.take("name"))
 		m.ToolCallID, _ = textOf(object.take("tool_call_id"))
 	}
-	weight := object.scalar("weight")
-	object.take("weight")
-	m.NoLoss = weight == 0.0 && m.Role == "assistant"
 	key := object.first("content", "value")
 	switch content := object.take(key); {
 	case err != nil:
-	case weight != nil && weight != 0.0 && weight != 1.0:
-		err = fmt.Errorf(`has the "weight" %v; expected 1, or 0 for an answer without a loss`, weight)
 	case !object.lacks("tool_calls"):
 		err = errors.New(`has "tool_calls", but is not the assistant's`)
 	case content == nil && m.ToolCalls == "":
@@ -87,7 +113,7 @@ func readMessage(object fields) (m tokenizer.Message, err error) {
 	default:
 		err = readContent(content, &m)
 	}
-	return m, err
+	return m, off, err
 }
 
 // readAnswer reads what only the assistant's messages have.
@@ -130,6 +156,9 @@ func readContent(content value, m *tokenizer.Message) error {
 		part := objectOf(item)
 		kind, _ := textOf(part["type"])
 		given := part[part.first("text", "value")]
+		if given == nil && m.Role != "tool" { // as torchtune has it
+			given = part["content"]
+		}
 		text, ok := textOf(given)
 		if !ok && m.Role != "tool" {
 			text, ok = contentOf(given)

@@ -32,10 +32,12 @@ type Language struct {
 	Table bool
 	// Encoding names how bytes stand for characters; "" recognizes it.
 	Encoding string
-	// Rules is the version of the rules by which conversations are formatted; 0 means the newest.
+	// Rules is the version of the rules by which conversations are formatted; 0 means 5.
 	Rules int
 	// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
 	Tokenizers []core.Tokenizer
+	// Context is the most tokens that the model reads, or 0 if that is unknown. No warning advises a longer record.
+	Context int
 }
 
 // Reader implements Options. It is for package dataset; programs do not call it.
@@ -48,6 +50,9 @@ const LanguageInput = "text"
 
 const languageTarget = "next_token"
 
+// maxLength bounds data.length.
+const maxLength = 1 << 16
+
 // Format describes format language.
 func Format() core.Format {
 	return core.Format{
@@ -56,8 +61,8 @@ func Format() core.Format {
 			Summary: "data for a pretrained language model: a text file, or JSON Lines, a JSON array, Parquet, Excel or CSV with `text`, `messages`, `prompt` and `completion`, " +
 				"ShareGPT's `conversations`, or Alpaca's `instruction`; a conversation has a loss only on its answers; optionally compressed",
 			Fields: append(core.FilesFields("path"), core.SplitterField(), core.EncodingField(),
-				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(1 << 16),
-					Summary: "maximum number of tokens per record; by default 1024 for JSON and tables, and 512 for text. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
+				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(maxLength),
+					Summary: "maximum number of tokens per record; by default 512 for text, and 1024 for JSON and tables, or up to 4096 if their conversations need it. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
 				nn.Field{Name: "prompt", Type: nn.TypeText, Summary: "the key or column with the user's message; by default prompt"},
 				nn.Field{Name: "answer", Type: nn.TypeText, Summary: "the key or column with the answer to learn; by default completion"},
 				nn.Field{Name: "table", Type: nn.TypeBoolean,
@@ -199,6 +204,7 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 	o = o.forSplit(ctx, e, s)
 	w := newSequenceWriter(ctx, p, s, m)
 	w.markup, w.queue = o.markup(p.encoder), offload.NewQueue(ctx, e.Threads, p.Tokenizer())
+	w.found.context = o.Context
 	defer w.queue.Close()
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		w.put = put
@@ -208,7 +214,7 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 	if err != nil {
 		return nil, err
 	}
-	t := &core.Table{Table: stored, Warnings: o.plainWarnings(s)}
+	t := &core.Table{Table: stored, Warnings: o.plainWarnings(ctx, e, s)}
 	if err := w.report(t); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}

@@ -1,6 +1,8 @@
 package language
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -30,8 +32,9 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		_ = src.Close() // opened for reading only
 	}
 	records := o.splitRecords
+	var misnamed bool
 	if hasExtension(s.Files.Path, ".txt") {
-		records = o.promptLines
+		records, misnamed = o.promptLines, o.hiddenFormat(ctx, e, s) == ".jsonl"
 	} else if !o.forSplit(ctx, e, s).HasExamples(s.Files.Path) {
 		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no name of a format; expected .txt with a prompt in each line, .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
 	}
@@ -40,6 +43,9 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
 		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
+		if misnamed && n == 0 {
+			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Message: "each line is a prompt, with its keys and punctuation; to read its records, let its name end in .jsonl"})
+		}
 		if at.blank > 0 && warned != at.file {
 			warned = at.file
 			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Line: at.blank, Message: "an empty line gets no answer; this is the first"})
@@ -70,6 +76,9 @@ func (o *Language) extensionOf(head string) string {
 	return ".txt"
 }
 
+// maxPromptBytes bounds a line of a text file of prompts.
+const maxPromptBytes = 64 << 20
+
 // promptLines calls f with each line of a text file that is not blank, as a record with that prompt.
 func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	src, err := e.Open(s.Path, s.Files.Path)
@@ -81,12 +90,31 @@ func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f
 	if err != nil {
 		return err
 	}
-	return lineRecords(src, text, func(line []byte, at place) error {
+
+	lines := bufio.NewScanner(text)
+	lines.Buffer(make([]byte, datafile.TextRun), maxPromptBytes)
+	at := place{field: s.Path, file: src.Name, line: 1}
+	for ; lines.Scan() && lines.Err() == nil; at.line++ { // after an error the line is incomplete
+		line := lines.Bytes()
+		if len(bytes.TrimSpace(line)) == 0 {
+			at.blank = cmp.Or(at.blank, at.line)
+			continue
+		}
 		if utf8.Valid(line) { // otherwise parse reports it
 			line, _ = json.Marshal(map[string]string{cmp.Or(o.Prompt, "prompt"): string(line)}) // strings have a JSON form
 		}
-		return f(src, line, at)
-	})
+		if err := f(src, line, at); err != nil {
+			return err
+		}
+	}
+
+	switch err := lines.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return src.LineErrorf(at.line, "is longer than %d MiB; write one prompt per line", maxPromptBytes>>20)
+	case err != nil:
+		return src.Unreadable(err)
+	}
+	return nil
 }
 
 // kept returns the values of some keys: a string as it is, any other as JSON, and "" for none.

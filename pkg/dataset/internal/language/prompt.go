@@ -59,9 +59,9 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 
 // records encodes a conversation for its loss. Each answer follows the tokens that prompt returns for it.
 // unreasoned is the result of tokenizer.Chat.DropsReasoning.
-func (p *Prompter) records(x corpus.Example) (records []tokenizer.Conversation, cut, unreasoned bool, err error) {
+func (p *Prompter) records(x corpus.Example) (records []tokenizer.Conversation, cut corpus.Cut, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
-		return nil, false, false, err
+		return nil, cut, false, err
 	}
 	messages := p.withSystem(x.Messages)
 	records, cut, err = p.encoder.Records(messages)

@@ -1,21 +1,16 @@
 package language
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
-	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -23,9 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
-
-// maxRecordBytes bounds a record of a JSON file.
-const maxRecordBytes = 64 << 20
 
 // IsJSONLines reports whether format language reads a file as JSON, not as plain text or Parquet.
 func IsJSONLines(name string) bool {
@@ -43,6 +35,7 @@ func hasExtension(name string, extensions ...string) bool {
 
 // place is where a record is. JSON Lines, CSV and Excel have a line, Parquet a number, and a JSON array both.
 type place struct {
+	field    string // of the job
 	file     string
 	line     int
 	blank    int // the first empty line before it, or 0
@@ -53,7 +46,11 @@ type place struct {
 }
 
 func (p place) errorf(field, format string, args ...any) *core.Error {
-	return &core.Error{Path: field, File: p.file, Line: p.line, Record: p.record, HasRecord: p.numbered, Msg: fmt.Sprintf(format, args...)}
+	e := &core.Error{Path: field, File: p.file, Line: p.line, Msg: fmt.Sprintf(format, args...)}
+	if p.numbered {
+		e.Record, e.HasRecord = p.record, true
+	}
+	return e
 }
 
 func (o *Language) keys(s core.Split) corpus.Keys {
@@ -113,21 +110,19 @@ func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, 
 	if isCSV(s.Files.Path) || hasExtension(s.Files.Path, ".xlsx") {
 		return o.tableRecords(ctx, e, s, f)
 	}
-	files, err := e.TableFiles(ctx, s.Path, s.Files.Path)
-	if err != nil {
-		return err
-	}
-	for _, file := range files {
-		src, err := e.Open(s.Path, file.Name)
-		if err != nil {
-			return err
+
+	var at place
+	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}
+	return tablefile.Objects(ctx, e.Dir, file, o.Encoding, o.keys(s).Names(), func(record tablefile.Object) error {
+		if record.Number == 0 {
+			at = place{field: s.Path, file: record.Source.Name, numbered: !record.IsLine}
 		}
-		err = o.records(ctx, src, s.Fitted, func(record []byte, at place) error { return f(src, textfile.StandardJSON(record), at) })
-		if err = cmp.Or(err, src.Close()); err != nil {
-			return err
+		if record.IsLine && record.Line > at.line+1 {
+			at.blank = cmp.Or(at.blank, at.line+1)
 		}
-	}
-	return nil
+		at.line, at.record = record.Line, record.Number
+		return f(record.Source, record.JSON, at)
+	})
 }
 
 // checkRecord returns the errors of a record that only its open file can explain.
@@ -147,76 +142,4 @@ func parse(field string, keys corpus.Keys, record []byte, at place) (corpus.Exam
 	default:
 		return x, nil
 	}
-}
-
-// recordFunc takes a record as JSON, which is valid only during the call.
-type recordFunc func(record []byte, at place) error
-
-// records calls f with the records of a file. Its content tells its format.
-func (o *Language) records(ctx context.Context, src *datafile.File, training bool, f recordFunc) error {
-	if strings.HasPrefix(src.Head(), parquetfile.Magic) {
-		return parquetRecords(ctx, src, f)
-	}
-	if !IsJSONLines(src.Name) {
-		return src.Errorf("is not a Parquet file; copy it again, or give it the name of its format, such as .jsonl")
-	}
-	text, err := src.Text(ctx, o.Encoding, training)
-	if err != nil {
-		return err
-	}
-	r := bufio.NewReader(text)
-	head, err := r.Peek(r.Size())
-	if err != nil && err != io.EOF {
-		return src.Unreadable(err)
-	}
-	if first, _, _ := bytes.Cut(bytes.TrimSpace(head), []byte("\n")); bytes.HasPrefix(first, []byte("[")) || string(bytes.TrimSpace(first)) == "{" {
-		return (&splitter{src: src, r: r, line: 1}).records(f)
-	}
-	return lineRecords(src, r, f)
-}
-
-func lineRecords(src *datafile.File, r io.Reader, f recordFunc) error {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, datafile.TextRun), maxRecordBytes)
-	at := place{file: src.Name, line: 1}
-	for ; lines.Scan() && lines.Err() == nil; at.line++ { // after an error the line is incomplete
-		if len(bytes.TrimSpace(lines.Bytes())) == 0 {
-			at.blank = cmp.Or(at.blank, at.line)
-			continue
-		}
-		if err := f(lines.Bytes(), at); err != nil {
-			return err
-		}
-	}
-	switch err := lines.Err(); {
-	case errors.Is(err, bufio.ErrTooLong):
-		return src.LineErrorf(at.line, "is longer than %d MiB; write one object per line", maxRecordBytes>>20)
-	case err != nil:
-		return src.Unreadable(err)
-	}
-	return nil
-}
-
-func parquetRecords(ctx context.Context, src *datafile.File, f recordFunc) error {
-	file, size, err := src.ReaderAt(ctx)
-	if err != nil {
-		return err
-	}
-	rows, err := parquetfile.Open(file, size)
-	var record []byte
-	for at := (place{file: src.Name, numbered: true}); err == nil; at.record++ {
-		if record, err = rows.AppendObject(record[:0]); err != nil {
-			break
-		}
-		if err := f(record, at); err != nil {
-			return err
-		}
-	}
-	switch {
-	case ctx.Err() != nil:
-		return src.Unreadable(ctx.Err())
-	case err != io.EOF:
-		return src.Errorf("%v", err)
-	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
@@ -58,23 +57,6 @@ func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys
 	return first
 }
 
-// plainWarnings warns of a split that is read as plain text, although it seems to have records.
-func (o *Language) plainWarnings(s core.Split) []core.Warning {
-	const plain = "is read as one document of plain text, "
-	w := core.Warning{Field: s.Path, File: s.Files.Path}
-	switch {
-	case o.HasExamples(s.Files.Path):
-		return nil
-	case isCSV(s.Files.Path):
-		w.Message = plain + "with a loss on its header, separators and prompts; to read its rows, use " + remedy.Set("data.table", true) + ", or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
-	case o.Prompt+o.Answer != "":
-		w.Message = plain + "which has no columns of prompts and answers; if it is a table, give it the name of its format, such as .csv or .jsonl"
-	default:
-		return nil
-	}
-	return []core.Warning{w}
-}
-
 // tableRecords calls f with the rows of CSV or Excel files, as JSON objects.
 func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
@@ -94,7 +76,7 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 		if err == nil {
 			record, err = o.rowObject(&rows.Row)
 		}
-		at := place{file: rows.Source.Name, line: rows.Line, table: rows}
+		at := place{field: s.Path, file: rows.Source.Name, line: rows.Line, table: rows}
 		switch bad := tablefile.RowError(err); {
 		case err == io.EOF:
 			return nil

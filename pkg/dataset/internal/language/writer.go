@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -34,16 +35,17 @@ type sequenceWriter struct {
 	size      int // bytes per token
 	ids, mask []byte
 
-	counts                          []int64 // per token
-	text                            core.PartText
-	sample                          []core.Piece
-	cut, tooLong, empty, unanswered occurrences
-	unreasoned                      occurrences // conversations whose reasoning is left out
-	unmasked                        occurrences // texts that are formatted chats
-	mismatched, closed              occurrences // formatted chats whose prompts the template writes otherwise, or with a closed thinking block
-	unread                          occurrences // examples with keys that are not read
-	unreadKeys                      []string
-	table                           *tablefile.Rows // that has the examples, or nil
+	counts             []int64 // per token
+	text               core.PartText
+	sample             []core.Piece
+	found              *findings
+	empty, unanswered  occurrences
+	unreasoned         occurrences // conversations whose reasoning is left out
+	unmasked           occurrences // texts that are formatted chats
+	mismatched, closed occurrences // formatted chats whose prompts the template writes otherwise, or with a closed thinking block
+	unread             occurrences // examples with keys that are not read
+	unreadKeys         []string
+	table              *tablefile.Rows // that has the examples, or nil
 }
 
 // occurrences counts examples, and remembers where the first is.
@@ -56,6 +58,13 @@ func (o *occurrences) add(at place) {
 	if o.count++; o.count == 1 {
 		o.first = at
 	}
+}
+
+func (o *occurrences) merge(other occurrences) {
+	if o.count == 0 {
+		o.first = other.first
+	}
+	o.count += other.count
 }
 
 func (o *occurrences) addIf(occurs bool, at place) {
@@ -80,7 +89,7 @@ func (o occurrences) skipped(reason string) core.Skipped {
 
 func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.Manifest) *sequenceWriter {
 	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, Prompter: p,
-		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size)}
+		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size), found: &findings{length: p.encoder.Length, fixed: s.Path == datafile.NewRecords}}
 }
 
 // example queues the records of an example.
@@ -88,6 +97,7 @@ func (w *sequenceWriter) example(parsed *example) error {
 	x, at := parsed.Example, parsed.at
 	w.table = at.table
 	w.noteUnread(append(x.Unread, w.unusedKeys(x)...), at)
+	w.found.examine(x, at)
 	switch {
 	case x.Unanswered:
 		w.unanswered.add(at)
@@ -131,11 +141,12 @@ func (w *sequenceWriter) unusedKeys(x corpus.Example) (keys []string) {
 // conversation queues a conversation. Its template is the user's program, so no other machine runs it.
 func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 	var records []tokenizer.Conversation
-	var cut, unreasoned, closed, mismatched bool
+	var cut corpus.Cut
+	var unreasoned, closed, mismatched bool
 	var err error
-	work := &offload.Local{TextBytes: len(x.Text) + len(x.Tools), Run: func() {
+	work := &offload.Local{TextBytes: textBytes(x), Run: func() {
 		if w.markup.Has(x) {
-			records, err = w.markup.Records(x)
+			records, cut, err = w.markup.Records(x)
 			closed, mismatched = w.markup.Mismatch(x)
 		} else {
 			records, cut, unreasoned, err = w.records(w.markup.WithoutEnds(x))
@@ -144,23 +155,22 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 	if x.Messages == nil {
 		w.unmasked.add(at)
 	}
-	for _, m := range x.Messages {
-		work.TextBytes += len(m.Content) + len(m.Reasoning) + len(m.ToolCalls)
-	}
 	return w.queue.Add(func([]offload.Result) error {
+		w.found.addCut(cut)
 		switch {
 		case errors.Is(err, corpus.ErrTooLong):
-			w.tooLong.add(at)
+			w.found.tooLong.add(at)
 			return nil
 		case err != nil:
 			return at.errorf(w.split.Path, "%v", err)
-		case cut:
-			w.cut.add(at)
+		case cut.Needed > 0:
+			w.found.cut.add(at)
 		}
 		w.unreasoned.addIf(unreasoned, at)
 		w.closed.addIf(closed, at)
 		w.mismatched.addIf(mismatched, at)
 		for _, c := range records {
+			w.found.kept += int64(corpus.Learned(c.Answer))
 			if err := w.sequence(c, at); err != nil {
 				return err
 			}
@@ -177,9 +187,7 @@ func (w *sequenceWriter) noteUnread(keys []string, at place) {
 		w.unread.add(at)
 	}
 	for _, key := range keys {
-		if key = strconv.Quote(wording.Clip(key)); len(w.unreadKeys) < maxUnreadKeys && !slices.Contains(w.unreadKeys, key) {
-			w.unreadKeys = append(w.unreadKeys, key)
-		}
+		w.unreadKeys = union(w.unreadKeys, []string{strconv.Quote(wording.Clip(key))})
 	}
 }
 
@@ -240,9 +248,6 @@ func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
 func (w *sequenceWriter) report(t *core.Table) error {
 	s := w.split
 	conversations := func(o occurrences) string { return wording.Plural(int(o.count), "conversation") }
-	const tooLong = "%s %s %d tokens (this is the first); raise length"
-	w.tooLong.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.tooLong), "skipped: the answer does not fit", w.encoder.Length))
-	w.cut.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.cut), "lost later turns or the middle of the prompt, to fit", w.encoder.Length))
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
 	w.warnOfFormatted(t)
 	w.unreasoned.warn(t, "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
@@ -254,9 +259,12 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	}
 	w.unread.warn(t, s.Path, fmt.Sprintf("keys that are not read, in %s (this is the first): %s; if they matter, move them into the text or the messages",
 		wording.Plural(int(w.unread.count), unit), strings.Join(w.unreadKeys, ", ")))
-	if t.Records == 0 && w.tooLong.count > 0 {
-		return &core.Error{Path: "data.length", File: s.Files.Path, Msg: fmt.Sprintf("no answer fits %d tokens together with its prompt; raise length", w.encoder.Length)}
+	if t.Records == 0 && w.found.tooLong.count > 0 {
+		return &core.Error{Path: "data.length", File: s.Files.Path, Msg: fmt.Sprintf("no answer fits %d tokens together with its prompt; %s", w.encoder.Length, w.found.advice())}
 	}
+
+	own := t.Warnings
+	t.Warnings = slices.Concat(w.found.warnings(), own)
 	if s.Seen == nil {
 		return nil
 	}
@@ -266,10 +274,11 @@ func (w *sequenceWriter) report(t *core.Table) error {
 			names[id] = w.encoder.Tokenizer.Decode([]int32{int32(id)}, false)
 		}
 	}
-	w.text.Cut, w.text.Words = w.cut.count, core.MostFrequent(names, w.counts)
-	s.Seen.Text, core.NotesOf(s.Seen).Warnings = &w.text, t.Warnings
-	core.NotesOf(s.Seen).Sample = w.sample
-	skipped := []core.Skipped{w.tooLong.skipped("with an answer that does not fit data.length"), w.empty.skipped("with an empty text"), w.unanswered.skipped("without an answer")}
+	w.text.Cut, w.text.Words = w.found.cut.count, core.MostFrequent(names, w.counts)
+	s.Seen.Text = &w.text
+	notes := core.NotesOf(s.Seen)
+	notes.Warnings, notes.Findings, notes.Sample = own, w.found, w.sample
+	skipped := []core.Skipped{w.found.tooLong.skipped("with an answer that does not fit data.length"), w.empty.skipped("with an empty text"), w.unanswered.skipped("without an answer")}
 	s.Seen.Skipped = slices.DeleteFunc(append(core.SkippedRows(w.table), skipped...), func(s core.Skipped) bool { return s.Count == 0 })
 	return nil
 }

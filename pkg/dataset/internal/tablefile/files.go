@@ -271,7 +271,7 @@ func (r *Rows) mergeAdvice() string {
 	if r.json == nil || !namedJSON(r.files.list[0].Name) || r.Options.Rules.KeysOfWholeTable() {
 		return ""
 	}
-	return r.Options.advice("; to read the keys of all files, use " + remedy.Set("data.rules", int(rules.Newest)))
+	return r.Options.advice("; to read the keys of all files, use " + remedy.Set("data.rules", int(rules.NewestOfTables)))
 }
 
 // arrangement maps the columns of a file to those of its table.

@@ -150,9 +150,9 @@ func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wante
 		return first.jsonColumns(&schema.Root, wanted)
 	}
 
-	newest, err := columns(rules.Newest)
+	newest, err := columns(rules.NewestOfTables)
 	if needsNewest || errors.Is(err, textfile.ErrTooWide) {
-		return rules.Newest
+		return rules.NewestOfTables
 	}
 	if newest == nil {
 		return rules.Default
@@ -161,5 +161,5 @@ func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wante
 	if usual, err := columns(rules.Default); err != nil || slices.Equal(usual, newest) {
 		return rules.Default
 	}
-	return rules.Newest
+	return rules.NewestOfTables
 }

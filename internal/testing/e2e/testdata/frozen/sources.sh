@@ -202,3 +202,4 @@ short preshuffled-texts "data: {$words, $held}" 'model: {pretrained: bert}' 'pre
 short bit-depth-measured 'version: 0.9' 'data: {format: images, train: cells, size: 4}' 'model: [flatten, dense]' 'loss: cross_entropy' 'optimizer: adam'
 short bit-depth-clipped 'model: [{flatten: {from: x}}, dense]' 'loss: cross_entropy' 'optimizer: adam' \
 	'data: {format: table, train: cells.csv, target: kind, columns: {file: image, kind: category}, inputs: {x: [file]}, image: {size: 4, bit_depth: 11}}'
+short marked-chats "data: {train: marks.jsonl, $held}" 'model: {pretrained: llama}'

@@ -1,0 +1,173 @@
+package language
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// findings count where the loss may not cover what the user meant. Those of all splits give one warning of each kind.
+type findings struct {
+	answers                   int64
+	blank, serialized, echoes occurrences // answers; serialized also counts documents
+	outdated, unapplied       occurrences // examples with corpus.Example.Outdated and Unapplied
+	consequence               string      // of the first outdated example
+	marks                     []string    // that are not applied
+
+	length, context int
+	fixed           bool        // the length is that of a trained model
+	tooLong, cut    occurrences // conversations
+	kept, lost      int64       // tokens of answers
+	needed          int         // the length at which nothing is cut
+}
+
+// minEcho is the number of bytes from which a prompt at the beginning of its answer is no coincidence.
+const minEcho = 16
+
+// speaker matches the role of a message in JSON, or as Python prints it.
+var speaker = regexp.MustCompile(`["'](role|from)["']\s*:\s*["'](user|human|assistant|gpt)["']`)
+
+// spellsMessages reports whether a text is the source of a conversation.
+func spellsMessages(text string) bool {
+	text = strings.TrimSpace(text)
+	return (strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{")) && speaker.MatchString(text)
+}
+
+// examine looks at what an example has a loss on.
+func (f *findings) examine(x corpus.Example, at place) {
+	f.unapplied.addIf(x.Unapplied != nil, at)
+	f.marks = union(f.marks, x.Unapplied)
+	if x.Outdated != "" { // it explains whatever else is wrong
+		f.outdated.add(at)
+		f.consequence = cmp.Or(f.consequence, x.Outdated)
+		return
+	}
+
+	f.serialized.addIf(spellsMessages(x.Text), at)
+	for i, m := range x.Messages {
+		if i == 0 || m.Role != "assistant" || m.NoLoss {
+			continue
+		}
+		answer, question := strings.TrimSpace(m.Content), strings.TrimSpace(x.Messages[i-1].Content)
+
+		f.answers++
+		f.blank.addIf((answer == "" || answer == "nan") && m.ToolCalls == "" && m.Reasoning == "", at)
+		f.serialized.addIf(spellsMessages(answer), at)
+		f.echoes.addIf(len(question) >= minEcho && len(answer) > len(question) && strings.HasPrefix(answer, question), at)
+	}
+}
+
+// addCut counts what a conversation has lost.
+func (f *findings) addCut(cut corpus.Cut) {
+	f.lost += int64(cut.Lost)
+	f.needed = max(f.needed, cut.Needed)
+}
+
+// union adds new names to a list, up to maxUnreadKeys.
+func union(list, names []string) []string {
+	for _, name := range names {
+		if len(list) < maxUnreadKeys && !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
+func (f *findings) merge(other *findings) {
+	f.answers += other.answers
+	f.blank.merge(other.blank)
+	f.serialized.merge(other.serialized)
+	f.echoes.merge(other.echoes)
+	f.outdated.merge(other.outdated)
+	f.unapplied.merge(other.unapplied)
+	f.consequence = cmp.Or(f.consequence, other.consequence)
+	f.marks = union(f.marks, other.marks)
+
+	f.length, f.context = other.length, other.context
+	f.tooLong.merge(other.tooLong)
+	f.cut.merge(other.cut)
+	f.kept += other.kept
+	f.lost += other.lost
+	f.needed = max(f.needed, other.needed)
+}
+
+// Warnings says what is doubtful about the loss of the splits of a dataset. It returns nil for other formats.
+func Warnings(splits []*core.Part) []core.Warning {
+	var all findings
+	for _, p := range splits {
+		if f, ok := core.NotesOf(p).Findings.(*findings); ok {
+			all.merge(f)
+		}
+	}
+	return all.warnings()
+}
+
+func (f *findings) warnings() []core.Warning {
+	t := new(core.Table)
+	warn := func(o occurrences, format string, args ...any) {
+		o.warn(t, o.first.field, fmt.Sprintf(format, args...))
+	}
+	const mask = `"weight": 0`
+
+	f.warnOfLength(t)
+	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model has earlier rules for reading; use %s",
+		f.consequence, wording.Plural(int(f.outdated.count), "record"), remedy.SetInEdition("data.rules", int(rules.Newest), edition.Newest)))
+	warn(f.unapplied, "marks of the loss that are not applied, in %s (this is the first): %s; only answers are trained, each whole or not at all, so remove the marks, or mask such answers with %s",
+		wording.Plural(int(f.unapplied.count), "conversation"), strings.Join(f.marks, ", "), mask)
+	warn(f.blank, `%d of %s empty or "nan" (this is the first), so the model learns to answer so; fill them in, remove them, or mask them with %s`,
+		f.blank.count, answersAre(f.answers, f.blank.count), mask)
+	warn(f.serialized, `the loss is on the source of a conversation, with its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,
+		wording.Plural(int(f.serialized.count), "text"))
+	if 2*f.echoes.count > f.answers {
+		warn(f.echoes, "%d of %s longer copies of the prompt (this is the first), so the model learns to repeat it; remove the prompt from the answers",
+			f.echoes.count, answersAre(f.answers, f.echoes.count))
+	}
+	return t.Warnings
+}
+
+// answersAre continues "3 of".
+func answersAre(all, some int64) string {
+	if some == 1 {
+		return wording.Plural(int(all), "answer") + " is"
+	}
+	return wording.Plural(int(all), "answer") + " are"
+}
+
+func (f *findings) warnOfLength(t *core.Table) {
+	var what []string
+	if f.tooLong.count > 0 {
+		what = append(what, wording.Plural(int(f.tooLong.count), "conversation")+" skipped")
+	}
+	if f.cut.count > 0 {
+		what = append(what, wording.Plural(int(f.cut.count), "conversation")+" without later turns or the middle of the prompt")
+	}
+
+	all := f.tooLong
+	all.merge(f.cut)
+	percent := 100 * float64(f.lost) / float64(max(f.lost+f.kept, 1))
+	all.warn(t, "data.length", fmt.Sprintf("%.3g%% of the answer tokens are lost to the length of %d: %s (this is one); %s",
+		percent, f.length, strings.Join(what, ", and "), f.advice()))
+}
+
+// advice says which length keeps everything.
+func (f *findings) advice() string {
+	const step = 64
+	switch limit := min(cmp.Or(f.context, maxLength), maxLength); {
+	case f.fixed:
+		return fmt.Sprintf("the longest needs %d tokens, but a model keeps the length of its training; split them, or use lockstep predict", f.needed)
+	case f.needed <= limit:
+		return "to keep everything, use " + remedy.Set("data.length", min((f.needed+step-1)/step*step, limit))
+	case f.length < limit:
+		return fmt.Sprintf("the longest needs %d tokens; for the most that the model reads, use %s", f.needed, remedy.Set("data.length", limit))
+	}
+	return fmt.Sprintf("the longest needs %d tokens, more than the model reads; split them, or choose a model with a longer context", f.needed)
+}

@@ -1,0 +1,58 @@
+package language
+
+import (
+	"bufio"
+	"context"
+	"regexp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+)
+
+// These match the beginning of a file whose name hides that it has records.
+var (
+	jsonHead  = regexp.MustCompile(`^\s*\[?\s*\{(?s:.*)"(messages|conversations|prompt|instruction|text)"\s*:`)
+	tableHead = regexp.MustCompile(`^[\w" ,;\t]*\b(prompt"?[,;\t]"?completion|instruction"?[,;\t]"?(input|output|context|response))\b[\w" ,;\t]*\r?\n`)
+)
+
+// hiddenFormat returns the extension that suits a file of plain text, if it begins as records do; otherwise "".
+func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) string {
+	src, err := e.Open(s.Path, s.Files.Path)
+	if err != nil { // reading the text reports it
+		return ""
+	}
+	defer src.Close() // opened for reading only
+	text, err := src.Text(ctx, o.Encoding, s.Fitted)
+	if err != nil {
+		return ""
+	}
+
+	r := bufio.NewReader(text)
+	switch head, _ := r.Peek(r.Size()); {
+	case jsonHead.Match(head):
+		return ".jsonl"
+	case tableHead.Match(head):
+		return ".csv"
+	}
+	return ""
+}
+
+// plainWarnings warns of a split that is read as plain text, although it seems to have records.
+func (o *Language) plainWarnings(ctx context.Context, e *core.Env, s core.Split) []core.Warning {
+	if o.HasExamples(s.Files.Path) {
+		return nil
+	}
+
+	message := "is read as one document of plain text, "
+	switch extension := o.hiddenFormat(ctx, e, s); {
+	case isCSV(s.Files.Path):
+		message += "with a loss on its header, separators and prompts; to read its rows, use " + remedy.Set("data.table", true) + ", or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+	case extension != "":
+		message += "with a loss on its keys, punctuation and prompts; to read its records, let its name end in " + extension
+	case o.Prompt+o.Answer != "":
+		message += "which has no columns of prompts and answers; if it is a table, give it the name of its format, such as .csv or .jsonl"
+	default:
+		return nil
+	}
+	return []core.Warning{{Field: s.Path, File: s.Files.Path, Message: message}}
+}

@@ -1,0 +1,101 @@
+package tablefile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+)
+
+// Object is a record of a JSON or Parquet file as a whole, for formats whose records are nested.
+type Object struct {
+	Source *datafile.File
+	// JSON is not checked yet. It is valid until the next record is read.
+	JSON []byte
+	// Line is where it begins, or 0. IsLine means that the file is JSON Lines.
+	Line   int
+	IsLine bool
+	// Number counts the records of its file from 0.
+	Number int64
+}
+
+// Objects calls f with the records of a table's JSON or Parquet files, in order. A JSON document with one of the keys is one record.
+func Objects(ctx context.Context, dir datafile.Dir, s File, encoding string, keys []string, f func(Object) error) error {
+	list, err := dir.TableFiles(ctx, s.Field, s.Name)
+	if err != nil {
+		return err
+	}
+
+	for _, part := range list {
+		src, err := dir.Open(s.Field, part.Name)
+		if err != nil {
+			return err
+		}
+
+		one := &file{stream: stream{Source: src, ctx: ctx}, Options: &Options{Encoding: encoding, Header: true}, fitted: s.Training}
+		switch {
+		case strings.HasPrefix(src.Head(), parquetfile.Magic):
+			err = one.parquetObjects(f)
+		case namedJSON(src.Name):
+			err = one.jsonObjects(keys, f)
+		default:
+			err = src.Errorf("is not a Parquet file; copy it again, or give it the name of its format, such as .jsonl")
+		}
+		if err = cmp.Or(err, src.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *file) jsonObjects(keys []string, each func(Object) error) error {
+	o := f.jsonOptions(nil)
+	o.Columns, o.AnyColumn, o.Keyed = keys, true, true
+	records, err := textfile.NewJSONRecords(func() (io.Reader, error) { return f.openText() }, o)
+
+	for n := int64(0); err == nil; n++ {
+		var record []byte
+		if record, err = records.Next(); err != nil {
+			break
+		}
+		if err := each(Object{f.Source, record, records.Line(), records.Lines(), n}); err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case err == io.EOF:
+		return nil
+	case f.Source.Compression != "" && !errors.Is(err, textfile.ErrJSON) && !errors.As(err, new(*datafile.Error)):
+		return f.Source.Unreadable(err)
+	}
+	return f.jsonError(err)
+}
+
+func (f *file) parquetObjects(each func(Object) error) error {
+	data, size, err := f.Source.ReaderAt(f.ctx)
+	if err != nil {
+		return err
+	}
+	rows, err := parquetfile.Open(data, size)
+
+	var record []byte
+	for n := int64(0); err == nil; n++ {
+		if record, err = rows.AppendObject(record[:0]); err != nil {
+			break
+		}
+		if err := each(Object{Source: f.Source, JSON: record, Number: n}); err != nil {
+			return err
+		}
+	}
+
+	if err == io.EOF {
+		return nil
+	}
+	return f.fileError(err)
+}
