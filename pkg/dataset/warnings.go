@@ -29,7 +29,11 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	} else {
 		s.Baseline = baselineOf(s)
 	}
-	s.Warnings = []Warning{}
+	var splits []*Part
+	for _, p := range s.Parts() {
+		splits = append(splits, p)
+	}
+	s.Warnings = append([]Warning{}, language.Warnings(splits)...)
 	once := core.NewSplitWarnings(&s.Warnings)
 	for name, p := range s.Parts() {
 		for _, w := range core.NotesOf(p).Warnings {

@@ -60,6 +60,8 @@ type Table struct {
 	Preshuffles bool
 	// MeasuresBitDepth sets bit_depth for dim 16-bit images.
 	MeasuresBitDepth bool
+	// MeasuresChats raises data.length for conversations that do not fit the usual one.
+	MeasuresChats bool
 
 	// TunesMuon gives a rate, running means and a schedule to Muon, if the job names no rate.
 	TunesMuon bool
@@ -124,6 +126,8 @@ func (v Version) Table() Table {
 		t.RegularizesTexts = true
 		t.Preshuffles = true
 		t.MeasuresBitDepth = true
+		t.DataRules = 7
+		t.MeasuresChats = true
 		t.PlansCounters = true
 		t.FinishesHeldRates = true
 		t.SkipsUnreadPositions = true

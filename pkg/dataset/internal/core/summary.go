@@ -44,6 +44,7 @@ type partNotes struct {
 	Expected int64 // records, as far as is known before they are encoded
 	Warnings []Warning
 	Topics   map[Warning]Topic // of some of them
+	Findings any               // what the format turns into warnings about all splits together
 	Sample   []Piece
 	Bits     imagefile.BitCounts // of its 16-bit images
 	Naive    map[string]float64  // of a series, as in its manifest
