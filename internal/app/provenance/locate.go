@@ -105,9 +105,12 @@ type attempt struct {
 
 // find returns the choice of files for the open fields whose records are nearest to the recorded ones.
 func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (attempt, error) {
-	names, err := candidates(s.root, spec.Data.Format, s.split)
-	if err != nil {
-		return attempt{}, fmt.Errorf("--data-root: %w", err)
+	var names []string
+	var err error
+	if len(fields) > 0 {
+		if names, err = candidates(s.root, spec.Data.Format, s.split); err != nil {
+			return attempt{}, fmt.Errorf("--data-root: %w", err)
+		}
 	}
 	best, failed := s.best(ctx, spec, assignments(fields, names))
 
@@ -176,10 +179,10 @@ func (s search) retry(ctx context.Context, a attempt, settings ...job.Setting) a
 
 func difference(a, b int64) int64 { return max(a-b, b-a) }
 
-// read returns the digest of the split, read without the splits that have no files yet.
+// read returns the digest of the split, read without the other held-out splits that have files of their own.
 func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, err error) {
-	for _, f := range []*dataset.Files{&spec.Data.Validation, &spec.Data.Test} {
-		if f.Path == model.Unnamed || f.Images == model.Unnamed {
+	for split, f := range map[shard.Split]*dataset.Files{shard.Validation: &spec.Data.Validation, shard.Test: &spec.Data.Test} {
+		if f.Path == model.Unnamed || f.Images == model.Unnamed || split != s.split && tableOptions(&spec) != nil && !resolve.InTrainingFile(*f) {
 			*f = dataset.Files{}
 		}
 	}

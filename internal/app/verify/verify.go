@@ -98,6 +98,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if table, ok := errors.AsType[*provenance.Unreadable](err); ok {
 		fmt.Fprintf(v.On.Log, "%s: %s\n", table.Field, table.File)
 		result.Files[table.Field], result.Differences = table.File, table.Differences
+		result.decide(selfTest)
 		return result, nil
 	} else if err != nil {
 		return nil, usererr.Usage(v.Sources.Explain(err))
