@@ -267,7 +267,11 @@ func (h *heir) adoptTraining(from *job.Spec) {
 
 // adoptSchedules copies the schedule and the groups. Another optimizer does not get the settings in them that were for the old one.
 func (h *heir) adoptSchedules(from *job.Spec) {
-	h.copy(from, "schedule", "groups")
+	h.copy(from, "schedule")
+	ofWords := h.adoptWordGroups(from)
+	if !ofWords {
+		h.copy(from, "groups")
+	}
 	if !h.Has("optimizer") || h.Net.Optimizer.Kind == from.Net.Optimizer.Kind {
 		return
 	}
@@ -279,7 +283,7 @@ func (h *heir) adoptSchedules(from *job.Spec) {
 	if !h.Has("schedule") {
 		dropMomentum(from.Net.Schedule)
 	}
-	if h.Has("groups") {
+	if h.Has("groups") || ofWords {
 		return
 	}
 	for _, g := range from.Net.Groups {

@@ -23,6 +23,9 @@ func (p *planner) withMuon() (*planner, bool) {
 	if !known || !p.open("optimizer") || !p.open("lr") || !p.open("warmup") || !p.suitsMuon() {
 		return nil, false
 	}
+	if old.Kind == "sgd" && p.sumsLoss() && markOf(base).Version.Table().PlansCounters { // its rate tells nothing about Muon's
+		return nil, false
+	}
 	fields := object{"lr": min(draft.ScaleRate(learningRate(old), factor), maxMuonRate)}
 	for _, name := range []string{"lazy", "l1", "clip_norm", "clip_value", "max_norm", "ema"} {
 		if value := old.Fields[name]; value != nil {

@@ -73,8 +73,8 @@ func ReviewInputs(ctx context.Context, spec Spec, root string, t *profile.Table)
 	return reviewWith(ctx, spec, root, t, tables.KeepPhrases)
 }
 
-// ReviewColumns is [ReviewInputs] for a job of version 0.8. A phrase becomes a text only if it predicts a target, and an inferred
-// text that does not is ignored, unless keepTexts is set.
+// ReviewColumns is [ReviewInputs] for a job of version 0.8, or with a text encoder. A phrase becomes a text only if it predicts a target,
+// and an inferred text that does not is ignored, unless keepTexts is set, as suits an encoder.
 func ReviewColumns(ctx context.Context, spec Spec, root string, t *profile.Table, keepTexts bool) error {
 	if keepTexts {
 		return reviewWith(ctx, spec, root, t, tables.KeepTexts)

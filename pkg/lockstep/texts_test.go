@@ -1,8 +1,10 @@
 package lockstep_test
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -89,6 +91,32 @@ func TestAutomaticJobsStartFromTextModelsOfEachVersion(t *testing.T) {
 		again, _ := trainTextTable(t, dir, "start.weights="+file, "epochs=1", "optimizer.adamw.lr=0")
 		if diff := again.Metrics["rmse"] - first.Metrics["rmse"]; diff > 1e-6 || diff < -1e-6 {
 			t.Errorf("the model of %s has %v, and then %v", version, first.Metrics, again.Metrics)
+		}
+	}
+}
+
+func TestContinuedTextsKeepFittingGroups(t *testing.T) {
+	tier.From(t, tier.CI)
+	t.Parallel()
+	text := func(r *rand.Rand) string {
+		return wordNumber(r.IntN(20)) + " " + wordNumber(r.IntN(20)) + " " + wordNumber(r.IntN(20))
+	}
+	dir := textTables(t, "title,body,y", 100, func(r *rand.Rand) string { return fmt.Sprintf("%s,%s,%.2f", text(r), text(r), r.Float64()) })
+	_, file := trainTextTable(t, dir, "epochs=1", "data.columns.title=ignore")
+
+	for set, want := range map[string]string{
+		"start.weights=" + file:                    "epsilon",
+		"start.weights=" + file + " optimizer=sgd": "lr_factor: 0.1",
+		"model=" + file:                            "epsilon",
+		"model=" + file + " optimizer=adam":        "lr_factor: 0.1",
+	} {
+		_, next := trainTextTable(t, dir, append(strings.Fields(set), "epochs=1")...)
+		stored, err := os.ReadFile(next)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if bytes.Count(stored, []byte(want)) != 1 {
+			t.Errorf("with %s, the job has not one group with %s", set, want)
 		}
 	}
 }

@@ -10,12 +10,14 @@ import (
 func TestTextsAreRegularized(t *testing.T) {
 	root := withAddresses(t, func(_, _, _ float64) float64 { return 0 })
 	for set, want := range map[string]struct{ noise, groups, slow bool }{
-		"seed=1":                         {noise: true, groups: true},
-		"groups[0].lr_factor=1":          {noise: true, groups: true},
-		"optimizer=sgd":                  {noise: true, slow: true},
-		"groups=[{match: [1.weight]}]":   {slow: true},
-		"optimizer.adamw.weight_decay=0": {noise: true, groups: true},
-		gated:                            {},
+		"seed=1":                                {noise: true, groups: true},
+		"groups[0].lr_factor=1":                 {noise: true, groups: true},
+		"optimizer=sgd":                         {noise: true, slow: true},
+		"groups=[{match: [1.weight]}]":          {slow: true},
+		"groups=[{match: [text_words.weight]}]": {noise: true, groups: true, slow: true},
+		"optimizer.adamw.weight_decay=0":        {noise: true, slow: true},
+		"optimizer.adamw.l1=0.001":              {noise: true, slow: true},
+		gated:                                   {},
 	} {
 		j, err := autoJob(t, root, set, "data.columns.address=text")
 		if err != nil {
@@ -52,5 +54,15 @@ func TestNamesAreTexts(t *testing.T) {
 		if table := completedTable(t, root, set); table.Columns[0].Type != want || len(table.Warnings) > 0 {
 			t.Errorf("with %s the type is %s, want %s; warnings %v", set, table.Columns[0].Type, want, table.Warnings)
 		}
+	}
+}
+
+func TestAnEncoderGetsNoNames(t *testing.T) {
+	name := func(n int) string { return fmt.Sprintf("%c%cn", 'A'+n%26, 'a'+n/26) }
+	root := withRandomRows(t, "name,review,churn", func(r *rand.Rand, _ int) string {
+		return fmt.Sprintf("%s %s,it is as %s as %s,%.3f", name(r.IntN(200)), name(r.IntN(600)), name(r.IntN(99)), name(r.IntN(99)), r.Float64())
+	})
+	if c := completedTable(t, root, "model.auto.text_encoder=./bert").Columns; c[0].Type != "ignore" || c[1].Type != "text" {
+		t.Errorf("the types are %s and %s", c[0].Type, c[1].Type)
 	}
 }

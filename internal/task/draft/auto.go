@@ -177,10 +177,11 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	data := a.Data // lacks stratify while the job is automatic
 	data.Test.Stratify = a.Value("data.test.stratify") == true
 	data.Validation.Stratify = a.Value("data.validation.stratify") == true
-	if a.Defaults().RegularizesTexts {
+	encodes := spec.Auto != nil && spec.Auto.TextEncoder != "" // a name would cost a pass of the encoder, or split a pair
+	if a.Defaults().RegularizesTexts && !encodes {
 		return dataset.ReviewInputs(ctx, data, root, t)
 	}
-	return dataset.ReviewColumns(ctx, data, root, t, spec.Auto != nil && spec.Auto.TextEncoder != "")
+	return dataset.ReviewColumns(ctx, data, root, t, encodes)
 }
 
 // MaxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.

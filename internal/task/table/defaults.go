@@ -91,7 +91,7 @@ func (a *auto) setTable(targets []profile.Column) error {
 
 	training := net.training()
 	a.SetTraining(training, records) // which merges the job's fields into training.Optimizer
-	net.setWordGroups(targets, training.Optimizer["weight_decay"])
+	net.setWordGroups(targets, training.Optimizer)
 	return nil
 }
 

@@ -5,9 +5,10 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -25,11 +26,13 @@ const (
 	wordNoise = 0.3
 	// wordEpsilon is Adam's epsilon for such a text, if the gradient of the loss has a variance of 1.
 	wordEpsilon = 0.04
-	// wordRate is the factor of the learning rate.
-	wordRate = 3
-	// wordDecay is the weight decay up to decayedRows training rows.
-	wordDecay   = 1
-	decayedRows = 1000
+	// wordRate is the factor of the learning rate, and wordDecay the weight decay, at usualRows training rows. A smaller
+	// table has fewer steps, so its rate grows up to maxWordRate. A larger one gets less decay.
+	wordRate, maxWordRate = 3, 15
+	wordDecay             = 1
+	usualRows             = 1000
+	// maxWordStep bounds the product of the factor and the learning rate; from 2 on, the decay would diverge.
+	maxWordStep = 0.1
 )
 
 // addText adds the layers that make the vector of a text.
@@ -38,7 +41,7 @@ func (n *tableNet) addText(input, vector string, c *profile.Column) {
 	n.Set("data.length", 256)
 	embedding := object{"dim": wordDim, "deviation": 0.01, "from": input}
 	if n.Defaults().RegularizesTexts && !n.mayGroupWords() {
-		embedding["lr_factor"] = 0.1
+		embedding["lr_factor"] = draft.SlowWords
 	}
 	if !n.addsNoise() {
 		n.add("embedding", embedding)
@@ -46,7 +49,7 @@ func (n *tableNet) addText(input, vector string, c *profile.Column) {
 		return
 	}
 
-	name, words := n.name(input+"_words"), max(c.Words, 1)
+	name, words := n.name(input+draft.WordsSuffix), max(c.Words, 1)
 	embedding["name"], embedding["deviation"] = name, 0.001
 	n.add("embedding", embedding)
 	n.add("sequence_pool", object{"kind": "mean"})
@@ -63,23 +66,30 @@ type embeddedText struct {
 // addsNoise reports whether texts get a layer of noise. Tensors are named by the numbers of their layers, so these must
 // remain those of the start model, and those that the job's own groups match.
 func (n *tableNet) addsNoise() bool {
-	if n.Start.Weights != "" {
-		return hasNoise(n.start)
+	switch {
+	case !n.Defaults().RegularizesTexts:
+		return false
+	case n.Start.Weights != "":
+		return n.start != nil && slices.ContainsFunc(n.start.Net.Model, embedsWords)
 	}
-	return n.Defaults().RegularizesTexts && !n.Has("groups")
+	return !n.Has("groups") || len(draft.WordGroups(n.Spec)) > 0
 }
 
-func hasNoise(s *job.Spec) bool {
-	return s != nil && slices.ContainsFunc(s.Net.Model, func(l nn.Node) bool { return l.Kind == "gaussian_noise" })
+func embedsWords(l nn.Node) bool {
+	return l.Kind == "embedding" && strings.HasSuffix(l.Name, draft.WordsSuffix)
 }
 
-// mayGroupWords reports whether the embeddings get groups, which need AdamW and would replace those of a pretrained model.
+// mayGroupWords reports whether the embeddings get groups. These would replace the groups of a pretrained model, and
+// would multiply l1 along with the decay.
 func (n *tableNet) mayGroupWords() bool {
-	return n.addsNoise() && !n.Has("groups") && cmp.Or(n.Net.Optimizer.Kind, "adamw") == "adamw" && n.Auto.ImageEncoder == ""
+	optimizer := n.Net.Optimizer
+	decays := optimizer.Fields["weight_decay"] == nil || number(optimizer.Fields["weight_decay"]) > 0
+	suits := cmp.Or(optimizer.Kind, "adamw") == "adamw" && decays && number(optimizer.Fields["l1"]) == 0
+	return suits && n.addsNoise() && !n.Has("groups") && n.Auto.ImageEncoder == ""
 }
 
-// setWordGroups regularizes the embeddings. weightDecay is the optimizer's field.
-func (n *tableNet) setWordGroups(targets []profile.Column, weightDecay any) {
+// setWordGroups regularizes the embeddings, for the fields of AdamW.
+func (n *tableNet) setWordGroups(targets []profile.Column, adamw object) {
 	if len(n.texts) == 0 || !n.mayGroupWords() {
 		return
 	}
@@ -88,19 +98,26 @@ func (n *tableNet) setWordGroups(targets []profile.Column, weightDecay any) {
 	for _, t := range targets {
 		variance = min(variance, gradientVariance(t))
 	}
-	decay, _ := weightDecay.(float64)
-	if whole, ok := weightDecay.(int64); ok {
-		decay = float64(whole)
-	}
-	decayFactor := rounded(wordDecay * min(decayedRows/float64(n.records), 1) / cmp.Or(decay, 1))
+	smallness := usualRows / float64(n.records)
+	rate := rounded(min(wordRate*max(smallness, 1), maxWordRate, maxWordStep/number(adamw["lr"])))
+	decay := rounded(wordDecay * min(smallness, 1) / number(adamw["weight_decay"]))
 
 	var groups list
 	for _, text := range n.texts {
-		epsilon := wordEpsilon * variance / (text.words * math.Sqrt(text.words))
-		groups = append(groups, object{"match": []string{text.layer + ".weight"}, "lr_factor": wordRate, "decay_factor": decayFactor, "epsilon": rounded(epsilon)})
+		epsilon := rounded(wordEpsilon * variance / (text.words * math.Sqrt(text.words)))
+		groups = append(groups, object{"match": []string{text.layer + ".weight"}, "lr_factor": rate, "decay_factor": decay, "epsilon": epsilon})
 	}
 	n.Set("groups", groups)
 	n.Because("groups", "a word learns in proportion to its rows and decays, so that the model does not memorize rare words")
+}
+
+// number returns the value of a numeric field of a job, or 0.
+func number(field any) float64 {
+	if whole, ok := field.(int64); ok {
+		return float64(whole)
+	}
+	v, _ := field.(float64)
+	return v
 }
 
 // gradientVariance returns the usual variance of the gradient of the loss with respect to one output.

@@ -51,7 +51,7 @@ are ignored. JSON has text, tokens, finish_reason and tool_calls.
 
 A record that cannot be read gets an error in its place and does not stop the others.
 Lines begin with the place of the record: its line in a table, its file, or its number.
-JSON that is keyed by id, or has the index of pandas, keeps its ids in every format.
+JSON that is keyed by id, or has an index of pandas other than 0, 1, 2 …, keeps its ids in every format.
 
 --format csv, json or jsonl (JSON Lines, like --json) prints predictions for programs;
 --out writes them to a file. A .parquet file has the columns of CSV, with types. The

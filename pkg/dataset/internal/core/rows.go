@@ -15,7 +15,11 @@ func SkippedRows(rows *tablefile.Rows) (all []Skipped) {
 
 // NoteWarning returns a note of the reader as a warning of a split. p may be nil.
 func NoteWarning(p *Part, rows *tablefile.Rows, n tablefile.Note) Warning {
-	return About(p, Topic{Kind: "note: " + n.Kind()}, Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+	w := Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message}
+	if n.Line == 0 { // it names a sheet or a column, so only equal messages say the same
+		return w
+	}
+	return About(p, Topic{Kind: "note: " + n.Kind()}, w)
 }
 
 // NewNotes returns what the reader has noted since the last call, as warnings for the current record. rows may be nil.
