@@ -17,6 +17,8 @@ from torch.optim import lr_scheduler
 from torch.utils.data import DataLoader, Dataset, RandomSampler, Subset, TensorDataset
 
 import lockstep.torch
+from lockstep.torch._capture._variables import changes, is_private
+from lockstep.torch._feed._attributes import attributes_of
 
 X = torch.randn(64, 4, generator=torch.Generator().manual_seed(0))
 Y = 2 * X[:, :1] + X[:, 1:2]
@@ -407,3 +409,64 @@ def test_a_fed_tensor_that_is_written_to_gets_a_warning() -> None:
     records = Augmented()
     with pytest.warns(UserWarning, match=r"attribute Augmented.transforms\[0\].scale"):
         Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: records.transforms[0].scale.mul_(2))
+
+
+class Buffered(Augmented):
+    """It reads chunks of records into one buffer."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._chunk, self._buffer = -1, np.empty((16, 4), np.float32)
+
+    def __getitem__(self, i: int) -> Batch:
+        if self._chunk != i // 16:
+            self._chunk = i // 16
+            self._buffer[:] = X[16 * self._chunk :][:16]
+        return self.transforms[0](torch.tensor(self._buffer[i % 16])), Y[i]
+
+
+class Memoized(Augmented):
+    """It counts its readings, and gets its cache at the first."""
+
+    reads = 0
+
+    def __getitem__(self, i: int) -> Batch:
+        self.reads += 1
+        if not hasattr(self, "_rows"):
+            self._rows, self._places = list[Tensor](), dict[int, int]()
+        if i not in self._places:
+            self._places[i] = len(self._rows)
+            self._rows.append(X[i])
+        return self.transforms[0](self._rows[self._places[i]]), Y[i]
+
+
+@pytest.mark.filterwarnings("error:a callback has changed")
+@pytest.mark.parametrize(("kind", "length", "read"), [(Buffered, 64, 0), (Memoized, 12, 40)])
+def test_a_callback_may_read_a_fed_dataset_with_a_cache(kind: type[Augmented], length: int, read: int) -> None:
+    def weights(**more: Any) -> str:
+        return Script().fit(data=DataLoader(Subset(records, range(length)), 4), **more).weights_sha256
+
+    records = kind()
+    want = weights()
+    records = kind()
+    assert weights(on_epoch=lambda epoch: records[read + epoch.number]) == want
+
+
+def test_a_new_private_attribute_is_taken_for_a_cache() -> None:
+    loader = DataLoader(Memoized())
+    before = attributes_of(loader, without=[], sets_epoch=False)
+    vars(loader.dataset)["_file"] = object()
+    names = changes(before, attributes_of(loader, without=[], sets_epoch=False))
+    assert names and all(map(is_private, names))
+
+
+def test_attributes_are_listed_only_within_the_time_for_checks(monkeypatch: pytest.MonkeyPatch) -> None:
+    def slow(*args: Any, **more: Any) -> Any:
+        clock[0] += 0.3
+        return attributes_of(*args, **more)
+
+    clock = [0.0]
+    monkeypatch.setattr("lockstep.torch._changes.time", SimpleNamespace(monotonic=lambda: clock[0]))
+    monkeypatch.setattr("lockstep.torch._changes.attributes_of", slow)
+    Script().fit(data=DataLoader(Augmented(), 16), on_step=lambda _: None, on_step_every=1)
+    assert clock == [pytest.approx(1.2)]  # for two of the callbacks

@@ -15,7 +15,7 @@ from torch.utils.data import DataLoader
 from lockstep._warnings import warn
 from lockstep.torch._capture._lines import quote
 from lockstep.torch._capture._modes import in_modes, modes_of
-from lockstep.torch._capture._variables import Number, changes
+from lockstep.torch._capture._variables import Number, changes, is_private
 from lockstep.torch._feed._attributes import attributes_of
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
@@ -46,6 +46,7 @@ class Monitor:
     def __init__(self, job: Job) -> None:
         self._job, self._data = job, job.data.loader
         self._began, self._spent = time.monotonic(), 0.0
+        self._spent_on_attributes = 0.0  # a part of that, with the readings that they have caused
         self.is_behind = False  # a callback was not checked, to save time
         self._orders: list[tuple[list[Any], list[Any]]] = []  # the lists of data that the job shuffles, each with a copy
         self._records: object = None  # the result of probe that the job's batches agree with
@@ -77,7 +78,8 @@ class Monitor:
     def around(self, callback: Callable[..., object], loaded: Collection[str], *, read_ahead: bool, is_last: bool) -> Iterator[None]:
         """Surround a callback. loaded names the tensors that the job has changed. read_ahead means that it has later batches already."""
         module, is_fed = self._job.step.module, self._job.data.preview is not None
-        is_due = not is_last and self._spent < _FREE_SECONDS + _FRACTION * (time.monotonic() - self._began)
+        allowed = _FREE_SECONDS + _FRACTION * (time.monotonic() - self._began)
+        is_due = not is_last and self._spent < allowed
         watches_data = read_ahead and not is_last
         if self._records is None and watches_data and not is_fed:
             parts = parts_of(self._data) if self._job.data.shuffled else []
@@ -85,7 +87,8 @@ class Monitor:
             self._records = self._baseline()
 
         modes, recipe = modes_of(module), self._recipe(loaded)
-        attributes = self._attributes() if watches_data else {}
+        with self._timed_for_attributes():  # they come before the other checks, which can catch up later
+            attributes = self._attributes() if watches_data and self._spent_on_attributes < allowed else {}
         with in_modes(modes):
             yield
             _check_modes(module, modes)
@@ -94,13 +97,15 @@ class Monitor:
         if changed := next((what for what in recipe | now if recipe.get(what) != now.get(what)), None):
             raise Changed(*changed)
 
-        present = self._attributes() if attributes else {}
-        names = changes(attributes, present)
-        public = [name for name in names if "._" not in name]  # the others may be caches
-        if is_fed:  # reading could disturb a running loader, so that needs a suspicion
-            self._records = self._earlier(attributes, present) if names else None
-        if is_due or is_fed or public:
-            self._check_data(callback, public or names)
+        with self._timed_for_attributes():
+            names = changes(attributes, self._attributes()) if attributes else []
+            public = [name for name in names if not is_private(name)]
+            if is_fed:  # reading could disturb a running loader, so that needs a suspicion
+                self._records = self._earlier(attributes) if names else None
+            if is_fed or public:
+                self._check_data(callback, public or names)
+        if is_due and not (is_fed or public):
+            self._check_data(callback, names)
         if public and self._records is None:
             warn(f"a callback has changed the attribute {public[0]}, but batches that were read ahead keep its old value; {in_stages()}")
         self.is_behind = not is_due
@@ -123,17 +128,24 @@ class Monitor:
         finally:
             self._spent += time.monotonic() - began
 
+    @contextmanager
+    def _timed_for_attributes(self) -> Iterator[None]:
+        before = self._spent
+        yield
+        self._spent_on_attributes += self._spent - before
+
     def _baseline(self) -> object:
         """Return the result of _probe. If reading changes that, give up probing."""
         records = self._probe()
         self._can_probe = records is not None and records == self._probe()
         return records if self._can_probe else None
 
-    def _earlier(self, before: Mapping[str, Number], present: Mapping[str, Number]) -> object:
+    def _earlier(self, before: Mapping[str, Number]) -> object:
         """Return the baseline with the attributes as they were before, or None if they cannot be set."""
-        if not self._can_probe:
+        if not self._can_probe or self._probe() is None:
             return None
 
+        present = self._attributes()  # as each reading leaves them, so that a cache's position fits its buffer or its file again
         with suppress(Exception), ExitStack() as undo:  # a container may refuse
             for name in changes(before, present):
                 old, new = before[name], present[name]

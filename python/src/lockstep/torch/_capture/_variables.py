@@ -2,6 +2,7 @@
 
 import inspect
 import math
+import re
 import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -82,9 +83,14 @@ def is_installed(kind: type) -> bool:
     return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
 
 
-def instances(roots: Mapping[str, object], kinds: tuple[type, ...], without: Sequence[object] = ()) -> dict[str, Any]:
+def instances(roots: Mapping[str, object], kinds: tuple[type, ...]) -> dict[str, Any]:
     """Return the objects of some types that named roots lead to."""
-    return {path: x for _, _, found in _walk(list(roots.items()), _DEPTH, without=without) for path, x in found.items() if issubclass(type(x), kinds)}
+    return {path: x for _, _, found in _walk(list(roots.items()), _DEPTH) for path, x in found.items() if issubclass(type(x), kinds)}
+
+
+def classes(roots: Mapping[str, object], without: Sequence[object]) -> list[type]:
+    """Return the types of named roots and of the objects that they lead to, but not through data or the objects in without."""
+    return list({type(x): None for _, x, _ in _walk(list(roots.items()), _DEPTH + 1, _SETTINGS, without)})
 
 
 class Number(NamedTuple):
@@ -112,8 +118,12 @@ def identities(roots: Mapping[str, object], depth: int, without: Sequence[object
 
         if type(owner) is list:
             result[f"len({name})"] = Number(len(owner), partial(_restore_list, owner, owner.copy()))
+        elif type(owner) is dict and len(owner) <= _WIDTH:
+            result[f"{name}._keys"] = Number(len(owner), partial(_restore_names, owner, owner.copy()))
         elif not inspect.ismodule(owner) and type(own := getattr(owner, "__dict__", None)) is dict:
-            result[f"vars({name})"] = Number(hash(frozenset(own)), partial(_restore_names, own, own.copy()))
+            restore = partial(_restore_names, own, own.copy())
+            result[f"vars({name})"] = Number(hash(frozenset(key for key in own if not key.startswith("_"))), restore)
+            result[f"{name}.__dict__"] = Number(hash(frozenset(own)), restore)
     return result
 
 
@@ -133,6 +143,11 @@ def _restore_names(own: dict[str, Any], first: dict[str, Any], _: object) -> Non
             own[name] = first[name]
         else:
             del own[name]
+
+
+def is_private(name: str) -> bool:
+    """Report whether a name of numbers or identities leads through a private variable, which may well be a cache."""
+    return bool(re.search(r"(^|[.(])_", name))
 
 
 def changes(before: Mapping[str, Number], after: Mapping[str, Number]) -> list[str]:

@@ -5,7 +5,7 @@ from typing import Any
 
 from torch.utils.data import DataLoader
 
-from lockstep.torch._capture._variables import Number, definitions, identities, instances, is_installed, numbers
+from lockstep.torch._capture._variables import Number, classes, definitions, identities, is_installed, numbers
 from lockstep.torch._feed._loader import parts_of
 
 _DEPTH = 6  # references from a loader to a number, as in loader.dataset.transform.transforms[1].std
@@ -22,7 +22,7 @@ def attributes_of(data: Any, *, without: Sequence[object], sets_epoch: bool) -> 
     parts = parts_of(data)
     loaders = {type(x).__name__: x for x in parts if isinstance(x, DataLoader)}
     roots = {type(x).__name__: x for x in parts if not isinstance(x, DataLoader)}
-    kinds = dict.fromkeys(map(type, [*parts, *instances(roots, (object,), without).values()]))
+    kinds = [*map(type, parts), *classes(roots, without)]
     code = definitions(kind for kind in kinds if not is_installed(kind))
     roots |= {name: x for name, x in code.items() if not name.endswith(".__init__")}
 
