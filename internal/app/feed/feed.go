@@ -41,14 +41,6 @@ type Request struct {
 	Until int64  `json:"until"`
 	// Replay asks also for the batches before From, from step 0 on, if the loader must produce them anyway.
 	Replay bool `json:"replay,omitempty"`
-	// Plan, unless it is nil, is the whole request. It precedes all others.
-	Plan *Plan `json:"plan,omitempty"`
-}
-
-// Plan tells the loader what the field scale has made of its job. A larger batch is a multiple of the loader's.
-type Plan struct {
-	GlobalBatch int `json:"global_batch"`
-	Steps       int `json:"steps"`
 }
 
 // Cluster is the part of client.Client that a Feeder needs.
@@ -78,12 +70,6 @@ type Feeder struct {
 // New returns a feeder that calls ask for more batches, and writes warnings to warn.
 func New(ask func(Request), warn io.Writer) *Feeder {
 	return &Feeder{ask: ask, warn: warn, arrived: make(chan struct{}, 1)}
-}
-
-// Announce tells the loader of a planned job, before Run.
-func (f *Feeder) Announce(planned *job.Spec) {
-	steps, _ := planned.Length(planned.FeedSteps)
-	f.ask(Request{Plan: &Plan{GlobalBatch: planned.GlobalBatch, Steps: steps}})
 }
 
 // Buffer returns an empty slice for the next file of Put, with the memory of an earlier one if that is free.

@@ -24,6 +24,8 @@ type Event struct {
 	Notice  string `json:"notice,omitempty"`
 	Warning string `json:"warning,omitempty"`
 
+	// Plan precedes all Progress and all requests, if the parent has asked for it.
+	Plan     *Plan     `json:"plan,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
 
 	// Epoch and Feed are requests: the job waits for a decision after an epoch or a step, or for the batches of a feed.Request.
@@ -35,6 +37,16 @@ type Event struct {
 	// Result is the object that the command prints with --json. It also ends each reply of predict --repeat.
 	Result any    `json:"result,omitempty"`
 	Error  *Error `json:"error,omitempty"`
+}
+
+// Plan is what the field scale has made of a job. In a fed job, a larger batch is a multiple of the loader's.
+type Plan struct {
+	GlobalBatch   int `json:"global_batch"`
+	Steps         int `json:"steps"`
+	StepsPerEpoch int `json:"steps_per_epoch"`
+	// LR and Warmup are those fields of the optimizer and of the schedule, or nil.
+	LR     any `json:"lr,omitempty"`
+	Warmup any `json:"warmup,omitempty"`
 }
 
 // Progress is the state of a job, for a progress bar and a log.

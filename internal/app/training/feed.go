@@ -15,31 +15,6 @@ import (
 // awaitFunc follows a job until it ends.
 type awaitFunc func(context.Context) (*pb.Job, error)
 
-// errSeen ends a watch after its first answer.
-var errSeen = errors.New("the job was seen")
-
-// planned returns a submitted job as its loader must feed it, and tells the loader of its plan if it has one.
-func (t *Training) planned(ctx context.Context, c *runner.Conn, id string, spec *job.Spec) (*job.Spec, error) {
-	if spec.FeedSteps == 0 || spec.Scale == nil {
-		return spec, nil
-	}
-
-	var text []byte
-	err := c.Watch(ctx, id, func(m *pb.WatchResponse) error { // unlike Job, it waits for a cluster that has stopped answering
-		text = m.GetJob().GetSpecYaml()
-		return errSeen
-	})
-	if errors.Is(err, errSeen) {
-		spec, err = t.File.Reader.Decode(id, text, nil)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the plan of job %s: %w", id, err)
-	}
-
-	t.Feeder.Announce(spec)
-	return spec, nil
-}
-
 // feeding returns await with the feeder beside it, if the job has one.
 func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awaitFunc) awaitFunc {
 	if spec.FeedSteps == 0 {

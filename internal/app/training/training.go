@@ -47,6 +47,8 @@ type Training struct {
 
 	Notes   io.Writer       // for what the coordinator says of the job
 	Observe runner.Observer // may be nil
+	// Planned, if not nil, gets the resolved job if that has the field scale, before any batch is requested or any step reported.
+	Planned func(spec *job.Spec, stepsPerEpoch int)
 	// Ended, if not nil, is called when the job has ended and its cluster still runs.
 	Ended func(context.Context, *client.Client, *pb.Job)
 	// Confirm, if not nil, gets the result before a running cluster marks it as collected. After an error, the result goes on waiting.

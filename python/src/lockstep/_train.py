@@ -13,6 +13,7 @@ from typing import Any, Protocol
 from lockstep import _scratch
 from lockstep._client import Client
 from lockstep._connection import StrPath
+from lockstep._errors import InvalidJob
 from lockstep._frames import DataFrame, collected, is_frame, write_table
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
@@ -58,6 +59,7 @@ class Hooks:
     feeder: Feeder | None = None
     logger: Logger | None = None
     steps: Mapping[str, Any] | None = None  # the fields of the message StepCallbacks
+    on_plan: Callable[[Mapping[str, Any]], None] | None = None  # gets what the field scale has chosen, before all other hooks
 
 
 def train(
@@ -85,7 +87,20 @@ def train(
         progress: shows a progress bar; by default in a terminal or a notebook.
         flags: those of the command, such as model="hf://owner/name", horizon=14 or anomalies=True. test may be a DataFrame.
     """
+    check_machines(cluster, overrides or {}, flags, may_have_scale=not is_frame(data) and target is None)
     return train_with(Hooks(), data, target, cluster, overrides, out, progress, flags)
+
+
+def check_machines(cluster: Client | str | None, overrides: Mapping[str, Any], flags: Mapping[str, Any], *, may_have_scale: bool = False) -> None:
+    """Refuse an argument for a plan that lacks another. may_have_scale says that a job file may name the machines."""
+    if flags.get("machines") == "all" and cluster is None:
+        raise InvalidJob('machines="all" needs a running cluster; add cluster="joined" or cluster="host:port", or give a number, such as machines=8')
+
+    if flags.get("machines") or flags.get("set") or may_have_scale or any(key.partition(".")[0] == "scale" for key in overrides):
+        return
+    for name in ("adjust", "network", "network_latency"):
+        if flags.get(name):
+            raise InvalidJob(f'{name}= is for a plan, which needs machines=; add machines=8, or machines="all" with cluster=')
 
 
 def train_with(
@@ -118,7 +133,7 @@ def train_with(
         with _scratch.scratch() as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
             own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": hooks.supervisor and Path(scratch, _EPOCH_FILE)})
-            own = chain(own, as_flags({"step_callbacks": hooks.steps and json.dumps(hooks.steps)}))
+            own = chain(own, as_flags({"step_callbacks": hooks.steps and json.dumps(hooks.steps), "announce_plan": hooks.on_plan and True}))
             result.update((loading or opening).enter_context(_run([*_command(cluster), *own, *job], scratch, progress, hooks)))
 
     with ExitStack() as opening:
@@ -259,6 +274,8 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
         for event in child.events(feeder.has_work) if feeder else child.events():
             _note(event, reply)
             match event:
+                case {"plan": plan} if hooks.on_plan:
+                    hooks.on_plan(plan)
                 case {"progress": state}:
                     shown.total, shown.n = state["steps"], round(state["step"], 2)
                     set_status(shown, state["doing"])

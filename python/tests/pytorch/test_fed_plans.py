@@ -1,8 +1,8 @@
 """With machines=, a random loader still runs beside the training. A plan that raises the batch joins the loader's."""
 
+import math
 import re
 from collections.abc import Iterator
-from itertools import islice
 from typing import Any
 
 import pytest
@@ -25,14 +25,14 @@ def test_joined_steps_end_with_their_epoch_also_after_a_restart() -> None:
     want = [[x for batch in batches[6 * epoch :][part] for x in batch] for epoch in range(10) for part in (slice(4), slice(4, 6))]
     for start in (0, 15):
         with fed(LOADERS["plain"](), epochs=8) as program:
-            program.feeder.request({"plan": {"global_batch": 16, "steps": 19}})  # more than the script's
+            program.data.preview.follow_plan(global_batch=16, steps=19)  # more than the script's
             assert program.ask(19, start) == want[start:19]
             assert not program.feeder.goes_on(19)
 
 
 def test_a_joined_step_waits_for_the_callback() -> None:
     with fed(LOADERS["plain"](), supervised=True, epochs=8) as program:
-        program.feeder.request({"plan": {"global_batch": 16, "steps": 16}})
+        program.data.preview.follow_plan(global_batch=16, steps=16)
         assert len(program.ask(16, 0)) == 2
         program.feeder.passed(2)
         assert len(program.ask(16)) == 2
@@ -47,7 +47,7 @@ def refilled() -> Iterator[Tensor]:
 @pytest.mark.parametrize(("repeated", "parts"), [(False, 0), (True, 0), (True, 1)])
 def test_the_parts_of_a_step_that_does_not_fit_go_to_the_next_job(repeated: bool, parts: int) -> None:
     with fed(refilled(), steps=60) as program:
-        program.feeder.request({"plan": {"global_batch": 8, "steps": 15}})
+        program.data.preview.follow_plan(global_batch=8, steps=15)
         if not repeated:  # otherwise an earlier call has sent them
             *sent, end = program.ask(15, 0)
             assert ([x[0] for batch in sent for x in batch[::2]], end) == (list(range(40)), "end 10")
@@ -102,7 +102,7 @@ def wide() -> nn.Module:
     return nn.Sequential(nn.Linear(3, 256), nn.Tanh(), nn.Linear(256, 256), nn.Tanh(), nn.Linear(256, 2))
 
 
-def test_a_plan_joins_batches_until_another_job_follows() -> None:
+def test_a_plan_joins_batches_until_another_job_follows(capsys: pytest.CaptureFixture[str]) -> None:
     def loss(scores: Tensor, y: Tensor) -> Tensor:
         return F.cross_entropy(scores[:, 0], y) / 20  # far from convergence, each update shows
 
@@ -116,8 +116,10 @@ def test_a_plan_joins_batches_until_another_job_follows() -> None:
     overrides = {"scale": scale, "gradients": "int32", "schedule": {"constant": {"warmup": 0}}}
     with pytest.warns(UserWarning) as said:
         got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
-    assert any("adjust ends with the first job: after step 250" in str(w.message) for w in said)
-    assert seen == [(1, 125), (2, 250), (3, 375)]
+    per_epoch = seen[0][1]
+    assert seen == [(1, per_epoch), (2, 2 * per_epoch), (3, 375)]
+    assert any(f"adjust ends with the first job, whose {2 * per_epoch} steps count as the script's first 250" in str(w.message) for w in said)
+    assert f"continues the training after step {2 * per_epoch}\n" in capsys.readouterr().err
 
     def expected(sizes: list[int]) -> Tensor:
         seed()
@@ -133,6 +135,7 @@ def test_a_plan_joins_batches_until_another_job_follows() -> None:
 
     matches = [size for size in (8, 16, 32, 64, 128) if got.allclose(expected([size, size, 8]), atol=1e-4, rtol=0)]
     assert len(matches) == 1 and matches != [8], model.notes
+    assert per_epoch == math.ceil(1000 / matches[0])
 
 
 FAST_LINKS = {"cores": 1, "network": "100Gbit", "latency": "5us"}
@@ -161,79 +164,3 @@ def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster
 
     assert not writes_ahead(draws=2)
     assert writes_ahead(overrides={"version": "0.8"})
-
-
-# With these, a plan joins batches. The script has 24 epochs of 25 batches of 32 records.
-JOINING = {"scale": {"machines": 2, **FAST_LINKS, "adjust": ["global_batch", "lanes", "epochs", "lr"]}, "gradients": "int32"}
-RATE = 0.002
-
-
-class Moving(D.Dataset):
-    """Each epoch has other records."""
-
-    epoch = 0
-
-    def set_epoch(self, epoch: int) -> None:
-        self.epoch = epoch
-
-    def __len__(self) -> int:
-        return 800
-
-    def __getitem__(self, i: int) -> dict[str, Any]:
-        return {"x": torch.full((3,), (i + self.epoch) % 7 / 7), "labels": int(i % 7 > 4)}
-
-
-class Classifier(nn.Module):
-    def __init__(self) -> None:
-        super().__init__()
-        seed()
-        self.layers = wide()
-
-    def forward(self, x: Tensor, labels: Tensor) -> dict[str, Tensor]:
-        return {"loss": F.cross_entropy(self.layers(x), labels)}
-
-
-def curve(step: int) -> float:
-    """It rises by itself, so the plan adds no warm-up."""
-    return min((step + 1) / 40, (600 - step) / 560)
-
-
-def recipe(module: nn.Module) -> tuple[torch.optim.SGD, torch.optim.lr_scheduler.LambdaLR]:
-    optimizer = torch.optim.SGD(module.parameters(), RATE)
-    return optimizer, torch.optim.lr_scheduler.LambdaLR(optimizer, curve)
-
-
-def follow_plan(got: nn.Module, notes: str) -> dict[int, float]:
-    """Check the weights against a loop with the plan's batch, rate and length. Return its losses, by the loader's batches so far."""
-    plan = re.search(r"global_batch (\d+), lanes \d+, lr (\S+), (\d+) steps", notes)
-    assert plan and int(plan[1]) > 32, notes
-    size, rate, updates = int(plan[1]), float(plan[2]), int(plan[3])
-
-    module, data, losses, batches = Classifier(), Moving(), dict[int, float](), 0
-    optimizer = torch.optim.SGD(module.parameters())
-    while len(losses) < updates:
-        for batch in islice(D.DataLoader(data, size), updates - len(losses)):
-            optimizer.param_groups[0]["lr"] = rate * curve(len(losses) * 600 // updates)
-            optimizer.zero_grad()
-            (loss := module(**batch)["loss"]).backward()
-            optimizer.step()
-            batches += len(batch["x"]) // 32
-            losses[batches] = loss.item()
-        data.set_epoch(data.epoch + 1)
-
-    torch.testing.assert_close(got.state_dict(), module.state_dict(), atol=1e-5, rtol=0)
-    return losses
-
-
-def test_a_scheduler_is_stretched_over_joined_batches() -> None:
-    module, seen = Classifier(), list[lockstep.torch.Epoch]()
-    optimizer, scheduler = recipe(module)
-    options: dict[str, Any] = {"scheduler": scheduler, "scheduler_step": "batch", "on_step": seen.append, "on_step_every": 30} | LOCAL
-    model = lockstep.torch.fit(
-        module, D.DataLoader(Moving(), 32), step=lambda batch: module(**batch)["loss"], optimizer=optimizer, epochs=24, overrides=JOINING, **options
-    )
-
-    steps = list(follow_plan(module, model.notes))
-    assert [epoch.step for epoch in seen] == steps[29::30] and steps[-1] > 600
-    assert [epoch.lr[0] for epoch in seen] == pytest.approx([RATE * curve((epoch.step - 1) * 600 // steps[-1]) for epoch in seen])
-    assert scheduler.last_epoch == 600

@@ -234,3 +234,17 @@ def test_random_transforms_get_a_warning(draw: Callable[[], float]) -> None:
     with pytest.warns(UserWarning, match="random transforms.*augment") as caught:
         save(nn.Linear(3, 1), data=Noisy(draw))
     assert caught[0].filename == __file__
+
+
+@pytest.mark.parametrize(("value", "name"), [(torch.nan, "NaN"), (torch.inf, "inf")])
+def test_a_value_that_is_not_finite_is_named_as_the_script_has_it(value: float, name: str) -> None:
+    def save(folder: str, read: int) -> None:
+        loader = DataLoader(TensorDataset(x, torch.ones(12, 3), torch.ones(12, 1)), 4, shuffle=True)
+        optimizer = torch.optim.SGD(module.parameters(), 0.1)
+        lockstep.torch.save(folder, module, loader, step=lambda b: F.mse_loss(module(b[read].nan_to_num(0, 0)), b[2]), optimizer=optimizer, epochs=1)
+
+    module, x = nn.Linear(3, 1), torch.ones(12, 3)
+    x[9, 2] = value
+    with pytest.raises(lockstep.InvalidJob, match=rf"^data: record 9 has {name} at \[2\] in batch\[0\], .*in the dataset"):
+        save("refused", 0)
+    save("unread", 1)

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -30,6 +31,7 @@ type attachment struct {
 	epochFile   string
 	stateFile   string
 	steps       string
+	wantsPlan   bool
 
 	pipe   *pipe.Pipe    // nil unless attached
 	loaded chan struct{} // closed when the parent has the result
@@ -43,6 +45,8 @@ func (a *attachment) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.stateFile, "optimizer-file", "", "with --attached: write the optimizer's last state here, or add its state to each epoch file")
 	f.StringVar(&a.steps, "step-callbacks", "", "with --attached: the message StepCallbacks, as JSON")
 	f.Lookup("optimizer-file").Hidden, f.Lookup("step-callbacks").Hidden = true, true
+	f.BoolVar(&a.wantsPlan, "announce-plan", false, "with --attached: report what the field scale has chosen")
+	f.Lookup("announce-plan").Hidden = true
 }
 
 // submit trains on a running cluster, which keeps the run and the checkpoints.
@@ -79,6 +83,9 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 			end(runner.ErrDetached)
 		}
 	}()
+	if t.parent.wantsPlan {
+		t.Planned = t.parent.announcePlan
+	}
 	if t.parent.epochFile != "" {
 		t.Supervisor = &training.Supervisor{File: t.parent.epochFile, Decide: askParent(t.parent.pipe, stops)}
 	}
@@ -91,6 +98,15 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	t.OptimizerFile = t.parent.stateFile
 	t.asJSON = true
 	return t.File.WithoutPlaces(t.execute(display.ForPython(ctx), cmd.OutOrStdout(), cmd.ErrOrStderr()))
+}
+
+// announcePlan sends the plan of a resolved job to the parent.
+func (a *attachment) announcePlan(spec *job.Spec, stepsPerEpoch int) {
+	steps, _ := spec.Length(stepsPerEpoch)
+	_ = a.pipe.Send(pipe.Event{Plan: &pipe.Plan{
+		GlobalBatch: spec.GlobalBatch, Steps: steps, StepsPerEpoch: stepsPerEpoch,
+		LR: spec.Net.Optimizer.Fields["lr"], Warmup: spec.Net.Schedule.Fields["warmup"],
+	}})
 }
 
 // open sets the pipe, and returns the context of the training.

@@ -4,11 +4,11 @@ import inspect
 import math
 import shutil
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, NoReturn, Protocol
 
 import numpy as np
 from torch import Tensor, nn
@@ -18,8 +18,9 @@ from lockstep._model import Model
 from lockstep._train import Feeder, Hooks, Logger
 from lockstep._warnings import warn
 from lockstep.torch._changes import Changed, Monitor
-from lockstep.torch._feed._joining import Joining
 from lockstep.torch._job import Job
+from lockstep.torch._recipe._plan import Plan
+from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._weights import File, named_tensors
 
 
@@ -30,11 +31,11 @@ class Epoch:
     number: int
     """It counts from 1."""
     step: int
-    """The number of finished steps of all epochs."""
+    """The number of finished steps of all epochs. A step is one update, also if a plan has raised the batch."""
     metrics: dict[str, float]
     """train_loss, validation_loss and so on, as in Status.history. Within an epoch there are only those of training."""
     lr: list[float]
-    """The rate that the optimizer and its scheduler have given each parameter group for the last step."""
+    """The rate that the optimizer and its scheduler have given each parameter group for the last step, with the changes of a plan."""
     _stopped: bool = field(default=False, init=False, repr=False)
     _remaining: Any = field(default=None, init=False, repr=False, compare=False)  # see Callbacks.with_order
 
@@ -44,6 +45,16 @@ class Epoch:
 
 
 Callback = Callable[[Epoch], object]
+
+
+class PlanFollower(Protocol):
+    """Counts steps by itself, and so must know if a plan changes them."""
+
+    def follow_plan(self, plan: Plan, schedule: Schedule) -> None:
+        """Take the plan before the first step. schedule has its rates."""
+
+    def end_plan(self, updates: int, steps: int) -> None:
+        """Note that the planned job has ended after some updates, and that the next begins after some steps of the script."""
 
 
 @dataclass
@@ -56,7 +67,7 @@ class Callbacks:
     first_step: int = 0  # every also counts this many steps before the call
     logger: Logger | None = None
     on_job: Callable[[int], None] | None = None  # gets the checksum of the call's first job
-    on_plan: Callable[[Joining, int], None] | None = None  # gets that of a fed job, and the loader's steps in the training
+    follower: PlanFollower | None = None
     only_logs: bool = False  # the logger can do the work of on_epoch, unless the job needs the script anyway
     with_order: bool = False  # on_step gets the indices in the dataset of the epoch's further records, if they are fixed
 
@@ -100,14 +111,12 @@ class Epochs:
         own = self._callbacks
         waits = own.on_step or (own.on_epoch and (feeder or not own.only_logs))
         steps = {"every": list(own.every), "offset": own.first_step + self._start, "with_losses": bool(own.logger), "with_order": own.with_order}
-        return Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None)
+        return Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None, self._follow_plan)
 
-    def follow_plan(self) -> None:
-        """Note that the field scale has chosen the batch and the length of a fed job."""
-        assert self._preview
-        self._schedule.planned_steps = self._preview.total_steps() - self._start
-        if self._callbacks.on_plan:
-            self._callbacks.on_plan(self._preview.joining, self._preview.total_steps())
+    def _follow_plan(self, fields: Mapping[str, Any]) -> None:
+        plan = Plan(**fields)
+        if self._job.follow_plan(plan) and self._callbacks.follower:
+            self._callbacks.follower.follow_plan(plan, self._schedule)
 
     def finish(self, model: Model) -> None:
         """Check that the script has meant this job up to its last step."""
@@ -116,15 +125,15 @@ class Epochs:
         with model._readable() as path:
             if self._job.step.metrics.dropped():  # no other step depends on the weights for what it computes
                 self._load(File(Path(path)), model._steps)
-            self._check_end(self._unjoined(model._steps), Path(path))
+            self._check_end(model._steps, Path(path))
 
     def _unjoined(self, steps: int) -> int:
-        """Return the steps of the script for those of the job, whose plan may join several batches."""
+        """Return the steps of the loader for those of the job, whose plan may join several batches."""
         return self._preview.joining.unjoined(steps) if self._preview else steps
 
     def _log(self, losses: dict[int, float]) -> None:
         assert self._callbacks.logger
-        self._callbacks.logger({self._start + self._unjoined(step): loss for step, loss in losses.items()})
+        self._callbacks.logger({self._start + step: loss for step, loss in losses.items()})
 
     def _call(self, number: int, step: int, metrics: dict[str, float], weights: Path, ends_epoch: bool) -> bool:
         file, fed = File(weights), self._preview
@@ -134,9 +143,8 @@ class Epochs:
 
         before = step - 1 if self._last is None or self._last > step else self._last
         is_due = not ends_epoch or self._callbacks.is_due(self._start + before, self._start + step)
-        self._last = updates = step
-        step = self._unjoined(updates)
-        goes_on = bool(fed and step < min(number * fed.job_epoch(), fed.job_steps()))  # in this job, or in the next
+        self._last = step
+        goes_on = bool(fed and self._unjoined(step) < min(number * fed.job_epoch(), fed.job_steps()))  # in this job, or in the next
         callbacks = {
             "on_step": self._callbacks.on_step if is_due else None,
             "on_epoch": self._callbacks.on_epoch if ends_epoch and not goes_on else None,
@@ -144,14 +152,14 @@ class Epochs:
         if not any(callbacks.values()):
             return False
 
-        self._load(file, updates)
+        self._load(file, step)
         epoch = Epoch(number, self._start + step, metrics, self._schedule.rates(step))
         if fed:
-            epoch.number = math.ceil(epoch.step / fed.steps_per_epoch())
+            epoch.number = math.ceil(self._unjoined(epoch.step) / fed.steps_per_epoch())
         if (records := file.remaining_records()) is not None and (indices := self._job.data.indices) is not None:
             epoch._remaining = np.asarray(indices)[records]
 
-        is_last = epoch.step == (fed.total_steps() if fed else self._schedule.steps)
+        is_last = self._unjoined(epoch.step) == (fed.total_steps() if fed else self._schedule.job_steps())
         if is_last:
             self._check_end(step, weights)
         self._schedule.advance(step)
@@ -169,7 +177,7 @@ class Epochs:
     def _run(self, name: str, callback: Callback, epoch: Epoch, weights: Path, *, is_last: bool, ends_epoch: bool) -> None:
         """Run a callback, and name its changes."""
         loader_waits = ends_epoch and self._callbacks.on_epoch is not None
-        read_ahead = not (self._preview and loader_waits and len(self._preview) <= epoch.step)
+        read_ahead = not (self._preview and loader_waits and len(self._preview) <= self._unjoined(epoch.step))
         try:
             with self._monitor.around(callback, self._first, read_ahead=read_ahead, is_last=is_last):
                 if isinstance(callback(epoch), bool) and not epoch._stopped:

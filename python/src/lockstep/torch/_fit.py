@@ -14,7 +14,7 @@ from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._model import Model
 from lockstep._scratch import scratch
-from lockstep._train import train_with
+from lockstep._train import check_machines, train_with
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
@@ -90,6 +90,7 @@ def fit(
     splits = {"train": data, "validation": validation, "test": test}
     recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size
     callbacks = flags.pop("_callbacks", None) or callbacks_of(on_epoch, on_step, on_step_every)
+    check_machines(cluster, overrides or {}, flags)
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):
             raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
@@ -133,13 +134,13 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
                 break
             relay.keep_start()
             _load(training.module, first.step.loss, model)
+            if relay.job.schedule.plan and callbacks.follower:
+                callbacks.follower.end_plan(model._steps, relay.script_steps(model._steps))
             relay.hand_over(model._steps)
             result.close()  # the relay has the result now
             feeder = prepare(relay.job)
 
         _load(training.module, first.step.loss, model)
-        if preview := relay.job.data.preview:
-            model._steps = preview.joining.unjoined(model._steps)
         relay.job.schedule.advance(model._steps)
         model._steps += relay.steps()
         loading.push(relay.forget)
@@ -164,8 +165,6 @@ def _run(
         overrides = {"draws": job.data.order["draws"]} | overrides  # it changes nothing, but tells fit-jobs that they were asked for
 
     with Epochs(callbacks, job) as lent:
-        if feeder:
-            feeder.on_plan = lent.follow_plan
         model = train_with(lent.hooks(feeder), file, None, cluster, overrides, out, training.progress, flags, temporary=True, loading=loading)
         job.state.finish(model._steps)
         if not flags.get("unfinished"):

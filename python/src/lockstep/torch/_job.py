@@ -39,6 +39,7 @@ from lockstep.torch._lower._model import lower
 from lockstep.torch._lower._network import Network
 from lockstep.torch._lower._operators import name_of
 from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
+from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
 from lockstep.torch._recipe._state import State
 from lockstep.torch._remedies import drop_last
@@ -118,6 +119,16 @@ class Job:
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
+
+    def follow_plan(self, plan: Plan) -> bool:
+        """Take what the field scale has chosen for the written job, and report whether that differs from the script."""
+        if not self._training.adjusts() or (plan.global_batch, plan.steps) == (self._data.batch_size, self.schedule.steps):
+            return False
+
+        self._optimizer.follow_plan(plan)
+        if self._data.preview:
+            self._data.preview.follow_plan(plan.global_batch, plan.steps)
+        return True
 
     def difference(self) -> str | None:
         """Compare what the user's code now computes for the sample with the job, as Trace.difference does, after write."""
@@ -251,6 +262,7 @@ class Job:
             if not (network := Network(lowered)).inputs:
                 raise InvalidJob("the output of the module does not depend on its inputs")
             if not (irregular := network.irregular()):
+                self._data.check_finite(network.arrays)
                 return network
             for weight in weights.values():
                 weight.whole, weight.calls = weight.whole or weight in irregular, 0

@@ -94,12 +94,20 @@ class Relay:
         """Copy the weights, before those of a job replace them."""
         self._start = self._start or {name: x.detach().clone() for name, x in self._tensors.items()}
 
-    def hand_over(self, steps: int) -> None:
-        """Begin the next job. Module and optimizer have the state of the present one, which has ended after some steps."""
+    def script_steps(self, updates: int) -> int:
+        """Return the steps of the script whose batches some updates of the present job have used."""
         assert self.job.data.preview
-        steps = self.job.data.preview.joining.unjoined(steps)
-        if self.training.adjusts():
-            warn(f"adjust ends with the first job: after step {steps}, batch, rate and optimizer are the script's; draws= trains in one job")
+        return self.job.data.preview.joining.unjoined(updates)
+
+    def hand_over(self, updates: int) -> None:
+        """Begin the next job. Module and optimizer have the state of the present one, which has ended after some updates."""
+        steps = self.script_steps(updates)
+        if self.job.schedule.plan:
+            self.job.schedule.end_plan()
+            warn(
+                f"adjust ends with the first job, whose {updates} steps count as the script's first {steps} from now on; "
+                "batch, rate and optimizer are the script's again. draws= trains in one job"
+            )
         if key := self.training.stateful_override():
             warn(f"the override {key} begins anew in the job after step {self.steps() + steps}; draws= trains in one job")
 

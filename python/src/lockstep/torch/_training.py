@@ -101,16 +101,11 @@ class Training:
 
     def set_flags(self) -> list[str]:
         """Return the values of the flag set, as path=value."""
-        return [flag.removeprefix("--set=") for flag in as_flags({"set": self.flags.get("set")})]
+        return _set_flags(self.flags)
 
     def changed(self) -> dict[str, Any]:
         """Return the overrides together with those of the flag set."""
-        found = dict(self.overrides)
-        for path, _, value in (flag.partition("=") for flag in self.set_flags()):
-            found[path] = value
-            with suppress(ValueError):
-                found[path] = json.loads(value)
-        return found
+        return _changed(self.overrides, self.flags)
 
     def setting(self, name: str) -> int | None:
         """Return the job's field epochs, steps or global_batch, after the overrides."""
@@ -123,8 +118,7 @@ class Training:
 
     def adjusts(self) -> bool:
         """Report whether its plan may change the batch, the rate, the length or the optimizer."""
-        changed = self.changed()
-        return bool(self.flags.get("adjust") or changed.get("scale.adjust", "adjust" in str(changed.get("scale"))))
+        return adjusts(self.overrides, self.flags)
 
     def stateful_override(self) -> str | None:
         """Name an override whose state one job cannot pass to the next."""
@@ -137,13 +131,37 @@ class Training:
         if flags.get("set"):
             flags["set"] = [flag for flag in self.set_flags() if not _OF_FIRST_JOB.match(flag)] or None
         if self.adjusts():  # a plan for the rest would begin with a warm-up, and choose another length
-            flags |= {"adjust": None, "set": [*(flags.get("set") or []), "scale.adjust=[]"]}
+            flags = without_adjust(flags)
 
         epochs = self.setting("epochs") and math.ceil(steps / per_epoch)
         return replace(self, epochs=epochs, steps=steps, overrides=overrides | {"seed": seed}, flags=flags, peak_rates=peak_rates)
 
     def total_steps(self, per_epoch: int) -> int:
         return min(filter(None, [(self.setting("epochs") or 0) * per_epoch, self.setting("steps")]), default=per_epoch)
+
+
+def adjusts(overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> bool:
+    """Do what Training.adjusts does, for the arguments of a call."""
+    changed = _changed(overrides, flags)
+    return bool(flags.get("adjust") or changed.get("scale.adjust", "adjust" in str(changed.get("scale"))))
+
+
+def without_adjust(flags: Mapping[str, Any]) -> dict[str, Any]:
+    """Return flags with which a plan keeps the script's recipe, whatever the overrides say."""
+    return {**flags, "adjust": None, "set": [*_set_flags(flags), "scale.adjust=[]"]}
+
+
+def _set_flags(flags: Mapping[str, Any]) -> list[str]:
+    return [flag.removeprefix("--set=") for flag in as_flags({"set": flags.get("set")})]
+
+
+def _changed(overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> dict[str, Any]:
+    found = dict(overrides)
+    for path, _, value in (flag.partition("=") for flag in _set_flags(flags)):
+        found[path] = value
+        with suppress(ValueError):
+            found[path] = json.loads(value)
+    return found
 
 
 def _count(name: str, value: Any) -> int | None:

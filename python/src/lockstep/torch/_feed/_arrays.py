@@ -34,6 +34,7 @@ class Arrays:
         self.first: list[Tensor] = []  # the first records
         self.shapes: list[tuple[int, ...]] = []  # of a record in each file: the largest so far
         self.integers: dict[str, set[int]] = {}  # the values in each file of integers
+        self.not_finite: dict[str, tuple[float, list[int]]] = {}  # the first NaN or +inf in each file, with its index. A mask may have -inf
         self.shortest: list[int] = []  # records that every sample has
         self._batches: list[list[torch.Size]] = []
         self._inexact = False
@@ -70,6 +71,9 @@ class Arrays:
                 (seen := self.integers.setdefault(name, set())).update(values.tolist())
                 if len(seen) > 2 * _MAX_VALUES:
                     self.integers[name] = {*sorted(seen)[:_MAX_VALUES], max(seen)}
+            elif name not in self.not_finite and not array.max(initial=0) < np.inf:
+                record, *place = map(int, np.unravel_index(np.argmin(array < np.inf), array.shape))
+                self.not_finite[name] = float(array[(record, *place)]), [self.records + record, *place]
             self._inexact |= x.dtype == torch.float64 and bool(((x.abs() > MAX_INDEX) & (x != x.float())).any())
         self.records += len(batch[0])
         self._batches.append([x.shape for x in batch])

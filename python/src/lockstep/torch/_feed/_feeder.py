@@ -40,16 +40,10 @@ class Feeder:
         self._parts: list[dict[str, Any]] = []  # of the job's next step, which a plan may join from several
         self._held: list[Pieces] = []  # those of them that the stream has given
         self.on_request: Callable[[], None] = lambda: None
-        self.on_plan: Callable[[], None] = lambda: None
         for steps in preview.passes:
             self._check_pass(steps)
 
     def request(self, message: Mapping[str, Any]) -> None:
-        if "plan" in message:
-            self._preview.follow_plan(message["plan"]["global_batch"], message["plan"]["steps"])
-            self.on_plan()
-            return
-
         self.on_request()
         self._credit = self._position(message["until"])
         if "from" in message:
@@ -104,6 +98,10 @@ class Feeder:
     def _job_step(self, position: int) -> int:
         return self._preview.joining.step_of(position - self._start)
 
+    def _shown(self, position: int) -> int:
+        """Return the step as Epoch.step and the program's messages count it."""
+        return self._start + self._job_step(position)
+
     def _go_to(self, position: int) -> None:
         self._next, self._parts, self._held = position, [], []
 
@@ -155,14 +153,14 @@ class Feeder:
         self._end = self._next
 
         effect = "another job continues the training" if self._end < self._preview.script_steps() else "the training ends"
-        say(f"lockstep: {misfit}, so {effect} after step {self._end}")
+        say(f"lockstep: {misfit}, so {effect} after step {self._shown(self._end)}")
 
     def _seek(self, step: int) -> None:
         self._stream.approach(step)
         if self._stream.position > step:
-            raise Error(f"the job has gone back to step {self._next}, and data cannot be rewound; run the script again")
+            raise Error(f"the job has gone back to step {self._shown(self._next)}, and data cannot be rewound; run the script again")
         if step - self._stream.position >= _LONG_REPLAY:
-            say(f"lockstep: running the loader from step {self._stream.position} to {step}, where the job continues")
+            say(f"lockstep: running the loader from step {self._shown(self._stream.position)} to {self._shown(step)}, where the job continues")
 
     def _check_pass(self, steps: int) -> None:
         if self._by_passes and steps != self._per_epoch:

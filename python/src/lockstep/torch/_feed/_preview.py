@@ -100,9 +100,8 @@ class Preview:
 
     def follow_plan(self, global_batch: int, steps: int) -> None:
         """Take the batch and the length that the field scale has chosen. Only the first job's may differ from the script's."""
-        if not self.job_start:
-            self.joining = Joining(global_batch // self.batch_size(), self.steps_per_epoch())
-            self._planned_steps = self.joining.unjoined(steps)
+        self.joining = Joining(global_batch // self.batch_size(), self.steps_per_epoch())
+        self._planned_steps = self.joining.unjoined(steps)
 
     def total_steps(self) -> int:
         return self._planned_steps or self.script_steps()

@@ -7,7 +7,7 @@ import math
 import re
 import shutil
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -23,7 +23,7 @@ from lockstep._warnings import warn
 from lockstep.torch._feed import _loader
 from lockstep.torch._feed._arrays import IGNORED, Arrays
 from lockstep.torch._feed._feeding import Feeding
-from lockstep.torch._feed._layout import Layout
+from lockstep.torch._feed._layout import Layout, describe
 from lockstep.torch._feed._loader import Source
 from lockstep.torch._feed._preview import Preview
 from lockstep.torch._feed._seeds import snapshot
@@ -100,6 +100,18 @@ class Splits:
         if self.preview:
             return self.preview.job_epoch()
         return max(1, math.ceil(self._epoch_records() / self.batch_size))
+
+    def check_finite(self, names: Collection[str]) -> None:
+        """Refuse NaN and +inf in some arrays. The program would name only the job's temporary files."""
+        for split, arrays in self.arrays.items():
+            for place, name in zip(self.layout.axes, arrays.files, strict=True):
+                if name in names and name in arrays.not_finite:
+                    value, (record, *index) = arrays.not_finite[name]
+                    which = f"record {self.indices[record]}" if split == "train" and self.indices is not None else "a record"
+                    raise InvalidJob(
+                        f"{arrays.what}: {which} has {'NaN' if math.isnan(value) else value}{f' at {index}' if index else ''} in {describe(place)}, "
+                        "which a job cannot take; replace it before the step, as with torch.nan_to_num in the dataset, or remove the record"
+                    )
 
     def permute(self) -> None:
         """Store the training records of a Dataset in a random order, as those of a shuffling DataLoader are."""

@@ -41,6 +41,8 @@ class Network:
         self.inputs = [layer for layer in inputs if "longest" not in layer.fields]
         self.lengths = {layer.fields["name"]: layer.fields["longest"] for layer in inputs if layer not in self.inputs}
         """The maximum of each input that _packing has added."""
+        self.arrays = [*(layer.fields["name"] for layer in self.inputs), *([] if self._labels else self._targets)]
+        """The arrays of a batch whose values the job reads as they are."""
         self.mixes_records = isinstance(lowered.loss, Whole)
         """Whether the loss depends on which records share a batch."""
         self.batch_sizes = [n for n in lowered.loss.losses if n] if isinstance(lowered.loss, Whole) else []

@@ -15,6 +15,7 @@ from torch import Tensor, optim
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._private import has_hooks
+from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._recipe._table import Curve, same, tables
 from lockstep.torch._weights import CONSTANT, Part
@@ -56,6 +57,8 @@ class Optimizer:
         shared = [(group.kind, {name: v for name, v in group.settings.items() if name not in _PER_GROUP}) for group in groups]
         if differing := [own for own in shared if own != shared[0]]:
             raise InvalidJob(f"optimizer: parameter groups must agree in these settings, but they are {shared[0]} and {differing[0]}")
+        self._schedule, self._all_groups = schedule, groups
+        self._lr = 0.0  # of the job, after fields
         self._group_of = {id(p): own for own, group in zip(groups, optimizer.param_groups, strict=True) for p in group["params"]}
         self._groups = list(dict.fromkeys(self._group_of[id(t)] for t in tensors.values() if self.trains(t)))
         if schedule.scheduler is not None and not any(group.lr for group in groups):
@@ -66,6 +69,11 @@ class Optimizer:
 
     def trains(self, parameter: Tensor) -> bool:
         return parameter.requires_grad and id(parameter) in self._group_of and self._group_of[id(parameter)].lr > 0
+
+    def follow_plan(self, plan: Plan) -> None:
+        """Give the schedule the rates of a plan for the job of fields. A group with its own schedule gets no warm-up."""
+        warmups = [0 if group in self._schedules else plan.warmup for group in self._all_groups]
+        self._schedule.follow_plan(plan, plan.lr / self._lr if plan.lr else 1.0, warmups)
 
     @cached_property
     def _schedules(self) -> dict[_Group | None, dict[str, Any]]:
@@ -82,6 +90,7 @@ class Optimizer:
         members = {part.name: self._group_of[id(part.weight.value)] if part.weight.trained else None for part in parts}
         used = [group for group in dict.fromkeys(members.values()) if group]
         lr, decay = max(group.lr for group in used), max(group.decay for group in used)
+        self._lr = lr
         base = max(used, key=lambda group: group.settings.get("momentum", 0))
         texts: dict[_Group | None, str] = {None: json.dumps({"lr_factor": 0.0, "decay_factor": 1})}
         for group in used:

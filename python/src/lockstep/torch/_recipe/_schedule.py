@@ -13,6 +13,7 @@ from torch.optim import lr_scheduler
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
+from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._table import Curve
 from lockstep.torch._remedies import remedy
 
@@ -46,7 +47,9 @@ class Schedule:
         self.peaks = peaks
         self.optimizer, self.scheduler = plain_optimizer(optimizer), _unwrapped(scheduler, "scheduler")
         self.steps, self.steps_per_epoch = steps, steps_per_epoch
-        self.planned_steps = steps  # a plan may stretch the curve over more or fewer
+        self.plan: Plan | None = None  # with one, the arguments of all methods count its steps
+        self._rate_factor = 1.0
+        self._warmups = [0] * len(self.optimizer.param_groups)
         self._every = 1
         self._calls = 0  # of the user's scheduler
         self._first: list[tuple[dict[str, Any], dict[str, Any]]] = []  # what those change, each with a copy
@@ -71,20 +74,40 @@ class Schedule:
         values = self._values[:, group]
         return values.repeat(self._every, axis=0)[: self.steps] if self.steps % self._every else values
 
+    def follow_plan(self, plan: Plan, rate_factor: float, warmups: Sequence[int]) -> None:
+        """Multiply all rates by a factor, give each group a warm-up, and stretch the curves over the plan's further steps."""
+        self.plan, self._rate_factor, self._warmups = plan, rate_factor, list(warmups)
+
+    def end_plan(self) -> None:
+        """Undo follow_plan and advance."""
+        self.plan, self._rate_factor, self._warmups = None, 1.0, [0] * len(self._warmups)
+        self.rewind()
+
+    def job_steps(self) -> int:
+        return self.plan.steps if self.plan else self.steps
+
     def rates(self, step: int) -> list[float]:
         """Return the rates of the groups in a step, which counts from 1."""
-        if self.scheduler is None:
-            return [float(group["lr"]) for group in self.optimizer.param_groups]
+        return [self._rate_factor * self._rate(group, min(step, self.job_steps())) for group in range(len(self._warmups))]
 
-        at = (min(step, self.planned_steps) - 1) * self.steps // self.planned_steps
-        return [float(rate) for rate in self._values[at // self._every, :, 0]]
+    def _rate(self, group: int, step: int) -> float:
+        warmup = self._warmups[group]
+        if self.scheduler is None:
+            return float(self.optimizer.param_groups[group]["lr"]) * (step / warmup if step < warmup else 1)
+        if 0 < step <= warmup:
+            return float(self._values[:, group, 0].max()) * step / warmup
+        return float(self._values[self._position(step - 1, warmup) // self._every, group, 0])
+
+    def _position(self, steps: int, warmup: int) -> int:
+        """Return the steps of the script after which a curve is where some steps of the job leave it."""
+        return min(max(steps - warmup, 0) * self.steps // (self.job_steps() - warmup), self.steps)
 
     def advance(self, steps: int) -> None:
         """Bring the user's scheduler to where a loop would have it after that many steps of the job."""
         if self.scheduler is None:
             return
 
-        first, last = self._calls, min(steps, self.steps) // self._every
+        first, last = self._calls, self._position(steps, self.plan.warmup if self.plan else 0) // self._every
         groups = self.optimizer.param_groups
         rates = np.empty((max(last - first, 0), len(groups)))
         try:

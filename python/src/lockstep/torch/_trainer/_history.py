@@ -16,7 +16,8 @@ from typing import Any
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._feed._seeds import job_seed
-from lockstep.torch._trainer._resuming import save_order
+from lockstep.torch._recipe._plan import Plan
+from lockstep.torch._trainer._resuming import save_order, save_plan
 
 _FILE = "lockstep_state.json"
 _INTERVALS = ("logging_steps", "eval_steps", "save_steps")  # the state repeats these arguments
@@ -33,6 +34,7 @@ class History:
         self._checkpoints = self._list_checkpoints()
         self._old_states = self._read_old_states()
         self.remaining: Any = None  # for the next checkpoint, as in save_order
+        self.plan: Plan | None = None  # whose steps the Trainer counts
 
     def identify(self, checksum: int) -> None:
         """Take the checksum of the job. The best model also depends on how the Trainer chooses it."""
@@ -46,8 +48,10 @@ class History:
             return
 
         self._save(*args, **options)
+        folder = self._output / f"checkpoint-{self._trainer.state.global_step}"
         with suppress(FileNotFoundError):  # a subclass may save elsewhere
-            save_order(self._output / f"checkpoint-{self._trainer.state.global_step}", self.remaining)
+            save_order(folder, self.remaining)
+            save_plan(folder, self.plan)
 
     def write(self, every: list[int], own: dict[str, Any]) -> None:
         """Store the Trainer's state, the intervals of the job's waits, and some values of the caller. Without it, a later call warns."""

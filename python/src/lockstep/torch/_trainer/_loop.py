@@ -26,6 +26,7 @@ from lockstep.torch._trainer import _batches, _resuming, _review
 from lockstep.torch._trainer._history import History
 from lockstep.torch._trainer._loss import Loss
 from lockstep.torch._trainer._reports import Reports
+from lockstep.torch._training import adjusts, without_adjust
 
 _NEFTUNE = (
     "neftune_noise_alpha scales its noise by the width of each batch, but a job pads all batches to one width; "
@@ -46,6 +47,10 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
 
     options = dict(options)
     checkpoint = options.pop("resume_from_checkpoint", None)
+    _resuming.check_checkpoint(trainer, checkpoint)
+    if checkpoint and _adjusts(options):  # a plan for the rest would begin with a warm-up, and choose another length
+        warn("adjust has no effect with resume_from_checkpoint: the rest of the training keeps the Trainer's batch, rate and length")
+        options = without_adjust(options)
     if checkpoint and options.get("cluster") is not None and (job := interrupted_job(job_name(trainer.model), options["cluster"], options)):
         say(f"lockstep: the cluster has the unfinished job {job}; unless that began at the same checkpoint, this call leaves it there, and `lockstep cancel {job}` ends it")
     if trainer.args.bf16 or trainer.args.fp16:
@@ -75,6 +80,10 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
     loop.model.metrics |= output.metrics
     vars(loop.model).update(global_step=output.global_step, training_loss=output.training_loss)
     return loop.model
+
+
+def _adjusts(options: Mapping[str, Any]) -> bool:
+    return adjusts(options.get("overrides") or {}, options)
 
 
 def _remove_noise(trainer: Any) -> None:
@@ -167,7 +176,7 @@ class _Loop:
         """Return the callbacks of the job, which waits for the script only where it must."""
         trainer, first = self._trainer, self._first_step
         every = [*_review.intervals(trainer, first, first + schedule.steps), *self._users.every]
-        has_epochs = self._users.on_epoch is not None or self._is_stream or schedule.steps > self._per_epoch
+        has_epochs = self._users.on_epoch is not None or self._is_stream or schedule.steps > self._per_epoch or _adjusts(self._options)
         waits_for_epochs = has_epochs and any([self._users.on_epoch, self._is_stream, every, _review.needs_epochs(trainer)])
         self._reports.begin(schedule, self._history, every, waits_for_epochs=waits_for_epochs)
 
@@ -179,7 +188,7 @@ class _Loop:
             first_step=first,
             logger=self._reports.log,
             on_job=self._history.identify if every or has_epochs else None,
-            on_plan=self._reports.follow_plan,
+            follower=self._reports,
             only_logs=not waits_for_epochs,
             with_order=trainer.args.save_strategy != "no" and not any(key.startswith("data") for key in overrides),
         )
@@ -194,7 +203,7 @@ class _Loop:
         self._reports.end_step(epoch.step, epoch.metrics)
 
         before, self._last_step = min(self._last_step, epoch.step - 1), epoch.step
-        is_due = self._users.is_due(self._reports.updates(self._first_step + before), self._reports.updates(self._first_step + epoch.step))
+        is_due = self._users.is_due(self._first_step + before, self._first_step + epoch.step)
         return self._users_turn(self._users.on_step if is_due else None, epoch)
 
     def _after_epoch(self, epoch: Epoch) -> object:

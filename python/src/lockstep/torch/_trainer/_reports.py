@@ -10,7 +10,7 @@ from typing import Any
 
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._feed._joining import Joining
+from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._trainer import _review
 from lockstep.torch._trainer._history import History
@@ -38,22 +38,43 @@ class Reports:
         self._first = self._epoch_end = self._trainer.state.global_step
         self._last = self._first + schedule.steps
         self._has_met = False  # the job has waited for this call, or the call has caught up with it
-        self._joining = Joining()
 
-    def follow_plan(self, joining: Joining, steps: int) -> None:
-        """Take the plan of a fed job, and the number of the loader's batches in it. The Trainer goes on counting those."""
+    def follow_plan(self, plan: Plan, schedule: Schedule) -> None:
+        """Implement PlanFollower. The job has the whole training, and the Trainer counts its updates, as it would on more devices."""
+        trainer = self._trainer
+        warn(
+            f"the plan has {plan.steps} steps of {plan.global_batch} records in place of the Trainer's {trainer.state.max_steps} steps; "
+            "global_step, logging_steps, eval_steps and save_steps count those, and resume_from_checkpoint cannot continue them"
+        )
+        self._schedule, self._history.plan = schedule, plan
+        self._own_length = self._last, self._per_epoch, self._batches_per_epoch
+        per_epoch = plan.steps if self._is_stream else plan.steps_per_epoch
+        self._set_length(plan.steps, per_epoch, per_epoch * trainer.args.gradient_accumulation_steps)
+
+    def end_plan(self, updates: int, steps: int) -> None:
+        """Implement PlanFollower. The Trainer counts its own steps again."""
+        trainer = self._trainer
+        self._catch_up(updates)
+        self._has_met = True
+        self._pass_steps(updates)
+
+        skipped = steps - trainer.state.global_step
+        trainer.state.global_step = steps
+        trainer._globalstep_last_logged += skipped
+        trainer._initial_global_step += skipped
+        self._history.plan = None
+        self._set_length(*self._own_length)
+        self._write()
+
+    def _set_length(self, steps: int, per_epoch: int, batches_per_epoch: int) -> None:
+        self._last, self._per_epoch, self._batches_per_epoch = steps, per_epoch, batches_per_epoch
         state = self._trainer.state
-        if self._last == state.max_steps:
-            state.max_steps = self._first + steps
-            for callback in self._trainer.callback_handler.callbacks:
-                if (bar := getattr(callback, "training_bar", None)) is not None:
-                    bar.total = state.max_steps
-        self._joining, self._last = joining, self._first + steps
-        self._schedule.planned_steps = steps
-
-    def updates(self, step: int) -> int:
-        """Return the number of updates up to one of the Trainer's steps. The job waits after the multiples of every."""
-        return self._first + self._joining.step_of(step - self._first)
+        state.max_steps = steps
+        if not self._is_stream:
+            state.num_train_epochs = math.ceil(steps / per_epoch)
+        for callback in self._trainer.callback_handler.callbacks:
+            if (bar := getattr(callback, "training_bar", None)) is not None:
+                bar.total = steps
 
     def log(self, losses: Mapping[int, float]) -> None:
         """Take the losses of some steps. The Trainer sees them up to the next wait, since a continued job may go back to that."""
@@ -89,11 +110,8 @@ class Reports:
 
     def _next_wait(self, step: int) -> int:
         """Return the first step after one at which the job shows its weights."""
-        updates = [(self.updates(step) // every + 1) * every for every in self._every]
-        waits = [self._first + self._joining.unjoined(n - self._first) for n in updates]
-        if self._waits_for_epochs:
-            waits.append((step // self._per_epoch + 1) * self._per_epoch)
-        return min([self._last, *waits])
+        intervals = [*self._every, self._per_epoch] if self._waits_for_epochs else self._every
+        return min([self._last, *((step // every + 1) * every for every in intervals)])
 
     def _catch_up(self, step: int, *, is_sure: bool = False) -> None:
         """Restore what the Trainer knew in an interrupted call, if the job has passed a wait without this one."""
@@ -111,7 +129,7 @@ class Reports:
 
         trainer.args.save_total_limit = None  # it could delete the best checkpoint
         warn(
-            "the job has gone on without this call, as after an interruption or with a plan's larger batch, but output_dir lacks "
+            "the job has gone on without this call, as after an interruption, but output_dir lacks "
             f"its evaluations before step {step}, so early stopping and the best model do without them, and save_total_limit "
             "deletes nothing; fresh=True starts from the beginning"
         )

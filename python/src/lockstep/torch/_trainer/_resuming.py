@@ -3,8 +3,11 @@
 A job shuffles fixed records in its own way, so its checkpoints list the rest. For any other, the loader's first batches are skipped.
 """
 
+import json
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import asdict
 from functools import partial
 from itertools import count, islice
 from pathlib import Path
@@ -13,10 +16,13 @@ from typing import Any
 import numpy as np
 from torch.utils.data import BatchSampler, DataLoader, IterableDataset
 
+from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._collation import worker_options
+from lockstep.torch._recipe._plan import Plan
 
 _ORDER = "lockstep_remaining.npy"
+_PLAN = "lockstep_plan.json"
 
 
 def save_order(checkpoint: Path, remaining: Any) -> None:
@@ -25,6 +31,25 @@ def save_order(checkpoint: Path, remaining: Any) -> None:
         (checkpoint / _ORDER).unlink(missing_ok=True)
     else:
         np.save(checkpoint / _ORDER, remaining)
+
+
+def save_plan(checkpoint: Path, plan: Plan | None) -> None:
+    """Mark a checkpoint whose global_step counts the steps of a plan."""
+    if plan is None:
+        (checkpoint / _PLAN).unlink(missing_ok=True)
+    else:
+        (checkpoint / _PLAN).write_text(json.dumps(asdict(plan)))
+
+
+def check_checkpoint(trainer: Any, checkpoint: Any) -> None:
+    """Refuse such a checkpoint before the Trainer loads it. True stands for the last one."""
+    if checkpoint is True and Path(trainer.args.output_dir).is_dir():
+        checkpoint = sys.modules["transformers.trainer_utils"].get_last_checkpoint(trainer.args.output_dir)
+    if isinstance(checkpoint, str | Path) and Path(checkpoint, _PLAN).exists():
+        raise InvalidJob(
+            f"resume_from_checkpoint: {checkpoint} is from a plan with adjust, whose batch, rate and steps the Trainer cannot continue; "
+            "repeat the call without that argument, which continues an interrupted job, or load the checkpoint's weights for a new training"
+        )
 
 
 def load_order(checkpoint: str, loader: Any) -> list[int] | None:

@@ -1,0 +1,14 @@
+"""What a plan with adjust has made of a script's recipe. The steps of such a job are its updates, of which it has fewer than the script."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The fields of the program's event plan."""
+
+    global_batch: int
+    steps: int
+    steps_per_epoch: int
+    lr: float | None = None  # the largest rate of any group
+    warmup: int = 0  # steps, before the script's schedule begins
