@@ -63,6 +63,10 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
+	if t.Planned != nil && j.Spec.Scale != nil {
+		t.Planned(j.Spec, j.StepsPerEpoch())
+	}
+
 	r := &Unfinished{State: "unfinished", Steps: kept.Step(), Total: kept.Steps, Model: out}
 	err = outfile.WriteModel(ctx, out, func(w io.Writer) (err error) {
 		r.WeightsSHA256, err = kept.WriteModel(w, j)

@@ -185,7 +185,7 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
     for name, frame in encoder.frames.items():
         frame = collected(frame)
         write_table(with_absolute_paths(frame, set(images) & set(frame.columns)), scratch / name)
-    flags = {name: _joined(value) for name, value in flags.items()}
+    flags = {name: value if name == "set" else _joined(value) for name, value in flags.items()}  # --set is repeated
     return [*as_flags({"set": settings, "categorical": categorical}), *as_flags(flags), "--", os.fspath(data)]
 
 

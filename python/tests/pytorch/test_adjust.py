@@ -161,6 +161,17 @@ def test_an_interrupted_trainer_follows_a_plan(data: type[Fixed]) -> None:
     assert set(os.listdir("ours")) == {f"checkpoint-{step}" for step in [*range(60, last, 60), last]}
 
 
+def test_an_unfinished_trainer_counts_the_steps_of_its_plan() -> None:
+    trainer = trainer_of(Fixed())
+    trainer.add_callback(Action(90, interrupt))
+    with pytest.raises(KeyboardInterrupt):
+        lockstep.torch.fit(trainer, checkpoint_dir="checkpoints", **PLAN)
+
+    again = trainer_of(Fixed())
+    lockstep.torch.fit(again, checkpoint_dir="checkpoints", unfinished=True, **PLAN)
+    assert again.state.global_step < again.state.max_steps == trainer.state.max_steps < STEPS
+
+
 def test_a_trainer_can_stop_after_more_epochs_than_its_own() -> None:
     def stop(control: Any) -> None:
         control.should_training_stop = trainer.state.epoch > 24
@@ -176,7 +187,7 @@ def test_a_resumed_trainer_keeps_its_recipe() -> None:
     theirs.train()
     ours = trainer_of(Fixed(), num_train_epochs=3, save_strategy="no")
     with pytest.warns(UserWarning, match="adjust has no effect with resume_from_checkpoint"):
-        lockstep.torch.fit(ours, resume_from_checkpoint="ours/checkpoint-25", **PLAN)
+        lockstep.torch.fit(ours, resume_from_checkpoint="ours/checkpoint-25", set="name=resumed", **PLAN)
     assert logged(ours, "learning_rate") == logged(theirs, "learning_rate")
     torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=1e-5, rtol=0)
 

@@ -111,7 +111,8 @@ class Epochs:
         own = self._callbacks
         waits = own.on_step or (own.on_epoch and (feeder or not own.only_logs))
         steps = {"every": list(own.every), "offset": own.first_step + self._start, "with_losses": bool(own.logger), "with_order": own.with_order}
-        return Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None, self._follow_plan)
+        on_plan = self._follow_plan if self._job.adjusts() else None
+        return Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None, on_plan)
 
     def _follow_plan(self, fields: Mapping[str, Any]) -> None:
         plan = Plan(**fields)

@@ -120,9 +120,13 @@ class Job:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
 
+    def adjusts(self) -> bool:
+        """Report whether a plan may change the script's recipe."""
+        return self._training.adjusts()
+
     def follow_plan(self, plan: Plan) -> bool:
         """Take what the field scale has chosen for the written job, and report whether that differs from the script."""
-        if not self._training.adjusts() or (plan.global_batch, plan.steps) == (self._data.batch_size, self.schedule.steps):
+        if (plan.global_batch, plan.steps) == (self._data.batch_size, self.schedule.steps):
             return False
 
         self._optimizer.follow_plan(plan)

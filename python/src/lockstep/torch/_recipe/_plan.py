@@ -1,4 +1,4 @@
-"""What a plan with adjust has made of a script's recipe. The steps of such a job are its updates, of which it has fewer than the script."""
+"""What a plan with adjust has made of a script's recipe. The steps of such a job are its updates."""
 
 from dataclasses import dataclass
 

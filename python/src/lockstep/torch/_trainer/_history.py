@@ -20,7 +20,7 @@ from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._trainer._resuming import save_order, save_plan
 
 _FILE = "lockstep_state.json"
-_INTERVALS = ("logging_steps", "eval_steps", "save_steps")  # the state repeats these arguments
+_SETTINGS = ("logging_steps", "eval_steps", "save_steps", "max_steps", "num_train_epochs")  # the state repeats these arguments
 _STATE, _OLD_DIGEST = "trainer_state.json", "lockstep.sha256"  # in a checkpoint; the second is of release 0.8
 
 
@@ -80,7 +80,7 @@ class History:
         earlier = state["stateful_callbacks"]
         state["stateful_callbacks"] = {name: _continued(x, earlier.get(name)) for name, x in self._callback_states().items()}
         state["stateful_callbacks"]["TrainerControl"] = earlier["TrainerControl"]  # its arguments are its state
-        vars(trainer.state).update({name: x for name, x in state.items() if name not in _INTERVALS})
+        vars(trainer.state).update({name: x for name, x in state.items() if name not in _SETTINGS})
         with replaced(trainer.args, "restore_callback_states_from_checkpoint", True):
             trainer._load_callback_state()
         return dict(saved["own"])

@@ -175,7 +175,8 @@ class _Loop:
     def _callbacks(self, schedule: Schedule) -> Callbacks:
         """Return the callbacks of the job, which waits for the script only where it must."""
         trainer, first = self._trainer, self._first_step
-        every = [*_review.intervals(trainer, first, first + schedule.steps), *self._users.every]
+        most = schedule.steps * (2 if _adjusts(self._options) else 1)  # a plan may round the batch down to its lanes
+        every = [*_review.intervals(trainer, first, first + most), *self._users.every]
         has_epochs = self._users.on_epoch is not None or self._is_stream or schedule.steps > self._per_epoch or _adjusts(self._options)
         waits_for_epochs = has_epochs and any([self._users.on_epoch, self._is_stream, every, _review.needs_epochs(trainer)])
         self._reports.begin(schedule, self._history, every, waits_for_epochs=waits_for_epochs)
