@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // adoptWordGroups fits the groups of a table's texts to the adopted layers and the optimizer. Only the embeddings that had a
@@ -25,16 +26,32 @@ func (h *heir) adoptWordGroups(from *job.Spec) bool {
 			source, path = from, now[match]
 		}
 
-		fields := source.Value(path)
-		if source.Has(path+".epsilon") && cmp.Or(h.Net.Optimizer.Kind, from.Net.Optimizer.Kind) != source.Net.Optimizer.Kind {
-			fields = object{"match": []string{match}, "lr_factor": draft.SlowWords}
-		}
-		groups = append(groups, fields)
+		fields, _ := source.Value(path).(object)
+		groups = append(groups, h.fitWordGroup(fields, from.Net.Optimizer))
 	}
 	if len(groups) > 0 {
 		h.Replace("groups", groups)
 	}
 	return true
+}
+
+// fitWordGroup returns a group for the job's optimizer, which replaces the adopted one.
+func (h *heir) fitWordGroup(group object, adopted nn.Node) object {
+	optimizer := adopted
+	if h.Has("optimizer") {
+		optimizer = h.Net.Optimizer
+	}
+
+	factor, rate := draft.Number(group["lr_factor"]), draft.Number(optimizer.Fields["lr"])
+	switch {
+	case group["epsilon"] == nil || factor == 0:
+		return group
+	case !draft.SuitsWordGroups(optimizer):
+		return object{"match": group["match"], "lr_factor": draft.SlowWords}
+	case factor*rate > 2*draft.MaxWordStep: // with room for rounding
+		return draft.Overlay(group, object{"lr_factor": draft.ScaleRate(draft.MaxWordStep, 1/rate)})
+	}
+	return group
 }
 
 func hasOnlyWordGroups(spec *job.Spec) bool {

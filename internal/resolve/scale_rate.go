@@ -120,9 +120,5 @@ func number(class string, n nn.Node, name string) float64 {
 			value = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == name })].Default
 		}
 	}
-	if whole, ok := value.(int64); ok { // as a job file has it
-		return float64(whole)
-	}
-	x, _ := value.(float64)
-	return x
+	return draft.Number(value)
 }

@@ -105,10 +105,12 @@ func TestContinuedTextsKeepFittingGroups(t *testing.T) {
 	_, file := trainTextTable(t, dir, "epochs=1", "data.columns.title=ignore")
 
 	for set, want := range map[string]string{
-		"start.weights=" + file:                    "epsilon",
-		"start.weights=" + file + " optimizer=sgd": "lr_factor: 0.1",
-		"model=" + file:                            "epsilon",
-		"model=" + file + " optimizer=adam":        "lr_factor: 0.1",
+		"start.weights=" + file:                       "epsilon",
+		"start.weights=" + file + " optimizer=sgd":    "lr_factor: 0.1",
+		"model=" + file:                               "epsilon",
+		"model=" + file + " optimizer.adamw.l1=0.001": "lr_factor: 0.1",
+		"model=" + file + " optimizer.adamw.lr=0.2":   "lr_factor: 0.5",
+		"model=" + file + " optimizer=adam":           "lr_factor: 0.1",
 	} {
 		_, next := trainTextTable(t, dir, append(strings.Fields(set), "epochs=1")...)
 		stored, err := os.ReadFile(next)

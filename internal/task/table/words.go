@@ -31,8 +31,6 @@ const (
 	wordRate, maxWordRate = 3, 15
 	wordDecay             = 1
 	usualRows             = 1000
-	// maxWordStep bounds the product of the factor and the learning rate; from 2 on, the decay would diverge.
-	maxWordStep = 0.1
 )
 
 // addText adds the layers that make the vector of a text.
@@ -79,13 +77,9 @@ func embedsWords(l nn.Node) bool {
 	return l.Kind == "embedding" && strings.HasSuffix(l.Name, draft.WordsSuffix)
 }
 
-// mayGroupWords reports whether the embeddings get groups. These would replace the groups of a pretrained model, and
-// would multiply l1 along with the decay.
+// mayGroupWords reports whether the embeddings get groups. These would replace the groups of a pretrained model.
 func (n *tableNet) mayGroupWords() bool {
-	optimizer := n.Net.Optimizer
-	decays := optimizer.Fields["weight_decay"] == nil || number(optimizer.Fields["weight_decay"]) > 0
-	suits := cmp.Or(optimizer.Kind, "adamw") == "adamw" && decays && number(optimizer.Fields["l1"]) == 0
-	return suits && n.addsNoise() && !n.Has("groups") && n.Auto.ImageEncoder == ""
+	return draft.SuitsWordGroups(n.Net.Optimizer) && n.addsNoise() && !n.Has("groups") && n.Auto.ImageEncoder == ""
 }
 
 // setWordGroups regularizes the embeddings, for the fields of AdamW.
@@ -99,8 +93,8 @@ func (n *tableNet) setWordGroups(targets []profile.Column, adamw object) {
 		variance = min(variance, gradientVariance(t))
 	}
 	smallness := usualRows / float64(n.records)
-	rate := rounded(min(wordRate*max(smallness, 1), maxWordRate, maxWordStep/number(adamw["lr"])))
-	decay := rounded(wordDecay * min(smallness, 1) / number(adamw["weight_decay"]))
+	rate := rounded(min(wordRate*max(smallness, 1), maxWordRate, draft.MaxWordStep/draft.Number(adamw["lr"])))
+	decay := rounded(wordDecay * min(smallness, 1) / cmp.Or(draft.Number(adamw["weight_decay"]), 1))
 
 	var groups list
 	for _, text := range n.texts {
@@ -109,15 +103,6 @@ func (n *tableNet) setWordGroups(targets []profile.Column, adamw object) {
 	}
 	n.Set("groups", groups)
 	n.Because("groups", "a word learns in proportion to its rows and decays, so that the model does not memorize rare words")
-}
-
-// number returns the value of a numeric field of a job, or 0.
-func number(field any) float64 {
-	if whole, ok := field.(int64); ok {
-		return float64(whole)
-	}
-	v, _ := field.(float64)
-	return v
 }
 
 // gradientVariance returns the usual variance of the gradient of the loss with respect to one output.
