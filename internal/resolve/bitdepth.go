@@ -20,6 +20,7 @@ func Summary(ctx context.Context, spec *job.Spec, root string) (*dataset.Summary
 	if err != nil {
 		return nil, err
 	}
+	seen.Warnings = withPinnedLength(spec, seen.Warnings)
 
 	measured, err := withBitDepth(spec, seen)
 	if err != nil || measured == spec {

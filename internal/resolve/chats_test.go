@@ -24,6 +24,8 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 	write("short.jsonl", 4, `, "weight": 0`)
 	write("marked.jsonl", 4, `, "train": false`)
 	write("long.jsonl", 1100, "")
+	noError(t, os.WriteFile(filepath.Join(root, "pandas.csv"),
+		[]byte("messages\n"+strings.Repeat(`"[{'role': 'user', 'content': 'a'}, {'role': 'assistant', 'content': 'b'}]"`+"\n", 40)), 0o600))
 
 	const text = "data: {train: short.jsonl, template: chatml}\nmodel: {pretrained: .}\n"
 	for _, c := range []struct {
@@ -36,6 +38,8 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 		{"data.train=marked.jsonl data.rules=5", 5, 9, 1024},
 		{"data.train=marked.jsonl edition=9", 5, 9, 1024},
 		{"data.train=marked.jsonl version=0.8", 5, 9, 1024},
+		{"data.train=pandas.csv data.format=language", 7, 11, 1024},
+		{"data.train=pandas.csv data.format=language version=0.8", 5, 9, 512},
 		{"data.train=long.jsonl", 5, 9, 2048},
 		{"data.train=long.jsonl data.length=1024", 5, 9, 1024},
 		{"data.train=long.jsonl version=0.8", 5, 9, 1024},
@@ -57,8 +61,23 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 
 		pasted := resolveScaled(t, root, decode(t, string(resolve.File(spec)), "data.length=1536")).Spec
 		applied, noted := pasted.Data.Tokenizers()[0].Length == 1536, len(defaults.Of(pasted).Notes) > len(defaults.Of(spec).Notes)
-		if old := strings.Contains(c.sets, "version=0.8"); applied == old || noted != old {
+		if old := strings.Contains(c.sets, "version=0.8"); applied == old || !noted {
 			t.Errorf("%s: another length gives the notes %q, and\n%s", c.sets, defaults.Of(pasted).Notes, pasted.Canonical())
+		}
+
+		if spec.Has("data.length") {
+			const field = "data.tokenizers[0].length"
+			undone := resolveScaled(t, root, decode(t, string(resolve.File(spec)), field+"=1536")).Spec
+			if notes := defaults.Of(undone).Notes; !strings.Contains(fmt.Sprint(notes), field+" changes from 1536") {
+				t.Errorf("%s: another pinned length gives the notes %q", c.sets, notes)
+			}
+		}
+		if c.sets == "data.train=long.jsonl version=0.8" {
+			const field = "the field is data.tokenizers[0].length"
+			again := resolveScaled(t, root, decode(t, string(resolve.File(spec))))
+			if first, second := fmt.Sprint(j.Data.Warnings), fmt.Sprint(again.Data.Warnings); strings.Contains(first, field) || !strings.Contains(second, field) {
+				t.Errorf("the job warns %s, and the resolved one %s", first, second)
+			}
 		}
 
 		pinned, err := resolve.Pin(t.Context(), given, root, resolve.Downloads{})

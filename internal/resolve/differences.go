@@ -26,6 +26,9 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 	}
 	if h.sameFormat() {
 		for _, f := range h.encodingFields() {
+			if f.Name == "data.rules" && mayRaiseRules(old.Job) && spec.Data.Rules() > old.Job.Data.Rules() {
+				continue
+			}
 			if !slices.Contains([]string{"data.length", "data.vocabulary", "data.unknown", "data.missing"}, f.Name) { // the same records stay the same
 				compare(f.Name, valueOr(spec, f), valueOr(old.Job, f))
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -130,9 +131,18 @@ func (h *heir) inheritData(fields []nn.Field) {
 			if h.Has("data.mean") || h.Has("data.std") {
 				continue
 			}
+		case "data.rules":
+			if h.LeavesRulesOfChatsOpen() && mayRaiseRules(h.old.Job) {
+				continue
+			}
 		}
 		h.copy(h.old.Job, f.Name)
 	}
+}
+
+// mayRaiseRules reports whether a model can continue with the newest rules. They only correct what its chats train.
+func mayRaiseRules(old *job.Spec) bool {
+	return old.Data.Format == "language" && old.Data.Rules() == int(rules.Default)
 }
 
 // inheritVersions keeps the first versions of the tokenizer and the image decoder for a model that had them.

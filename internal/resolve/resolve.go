@@ -40,7 +40,7 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).claim, defaults.Default, "the data show the task"},
 		{(*resolver).splitter, defaults.StartModel, "the same data are split as they were"},
 		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
-		{(*resolver).chatLength, defaults.Default, "the training conversations need it"},
+		{(*resolver).chats, defaults.Default, "the conversations need it"},
 	}
 	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are more accurate for pretrained weights"}
 	training = []stage{
@@ -234,7 +234,7 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 
 	seen := read.summary
-	seen.Warnings = slices.Concat(seen.Warnings, differences(r.spec, r.start), unreadColumns(r.spec, r.start, seen.Train))
+	seen.Warnings = slices.Concat(withPinnedLength(r.given, seen.Warnings), differences(r.spec, r.start), unreadColumns(r.spec, r.start, seen.Train))
 	return &Result{Fitted: j, Summary: seen, Table: r.table, Start: r.start, Scaling: Scaling{j, r.choice}}, nil
 }
 

@@ -244,6 +244,8 @@ type PartPictures = core.PartPictures
 //		Tokens int64 `json:"tokens"`
 //		// Targets counts the tokens that have a loss, in format language.
 //		Targets int64 `json:"targets,omitempty"`
+//		// Masked counts the answers that a mark takes the loss from, by the key of that mark.
+//		Masked []Count `json:"masked,omitempty"`
 //		// Unknown are the tokens that the vocabulary lacks.
 //		Unknown int64 `json:"unknown"`
 //		// Cut are the texts with more tokens than data.length, the rest of which is not read.

@@ -42,11 +42,12 @@ func TestRecordsThatNeedTheNewestRules(t *testing.T) {
 		{"a.jsonl", corrected(`"content": "bb", "train_detail": [{"begin_offset": 0, "end_offset": 1, "train": false}]`), secondAnswer, bothAnswers},
 		{"a.jsonl", `{"instruction": "a", "input": "", "output": "b", "text": "q a r b"}`, one, "^[q a r b$]"},
 		{"a.jsonl", `{"conversations": [{"from": "human", "value": "a"}, {"from": "gpt", "value": "b"}], "text": "a b"}`, one, "^[a b$]"},
-		{"a.csv", "prompt,completion\n\"[{'role': 'user', 'content': 'a'}]\",b\n", one, "^?___role__ _user__ _content__ _a___$\n![b$]"},
+		{"a.csv", "prompt,completion\n\"[{'from':'user','value':'a'}]\",\"[{'from':'gpt','value':'b'}]\"\n", one, "^?___from___user___value___a___$\n![___from___gpt___value___b___$]"},
 		{"a.jsonl", `{"prompt": "a", "completion": "[{\"from\":\"gpt\",\"value\":\"b\"}]"}`, one, "^?a$\n![___from___gpt___value___b___$]"},
 	} {
 		d := tableData(t, c.file, c.content, Language{Table: true})
-		if got := NeededRules(t.Context(), d.spec, d.root); got != int(rules.Newest) {
+		d.spec.Options.(*Language).Tokenizers[0].Length = 128
+		if got := d.neededRules(t); got != int(rules.Newest) {
 			t.Errorf("%s needs the rules %d", c.content, got)
 		}
 		got, _, seen := d.records(t)
@@ -64,7 +65,6 @@ func TestRecordsThatNeedTheNewestRules(t *testing.T) {
 func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 	for _, c := range []struct{ file, content, want, warning string }{
 		{"a.jsonl", corrected(`"content": "bb", "train": true, "loss_weight": 1.0, "masked": false, "loss": null`), bothAnswers, ""},
-		{"a.jsonl", corrected(`"content": "bb", "weight": false`), secondAnswer, ""},
 		{"a.jsonl", corrected(`"content": "bb", "loss_weight": 0.5`), bothAnswers, `not applied, in 1 conversation (this is the first): "loss_weight";`},
 		{"a.jsonl", corrected(`"content": "bb", "train_detail": [{"train": false}, {"train": true}]`), bothAnswers, `: "train_detail";`},
 		{"a.jsonl", corrected(`"content": [{"type": "text", "text": "b", "weight": 0}, {"type": "text", "text": "b"}]`),
@@ -72,9 +72,9 @@ func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "train": true`, 1), bothAnswers, `"train" on a message of the user`},
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "loss_weight": 0`, 1), bothAnswers, ""},
 		{"a.jsonl", twoTurns + "\n" + `{"prompt": "a", "completion": [{"role": "assistant", "content": "b", "weight": 0}]}`, bothAnswers, "1 conversation skipped"},
-		{"a.csv", "messages\n\"[{'role': 'user', 'content': 'a'}\n {'role': 'assistant', 'content': 'b', 'name': None}]\"\n", "^?a$\n![b$]", ""},
 		{"a.jsonl", `{"instruction": "a", "output": "b", "text": "b"}`, "^[b$]", `"instruction", "output"`},
-		{"a.jsonl", `{"prompt": "[{'from':'gpt','value':''}]", "completion": "b"}`, "^?___from___gpt___value______$\n![b$]", ""},
+		{"a.jsonl", `{"prompt": "[{'from':'gpt','value':''}]", "completion": "b"}`, "^?___from___gpt___value______$\n![b$]", "is read as one message"},
+		{"a.jsonl", corrected(`"content": "bb", "weight": 0, "loss": 1`), secondAnswer, `contradict each other, in 1 conversation (this is the first): "weight" against "loss"`},
 
 		{"a.jsonl", corrected(`"content": ""`), strings.Replace(bothAnswers, "bb", "", 1), "1 of 2 answers is empty"},
 		{"a.jsonl", `{"prompt": "a", "completion": "nan"}`, "^?a$\n![nan$]", `or "nan"`},
@@ -83,10 +83,14 @@ func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 		{"a.jsonl", `{"prompt": "abcdefghijklmnop", "completion": "abcdefghijklmnop q"}`, "^?abcdefghijklmnop$\n![abcdefghijklmnop q$]", "learns to repeat"},
 		{"a.txt", `{"text": "a"}`, "^[__text__ _a__$]", "end in .jsonl"},
 		{"a.txt", "prompt,completion\na,b", "^[prompt_completion\na_b$]", "end in .csv"},
+		{"a.txt", `[{"role": "a"}]`, "^[___role__ _a___$]", "end in .jsonl"},
+		{"a.txt", `{"question": "a"}`, "^[__question__ _a__$]", "end in .jsonl"},
+		{"a.txt", "messages\n\"[{", "^[messages\n___$]", "end in .csv"},
+		{"a.txt", "messages\na", "^[messages\na$]", ""},
 		{"a.txt", "a prompt and its completion\n", "^[a prompt and its completion\n$]", ""},
 	} {
 		d := tableData(t, c.file, c.content, Language{Table: true})
-		if got := NeededRules(t.Context(), d.spec, d.root); got != int(rules.Default) {
+		if got := d.neededRules(t); got != int(rules.Default) {
 			t.Errorf("%s needs the rules %d", c.content, got)
 		}
 		for _, d.spec.Options.(*Language).Rules = range []int{0, int(rules.Newest)} {
@@ -143,7 +147,7 @@ func TestOneWarningGivesTheLostAnswersOfAllSplits(t *testing.T) {
 				ofLength = append(ofLength, w)
 			}
 		}
-		checkWarning(t, "140 of 170 tokens", ofLength, "82.4% of the answer tokens are lost to the length of 32: 2 conversations skipped, and 2 conversations without")
+		checkWarning(t, "140 of 170 tokens", ofLength, "82.4% of the answer tokens are lost to the length of 32: 1 conversation skipped, and 1 conversation without")
 		checkWarning(t, fmt.Sprint("context ", context), ofLength, advice)
 	}
 }
@@ -197,10 +201,11 @@ func TestNeededLength(t *testing.T) {
 		{"nothing fits", letterChat(1, 400), 300},
 		{"an outlier", strings.Repeat(letterChat(1, 50), 300) + letterChat(1, 100), 64},
 		{"sorted by length", strings.Repeat(letterChat(1, 1), 1100) + strings.Repeat(letterChat(1, 100), 9), 128},
+		{"periodic", strings.Repeat(letterChat(1, 1)+letterChat(1, 100), 1100), 128},
 		{"documents", `{"text": "` + strings.Repeat("a", 999) + `"}`, 64},
 	} {
 		d := newLanguageData(t, "a.jsonl", c.content, 64, "")
-		if got := NeededLength(t.Context(), d.spec, d.root, 300); got != c.want {
+		if _, got := NeededByChats(t.Context(), d.spec, d.root, 0, 300); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}

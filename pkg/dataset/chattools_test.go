@@ -70,7 +70,7 @@ func TestAnswersOfOtherToolsEqualTRL(t *testing.T) {
 			d := tableData(t, filepath.Base(c.File), string(content), Language{Table: true})
 			o, tok := d.spec.Options.(*Language), g.load(t, c.Model)
 			o.Tokenizers[0].Tokenizer = shard.Tokenizer{Input: LanguageInput, Size: tok.VocabSize(), Length: 1 << 16, Loaded: tok}
-			o.Rules = NeededRules(t.Context(), d.spec, d.root)
+			o.Rules = d.neededRules(t)
 
 			got := byAnswer(d.sequences(t))
 			if len(got) != len(c.Answers) {

@@ -23,12 +23,8 @@ func (s Spec) Rules() int {
 }
 
 // NeededRules returns the data.rules for a new job: the newest version that reads its files differently, and otherwise
-// the default, which earlier releases know too. It reads the keys of a JSON table, or all chats, and leaves their errors to Build.
+// the default, which earlier releases know too. It reads the keys of a JSON table, and leaves its errors to Build.
 func NeededRules(ctx context.Context, spec Spec, root string) int {
-	if chats, ok := spec.Options.(*Language); ok && spec.Local() == nil {
-		return int(neededRulesOfChats(ctx, spec, chats, root))
-	}
-
 	table, _ := spec.Options.(*CSV)
 	if series, ok := spec.Options.(*Series); ok {
 		table = &series.CSV
@@ -44,35 +40,30 @@ func NeededRules(ctx context.Context, spec Spec, root string) int {
 	return int(tables.NeededRules(ctx, table, spec.env(root), train))
 }
 
-func neededRulesOfChats(ctx context.Context, spec Spec, o *Language, root string) rules.Version {
-	splits := spec.sets()
-	splits[0].Fitted = true
-	needed, _ := remember(ctx, spec, root, "rules", func() (*rules.Version, error) { // an error only keeps it from the cache
-		return new(language.NeededRules(ctx, o, spec.env(root), splits)), ctx.Err()
-	})
-	return *needed
-}
-
-// NeededLength returns the data.length for a new job of format language: that of its tokenizer, doubled until a sample of
-// the training conversations keeps 99% of the answer tokens that limit keeps, and at most limit. It is 0 for other
-// formats, and leaves the errors of the data to Build.
-func NeededLength(ctx context.Context, spec Spec, root string, limit int) int {
+// NeededByChats returns data.rules and data.length for a new job of format language that has its tokenizer. It reads each
+// file at most once, and leaves its errors to Build.
+//
+// The rules become the newest if maxRules allows that, and earlier releases misread or refuse some record. The length is doubled,
+// up to maxLength, until a sample of the training conversations keeps 99% of the answer tokens that maxLength keeps.
+func NeededByChats(ctx context.Context, spec Spec, root string, maxRules, maxLength int) (version, length int) {
 	o, ok := spec.Options.(*Language)
 	if !ok || len(o.Tokenizers) == 0 {
-		return 0
+		return spec.Rules(), 0
 	}
-	if o.Tokenizers[0].Length >= limit || !o.HasExamples(spec.Train.Path) || spec.Local() != nil {
-		return o.Tokenizers[0].Length
+	if maxRules <= spec.Rules() && maxLength <= o.Tokenizers[0].Length || spec.Local() != nil {
+		return spec.Rules(), o.Tokenizers[0].Length
 	}
 
-	train, _, _ := spec.splits()
+	splits := spec.sets()
+	splits[0].Fitted = true
+	limit := language.Needs{Rules: maxRules, Length: maxLength}
 	load := func() ([]shard.Tokenizer, error) { return spec.LoadTokenizers(root, nil) }
-	kind := fmt.Sprint("length", limit, o.Tokenizers[0].Length, o.Tokenizers[0].SHA256)
-	needed, _ := remember(ctx, spec, root, kind, func() (*int, error) { // an error only keeps it from the cache
-		length, err := language.NeededLength(ctx, o, spec.env(root), train.All(), limit, load)
-		return &length, err
+	kind := fmt.Sprint("needs", limit, o.Tokenizers[0].Length, o.Tokenizers[0].SHA256)
+	needs, _ := remember(ctx, spec, root, kind, func() (*language.Needs, error) { // an error only keeps it from the cache
+		needs, err := language.Needed(ctx, o, spec.env(root), splits, limit, load)
+		return &needs, err
 	})
-	return *needed
+	return needs.Rules, needs.Length
 }
 
 // TrainedBy returns s, the data of a model file's job, with the rules by which they were read in training.

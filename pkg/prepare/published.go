@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -65,6 +66,9 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 	}
 	if u.Labeled != "" && p.Output == pretrained.Labels {
 		return New(ctx, spec, "")
+	}
+	if chats, ok := spec.Data.Options.(*dataset.Language); ok && u.Labeled != "" && !spec.Has("data.rules") {
+		chats.Rules = int(rules.Newest) // the field would also raise the edition, and change the products of int8
 	}
 	m, err := spec.Data.Given(nil)
 	if err != nil {

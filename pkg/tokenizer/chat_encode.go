@@ -58,7 +58,8 @@ var errNoAnswer = errors.New(`the conversation has no answer to learn: add a mes
 // are exactly those that EncodePrompt returns for the messages before it: no token spans the start
 // of an answer. Otherwise the ids are those of the whole text, as in transformers.
 //
-// The cost is linear in the length of the conversation, unless the template rewrites turns far before the last question.
+// The cost is linear in the length of the conversation, unless the template rewrites turns far before the last question,
+// or the turns have no added token that is matched before normalization. Then it is quadratic.
 func (c *Chat) EncodeConversation(messages []Message) (Conversation, error) {
 	text, err := c.renderWhole(messages, false)
 	if err != nil {

@@ -165,3 +165,40 @@ func TestATableOfChatsBesideJSON(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+func TestMaskedAnswersAreCountedAndHaveNoLoss(t *testing.T) {
+	enterFamily(t, "qwen3")
+	run := func(line string) string {
+		t.Helper()
+		out, err := typed(t, strings.Fields(line)...)
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+		return out
+	}
+	const chat = `{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b c", %s}, {"role": "user", "content": "a"}, {"role": "assistant", "content": "d"}]}` + "\n"
+	write(t, "train.jsonl", strings.Repeat(conversation("a", "b"), 2))
+	write(t, "marked.jsonl", strings.Repeat(fmt.Sprintf(chat, `"train": false`), 2))
+	write(t, "weighted.jsonl", strings.Repeat(fmt.Sprintf(chat, `"weight": 0`), 2))
+
+	const eval = "eval base --answers 0 --records "
+	if got, want := run(eval+"marked.jsonl"), run(eval+"weighted.jsonl"); got != strings.ReplaceAll(want, "weighted", "marked") {
+		t.Errorf("a published model scores\n%s\nwant\n%s", got, want)
+	}
+
+	run("train job.yaml --set steps=1 --out old.safetensors")
+	for _, line := range []string{
+		"data job.yaml",
+		"validate job.yaml",
+		"validate job.yaml --set model=old.safetensors",
+		"validate job.yaml --set start.weights=old.safetensors",
+	} {
+		out := run(line + " --set data=marked.jsonl")
+		if !strings.Contains(out, `2 answers masked by "train"`) || strings.Contains(out, "was trained with") {
+			t.Errorf("%s:\n%s", line, out)
+		}
+	}
+	if out := run("validate job.yaml --set model=old.safetensors --set data=marked.jsonl --set version=0.8"); !strings.Contains(out, "earlier rules") {
+		t.Errorf("version 0.8:\n%s", out)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -49,6 +50,10 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	if j.Spec.FeedSteps > 0 && j.Spec.Scale != nil {
 		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which cannot plan a job that a loader feeds; "+
 			"upgrade the cluster, or write the epochs ahead with draws=", leader.GetId(), leader.GetVersion()))
+	}
+	if j.Spec.Data.Rules() > int(rules.NewestOfTables) {
+		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which lacks the data.rules of this job, and would misread or refuse its chats; "+
+			`upgrade the cluster, or write them as JSON Lines of "messages", with "weight": 0 on the answers to mask`, leader.GetId(), leader.GetVersion()))
 	}
 	if j.Spec.Edition > defaults.Release08.Table().Edition {
 		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which lacks settings of this job, such as preshuffle for data above 64 MiB; "+

@@ -2,7 +2,6 @@ package textfile
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -103,8 +102,11 @@ func (s *JSONRows) learn() error {
 		case !utf8.Valid(record):
 			err = fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, s.records.Line())
 		}
+		if err != nil {
+			return err
+		}
 
-		if err = cmp.Or(err, s.schema.learn(record)); err != nil {
+		if err := s.schema.learn(record); err != nil {
 			return err
 		}
 	}

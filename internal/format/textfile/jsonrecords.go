@@ -159,6 +159,9 @@ func (s *JSONRecords) Next() ([]byte, error) {
 // Lines reports whether each record is a line.
 func (s *JSONRecords) Lines() bool { return s.lines != nil }
 
+// InList reports whether the text is a list of objects, of which the last record is one.
+func (s *JSONRecords) InList() bool { return s.list != nil && s.list.brackets }
+
 // Line returns the line in which the last record begins, or 0 if the text is held in memory.
 func (s *JSONRecords) Line() int {
 	switch {

@@ -53,10 +53,21 @@ func languageOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry)
 		e.Output = cmp.Or(e.Output, pretrained.Tokens)
 	}
 	e.Output = cmp.Or(e.Output, pretrained.Hidden)
-	if !p.Sets("data.table") && p.Data.HoldsChats(ctx, p.Root) {
+	if !p.Sets("data.table") && holdsChats(ctx, p) {
 		p.Set("data.table", true)
 	}
 	finetune.TextOptions(ctx, p, e)
+}
+
+// holdsChats judges a CSV file by the newest rules that the job may get.
+func holdsChats(ctx context.Context, p *finetune.Pinner) bool {
+	data := p.Data
+	if o, ok := data.Options.(*dataset.Language); ok && p.LeavesRulesOfChatsOpen() {
+		newest := *o
+		newest.Rules = int(p.Defaults().DataRules)
+		data.Options = &newest
+	}
+	return data.HoldsChats(ctx, p.Root)
 }
 
 func languageData(p *finetune.Pinner, e *finetune.Entry) error {

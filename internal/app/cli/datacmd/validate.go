@@ -284,7 +284,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range slices.Concat(v.Notes, []string{c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote(), spellingNote(c.Spec)}) {
+	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote(), spellingNote(c.Spec)}) {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}
@@ -310,6 +310,19 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	return display.Text(out, fmt.Sprintf("\n%s training %sand %s test records; %s in %s, batches of %d in %s\n%s: ok",
 		display.Thousands(v.Records), validation, display.Thousands(v.TestRecords), display.Plural(v.Steps, "step"), display.Plural(v.Epochs, "epoch"), v.GlobalBatch,
 		display.Plural(v.Lanes, "lane"), v.Name))
+}
+
+// maskedNote counts the training answers that marks take the loss from. It is "" if there are none.
+func maskedNote(data *dataset.Summary) string {
+	if data == nil || data.Train.Text == nil || data.Train.Text.Masked == nil {
+		return ""
+	}
+
+	var counts []string
+	for _, mark := range data.Train.Text.Masked {
+		counts = append(counts, fmt.Sprintf("%s masked by %q", display.Plural(int(mark.Count), "answer"), mark.Name))
+	}
+	return "the training data have " + strings.Join(counts, ", and ")
 }
 
 // classLine lists the first classes in the order of the network's outputs.

@@ -122,6 +122,8 @@ type PartText struct {
 	Tokens int64 `json:"tokens"`
 	// Targets counts the tokens that have a loss, in format language.
 	Targets int64 `json:"targets,omitempty"`
+	// Masked counts the answers that a mark takes the loss from, by the key of that mark.
+	Masked []Count `json:"masked,omitempty"`
 	// Unknown are the tokens that the vocabulary lacks.
 	Unknown int64 `json:"unknown"`
 	// Cut are the texts with more tokens than data.length, the rest of which is not read.
@@ -190,6 +192,9 @@ func (t *PartText) String() string {
 	}
 	if 0 < t.Targets && t.Targets < t.Tokens {
 		text += fmt.Sprintf("; loss on the %d of the answers", t.Targets)
+	}
+	for _, mark := range t.Masked {
+		text += fmt.Sprintf("; %s masked by %q", wording.Plural(int(mark.Count), "answer"), mark.Name)
 	}
 	if t.Cut > 0 {
 		text += fmt.Sprintf("; %d cut", t.Cut)

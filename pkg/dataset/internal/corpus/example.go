@@ -32,19 +32,20 @@ type Example struct {
 	Unread []string
 	// Unapplied describes the marks of the loss that cannot be honored, such as a weight of 0.5.
 	Unapplied []string
+	// Masks has, for each answer that a mark has taken the loss from, the key of that mark.
+	Masks []string
+	// Contradictions names the pairs of marks of which one masks an answer, and the other asks for its loss.
+	Contradictions []string
+	// Guessed means that a string was read as the messages of a prompt, although its completion is plain text.
+	Guessed bool
 	// Outdated says what goes wrong because the rules are not the newest, or is "" if those read the record alike.
 	Outdated string
+	// Revised means that the newest rules read the record differently from earlier ones.
+	Revised bool
+	// Novel means that the releases before the newest rules refuse the record.
+	Novel bool
 
-	rules  rules.Version
-	masked bool // a mark has taken the loss from some answer
-}
-
-// revise returns whether the rules have a newer reading of the record, and otherwise notes the consequence.
-func (e *Example) revise(newer bool, consequence string) bool {
-	if !newer {
-		e.Outdated = cmp.Or(e.Outdated, consequence)
-	}
-	return newer
+	rules rules.Version
 }
 
 const forms = `"messages", "prompt" and "completion", "text", "conversations" (ShareGPT), or "instruction" and "output" (Alpaca)`
@@ -59,7 +60,9 @@ func (k Keys) Parse(record []byte) (e Example, err error) {
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return e, fmt.Errorf("%w (%w)", ErrSyntax, err)
 	} else if isConversation(record) {
-		object = fields{"messages": record}
+		e, err = k.read(fields{"messages": record})
+		e.Novel = true
+		return e, err
 	} else if object == nil {
 		return e, errors.New("is not a JSON object; expected one with " + forms)
 	}
@@ -83,7 +86,8 @@ func (k Keys) read(object fields) (e Example, err error) {
 	case named:
 		err = e.readCompletion(object, k.PromptsOnly)
 	case has("messages"):
-		if err = e.addMessages(object, "messages", ""); k.Rules.FunctionsAreTools() {
+		err = e.addMessages(object, "messages", "")
+		if k.Rules.FunctionsAreTools() {
 			functionsAsTools(object)
 		}
 	case has("completion"):
@@ -106,7 +110,7 @@ func (k Keys) read(object fields) (e Example, err error) {
 	if err == nil {
 		err = cmp.Or(readRating(object), e.checkMedia(object), e.readSystem(object), e.readSettings(object))
 	}
-	if e.masked && err == nil && !slices.ContainsFunc(e.Messages[1:], isLearned) {
+	if e.Masks != nil && err == nil && !slices.ContainsFunc(e.Messages[1:], isLearned) {
 		e.Unanswered = true
 	}
 	e.noteUnread("", object)
@@ -123,14 +127,17 @@ func (k Keys) readText(object fields) (e Example, err error) {
 		chat, err := k.read(maps.Clone(object))
 		if err == nil && repeats(e.Text, chat.Messages) &&
 			e.revise(k.Rules.ChatsBeforeTheirText(), `"text" is trained in place of the conversation that it repeats, without template and mask`) {
+			chat.Revised = true
 			return chat, nil
 		}
 	}
 
-	if !object.lacks("tools") {
+	switch hasTools := !object.lacks("tools"); {
+	case hasTools && e.Revised:
+		return e, fmt.Errorf(`has "tools" beside "text"; to read the conversation that the text repeats, use %s`, UseNewestRules())
+	case hasTools:
 		return e, errors.New(`has "tools" beside "text"; tools belong to a conversation`)
-	}
-	if e.Outdated == "" {
+	case !e.Revised:
 		e.noteUnread("", object)
 	}
 	return e, nil
@@ -161,7 +168,8 @@ func isPreference(object fields) bool {
 
 // readCompletion reads a prompt and its completion, each a string or messages. Answers in the prompt have no loss.
 func (e *Example) readCompletion(object fields, optional bool) error {
-	err := e.addMessages(object, "prompt", "user")
+	quoted := bytes.HasPrefix(object["prompt"], []byte(`"`))
+	promptIsText, err := e.addTextOrMessages(object, "prompt", "user")
 	for i, m := range e.Messages {
 		e.Messages[i].NoLoss = m.Role == "assistant"
 	}
@@ -171,7 +179,10 @@ func (e *Example) readCompletion(object fields, optional bool) error {
 	if err == nil && !object.has("completion") {
 		return errors.New(`"completion" is missing, or is not a string; add the answer, or name it with --answer-column, in a job file data.answer; lockstep predict takes prompts alone`)
 	}
-	return cmp.Or(err, e.addMessages(object, "completion", "assistant"))
+
+	answerIsText, answerErr := e.addTextOrMessages(object, "completion", "assistant")
+	e.Guessed = quoted && !promptIsText && answerIsText
+	return cmp.Or(err, answerErr)
 }
 
 // readShareGPT also gives the tools the form of OpenAI's API, in which a served model gets them.
@@ -184,7 +195,7 @@ func (e *Example) readShareGPT(object fields) error {
 		return err
 	}
 	e.Unanswered = !slices.ContainsFunc(e.Messages[1:], func(m tokenizer.Message) bool { return m.Role == "assistant" })
-	if tools, ok := listOf(fromPython(object["tools"])); ok {
+	if tools, ok := listOf(e.fromPython(object["tools"])); ok {
 		object["tools"] = asFunctions(tools)
 	}
 	return nil
@@ -213,7 +224,7 @@ func asFunctions(tools []value) value {
 // readAlpaca reads an instruction, its input and the output, as LLaMA-Factory does: a line break is
 // between the first two, and "history" has earlier pairs. Dolly calls the last two context and response.
 func (e *Example) readAlpaca(object fields, optional bool) error {
-	history, ok := historyOf(fromPython(object.take("history")))
+	history, ok := historyOf(e.fromPython(object.take("history")))
 	if !ok {
 		return errors.New(`"history" must be a list like [["question", "answer"]]`)
 	}
@@ -298,7 +309,7 @@ func (e *Example) readSettings(object fields) error {
 	if arguments := unquoted(object.take("chat_template_kwargs")); !isEmpty(arguments) && string(arguments) != "{}" {
 		e.Arguments = tokenizer.JSON(arguments)
 	}
-	given := fromPython(object.take("tools"))
+	given := e.fromPython(object.take("tools"))
 	tools, ok := listOf(given)
 	if !ok && !isEmpty(unquoted(given)) {
 		return errors.New(`"tools" must be a list of JSON schemas, or a string that holds one`)

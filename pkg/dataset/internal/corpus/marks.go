@@ -47,6 +47,7 @@ func (e *Example) readMarks(object fields, role string) (off string, _ error) {
 	if own.other == "weight" {
 		return "", fmt.Errorf(`has the "weight" %v; expected 1, or 0 for an answer without a loss`, weight)
 	}
+	e.Novel = e.Novel || weight == true || weight == false
 
 	detail := object.first("train_detail", "training_detail")
 	spans, _ := listOf(object[detail])
@@ -82,6 +83,9 @@ func (e *Example) readMarks(object fields, role string) (off string, _ error) {
 		e.unapply(inParts.off, " on a part")
 	} else {
 		e.unapply(inParts.on, " on a part")
+	}
+	if off != "" && own.on != "" {
+		e.Contradictions = append(e.Contradictions, fmt.Sprintf("%q against %q", off, own.on))
 	}
 	return off, nil
 }

@@ -11,14 +11,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// addMessages reads a list of messages or, if a role is given, a string.
-func (e *Example) addMessages(object fields, key, role string) error {
-	given := object.take(key)
-	if text, ok := contentOf(given); ok && role != "" && !e.spellsTurns(given, key, role) {
-		e.Messages = append(e.Messages, tokenizer.Message{Role: role, Content: text})
-		return nil
+// addTextOrMessages reads a string as one message of a role, or else a list of messages.
+func (e *Example) addTextOrMessages(object fields, key, role string) (isText bool, _ error) {
+	text, ok := contentOf(object[key])
+	if !ok || e.spellsTurns(object[key], key, role) {
+		return false, e.addMessages(object, key, role)
 	}
-	list, _ := listOf(fromPython(given))
+
+	object.take(key)
+	e.Messages = append(e.Messages, tokenizer.Message{Role: role, Content: text})
+	return true, nil
+}
+
+// addMessages reads a list of messages. role is that of a prompt or completion, or "".
+func (e *Example) addMessages(object fields, key, role string) error {
+	list, _ := listOf(e.fromPython(object.take(key)))
 	switch {
 	case len(list) > 0:
 	case role != "":
@@ -32,8 +39,9 @@ func (e *Example) addMessages(object fields, key, role string) error {
 		if err != nil {
 			return fmt.Errorf("message %d: %w", i+1, err)
 		}
-		if m.NoLoss = role != "user" && e.masks(off); m.NoLoss { // a prompt has no loss anyway
-			e.masked = true
+		if role != "user" && e.masks(off) { // a prompt has no loss anyway
+			m.NoLoss = true
+			e.Masks = append(e.Masks, off)
 		}
 		e.Messages = append(e.Messages, m)
 		e.noteUnread(key+"[].", object)
@@ -88,6 +96,7 @@ func (e *Example) readMessage(object fields) (m tokenizer.Message, off string, e
 	if m.Role = roleOf(role); m.Role == "" {
 		return m, "", fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(role))
 	}
+	e.Novel = e.Novel || role == "ipython"
 	if off, err = e.readMarks(object, m.Role); err != nil {
 		return m, "", err
 	}
@@ -111,7 +120,7 @@ func (e *Example) readMessage(object fields) (m tokenizer.Message, off string, e
 			err = errors.New(`a function_call must hold JSON like {"name": "…", "arguments": {…}}, or a list of such calls`)
 		}
 	default:
-		err = readContent(content, &m)
+		err = e.readContent(content, &m)
 	}
 	return m, off, err
 }
@@ -138,7 +147,7 @@ func callsOf(v value) tokenizer.JSON {
 
 // readContent reads a string, or a list of parts whose texts get line breaks between them. An answer may
 // have LLaMA-Factory's parts for reasoning and calls. The result of a tool may be any JSON.
-func readContent(content value, m *tokenizer.Message) error {
+func (e *Example) readContent(content value, m *tokenizer.Message) error {
 	var ok bool
 	if m.Content, ok = contentOf(content); ok {
 		return nil
@@ -157,7 +166,7 @@ func readContent(content value, m *tokenizer.Message) error {
 		kind, _ := textOf(part["type"])
 		given := part[part.first("text", "value")]
 		if given == nil && m.Role != "tool" { // as torchtune has it
-			given = part["content"]
+			given, e.Novel = part["content"], true
 		}
 		text, ok := textOf(given)
 		if !ok && m.Role != "tool" {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -17,11 +16,17 @@ import (
 
 // findings count where the loss may not cover what the user meant. Those of all splits give one warning of each kind.
 type findings struct {
+	field  string // of the split's files
+	source source
+
 	answers                   int64
 	blank, serialized, echoes occurrences // answers; serialized also counts documents
 	outdated, unapplied       occurrences // examples with corpus.Example.Outdated and Unapplied
 	consequence               string      // of the first outdated example
 	marks                     []string    // that are not applied
+	contradicted, guessed     occurrences // examples with corpus.Example.Contradictions and Guessed
+	contradictions            []string
+	quoted                    occurrences // prompts that are the source of a conversation
 
 	length, context int
 	fixed           bool        // the length is that of a trained model
@@ -29,6 +34,14 @@ type findings struct {
 	kept, lost      int64       // tokens of answers
 	needed          int         // the length at which nothing is cut
 }
+
+// source identifies the records of a split, before some are held out.
+type source struct {
+	path       string
+	skip, take int64
+}
+
+func sourceOf(s core.Split) source { return source{s.Files.Path, s.Files.Skip, s.Files.Take} }
 
 // minEcho is the number of bytes from which a prompt at the beginning of its answer is no coincidence.
 const minEcho = 16
@@ -52,6 +65,9 @@ func (f *findings) examine(x corpus.Example, at place) {
 		return
 	}
 
+	f.contradicted.addIf(x.Contradictions != nil, at)
+	f.contradictions = union(f.contradictions, x.Contradictions)
+	f.guessed.addIf(x.Guessed, at)
 	f.serialized.addIf(spellsMessages(x.Text), at)
 	for i, m := range x.Messages {
 		if i == 0 || m.Role != "assistant" || m.NoLoss {
@@ -62,6 +78,7 @@ func (f *findings) examine(x corpus.Example, at place) {
 		f.answers++
 		f.blank.addIf((answer == "" || answer == "nan") && m.ToolCalls == "" && m.Reasoning == "", at)
 		f.serialized.addIf(spellsMessages(answer), at)
+		f.quoted.addIf(x.Messages[i-1].Role == "user" && spellsMessages(question), at)
 		f.echoes.addIf(len(question) >= minEcho && len(answer) > len(question) && strings.HasPrefix(answer, question), at)
 	}
 }
@@ -91,6 +108,10 @@ func (f *findings) merge(other *findings) {
 	f.unapplied.merge(other.unapplied)
 	f.consequence = cmp.Or(f.consequence, other.consequence)
 	f.marks = union(f.marks, other.marks)
+	f.contradicted.merge(other.contradicted)
+	f.contradictions = union(f.contradictions, other.contradictions)
+	f.guessed.merge(other.guessed)
+	f.quoted.merge(other.quoted)
 
 	f.length, f.context = other.length, other.context
 	f.tooLong.merge(other.tooLong)
@@ -103,8 +124,11 @@ func (f *findings) merge(other *findings) {
 // Warnings says what is doubtful about the loss of the splits of a dataset. It returns nil for other formats.
 func Warnings(splits []*core.Part) []core.Warning {
 	var all findings
+	fields := map[source]string{} // records that two fields name count once
 	for _, p := range splits {
-		if f, ok := core.NotesOf(p).Findings.(*findings); ok {
+		f, ok := core.NotesOf(p).Findings.(*findings)
+		if ok && cmp.Or(fields[f.source], f.field) == f.field {
+			fields[f.source] = f.field
 			all.merge(f)
 		}
 	}
@@ -120,9 +144,17 @@ func (f *findings) warnings() []core.Warning {
 
 	f.warnOfLength(t)
 	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model has earlier rules for reading; use %s",
-		f.consequence, wording.Plural(int(f.outdated.count), "record"), remedy.SetInEdition("data.rules", int(rules.Newest), edition.Newest)))
+		f.consequence, wording.Plural(int(f.outdated.count), "record"), corpus.UseNewestRules()))
 	warn(f.unapplied, "marks of the loss that are not applied, in %s (this is the first): %s; only answers are trained, each whole or not at all, so remove the marks, or mask such answers with %s",
 		wording.Plural(int(f.unapplied.count), "conversation"), strings.Join(f.marks, ", "), mask)
+	warn(f.contradicted, "marks of the loss contradict each other, in %s (this is the first): %s; such an answer is masked, so remove the mark that is wrong or means something else",
+		wording.Plural(int(f.contradicted.count), "conversation"), strings.Join(f.contradictions, ", "))
+	warn(f.guessed, "a string is read as the messages that it spells, although its completion is plain text, in %s (this is the first); "+
+		"to confirm that, write the completion as a list of messages too; if the model should read the string itself, put an instruction before it, or use %s",
+		wording.Plural(int(f.guessed.count), "prompt"), remedy.Set("data.rules", int(rules.Default)))
+	warn(f.quoted, "the source of a conversation is read as one message, with its keys and brackets, in %s (this is the first); "+
+		"if the model should read that, put an instruction before it; otherwise give the list as valid JSON, not as a string",
+		wording.Plural(int(f.quoted.count), "prompt"))
 	warn(f.blank, `%d of %s empty or "nan" (this is the first), so the model learns to answer so; fill them in, remove them, or mask them with %s`,
 		f.blank.count, answersAre(f.answers, f.blank.count), mask)
 	warn(f.serialized, `the loss is on the source of a conversation, with its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,
@@ -153,9 +185,20 @@ func (f *findings) warnOfLength(t *core.Table) {
 
 	all := f.tooLong
 	all.merge(f.cut)
-	percent := 100 * float64(f.lost) / float64(max(f.lost+f.kept, 1))
-	all.warn(t, "data.length", fmt.Sprintf("%.3g%% of the answer tokens are lost to the length of %d: %s (this is one); %s",
-		percent, f.length, strings.Join(what, ", and "), f.advice()))
+	all.warn(t, "data.length", fmt.Sprintf("%s are lost to the length of %d: %s (this is one); %s",
+		f.loss(), f.length, strings.Join(what, ", and "), f.advice()))
+}
+
+// loss says what the length has cut.
+func (f *findings) loss() string {
+	switch percent := 100 * float64(f.lost) / float64(max(f.lost+f.kept, 1)); {
+	case f.lost == 0:
+		return "parts of prompts, but no answer tokens,"
+	case percent < 0.1:
+		return "less than 0.1% of the answer tokens"
+	default:
+		return fmt.Sprintf("%.3g%% of the answer tokens", percent)
+	}
 }
 
 // advice says which length keeps everything.

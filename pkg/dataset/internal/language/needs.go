@@ -1,53 +1,128 @@
 package language
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"errors"
 	"io"
+	"math/rand/v2"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// This file finds the settings that the data of a new job need. It leaves their errors to loading.
+// This file finds the settings that the data of a new job need, in one pass. It leaves their errors to loading.
 
-// NeededRules returns the newest rules if they read some record of the splits differently from the default ones.
-func NeededRules(ctx context.Context, o *Language, e *core.Env, splits []core.Split) rules.Version {
-	o = core.Changed(o, func(c *Language) { c.Rules = int(rules.Default) })
-	for _, s := range splits {
-		if !o.HasExamples(s.Files.Path) {
-			continue
-		}
-		err := o.examples(ctx, e, s, corpus.Markup{}, func(x *example) error {
-			if x.Outdated != "" {
-				return io.EOF
-			}
-			return nil
-		})
-		if errors.Is(err, io.EOF) {
-			return rules.Newest
-		}
-	}
-	return rules.Default
-}
+// Needs are the settings that follow from the data.
+type Needs struct{ Rules, Length int }
 
 const (
-	// maxSample bounds the conversations that are tokenized to choose a length.
+	// maxSample bounds the records that are tokenized to choose a length.
 	maxSample = 512
 	// maxCutFraction of the answer tokens may be cut, so that a few outliers do not decide the memory of a job.
 	maxCutFraction = 0.01
 )
 
-// NeededLength returns the length of the options' tokenizer, doubled as often as the answers of a split need it, up to limit.
-// load returns that tokenizer. It is not called if all conversations are short.
-func NeededLength(ctx context.Context, o *Language, e *core.Env, s core.Split, limit int, load func() ([]shard.Tokenizer, error)) (int, error) {
+// Needed returns the settings of the options, raised up to limit where the splits need it. The first split decides the length.
+// load returns the options' tokenizer. It is not called if all conversations are short.
+func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, limit Needs, load func() ([]shard.Tokenizer, error)) (Needs, error) {
+	needs := Needs{cmp.Or(o.Rules, int(rules.Default)), o.Tokenizers[0].Length}
+	var drawn sample
+	var seen []source
+	for i, s := range splits {
+		var into *sample
+		if i == 0 && needs.Length < limit.Length {
+			into = &drawn
+		}
+		search := needs.Rules < limit.Rules && limit.Rules >= int(rules.Newest) && !slices.Contains(seen, sourceOf(s))
+		seen = append(seen, sourceOf(s))
+
+		if (search || into != nil) && o.HasExamples(s.Files.Path) && o.survey(ctx, e, s, search, into) {
+			needs.Rules = int(rules.Newest)
+		}
+	}
+
+	o = core.Changed(o, func(c *Language) { c.Rules = needs.Rules })
+	length, err := o.neededLength(ctx, drawn.conversations(o.keys(splits[0])), limit.Length, load)
+	needs.Length = length
+	return needs, cmp.Or(err, ctx.Err())
+}
+
+// survey reads a split up to its first error, and offers the records to a sample unless that is nil. With search, it
+// parses them until one needs the newest rules, and reports whether one does.
+func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, into *sample) (found bool) {
+	queue := offload.NewQueue(ctx, e.Threads)
+	defer queue.Close()
+	n, keys := int64(-1), o.keys(s)
+	keys.Rules = rules.Newest
+
+	_ = o.splitRecords(ctx, e, s, func(_ *datafile.File, record []byte, at place) error {
+		n++
+		switch {
+		case n < s.Files.Skip:
+			return nil
+		case s.Files.Take > 0 && n-s.Files.Skip >= s.Files.Take, found && into == nil:
+			return io.EOF
+		case into != nil:
+			into.offer(n, record)
+		}
+		if found || !search {
+			return nil
+		}
+
+		var x corpus.Example
+		var err error
+		own := bytes.Clone(record)
+		work := &offload.Local{TextBytes: len(own), Run: func() { x, err = keys.Parse(own) }}
+		return queue.Add(func([]offload.Result) error {
+			found = found || err == nil && (x.Revised || x.Novel || at.unusual)
+			return err
+		}, offload.Item{Local: work})
+	})
+	_ = queue.Flush()
+	return found
+}
+
+// sample has the records whose numbers have the smallest hashes, in the order of those. No period of the data can match it.
+type sample []sampled
+
+type sampled struct {
+	hash   uint64
+	record []byte
+}
+
+func (s *sample) offer(number int64, record []byte) {
+	hash := rand.NewPCG(uint64(number), uint64(number)).Uint64()
+	at, _ := slices.BinarySearchFunc(*s, hash, func(x sampled, hash uint64) int { return cmp.Compare(x.hash, hash) })
+	if at < maxSample {
+		*s = slices.Insert((*s)[:min(len(*s), maxSample-1)], at, sampled{hash, bytes.Clone(record)})
+	}
+}
+
+// conversations returns the records that are conversations with an answer.
+func (s sample) conversations(keys corpus.Keys) (all []corpus.Example) {
+	for _, drawn := range s {
+		if x, err := keys.Parse(drawn.record); err == nil && x.Messages != nil && !x.Unanswered {
+			all = append(all, x)
+		}
+	}
+	return all
+}
+
+// neededLength returns the length of the options' tokenizer, doubled as often as the answers of some conversations need it, up to limit.
+func (o *Language) neededLength(ctx context.Context, chats []corpus.Example, limit int, load func() ([]shard.Tokenizer, error)) (int, error) {
+	const markupBytes = 16 // for the tokens around a message
+
 	length := o.Tokenizers[0].Length
-	sample, longest, err := o.sample(ctx, e, s)
-	if err != nil || longest <= length { // a token has at least one byte
-		return length, err
+	mayBeCut := func(x corpus.Example) bool { return textBytes(x)+markupBytes*len(x.Messages) > length } // a token has at least one byte
+	if !slices.ContainsFunc(chats, mayBeCut) {
+		return length, nil
 	}
 
 	loaded, err := load()
@@ -62,7 +137,7 @@ func NeededLength(ctx context.Context, o *Language, e *core.Env, s core.Split, l
 
 	needing, all := make([]int, limit+1), 0 // the tokens of the answers that need each length
 	markup := o.markup(encoder)
-	for _, x := range sample {
+	for _, x := range chats {
 		if ctx.Err() != nil {
 			return length, ctx.Err()
 		}
@@ -82,7 +157,8 @@ func NeededLength(ctx context.Context, o *Language, e *core.Env, s core.Split, l
 
 	cut := all
 	for n, tokens := range needing {
-		if cut -= tokens; n < length {
+		cut -= tokens
+		if n < length {
 			continue
 		}
 		if float64(cut) <= maxCutFraction*float64(all) {
@@ -107,31 +183,6 @@ func recordsOf(encoder corpus.Encoder, markup corpus.Markup, x corpus.Example) (
 		return nil
 	}
 	return records
-}
-
-// sample returns conversations of a split at equal distances, and the bytes of the longest.
-func (o *Language) sample(ctx context.Context, e *core.Env, s core.Split) (sample []corpus.Example, longest int, err error) {
-	const markup = 16 // bytes for the tokens around a message
-
-	seen, stride := -1, 1
-	err = o.examples(ctx, e, s, corpus.Markup{}, func(x *example) error {
-		if x.Messages == nil || x.Unanswered {
-			return nil
-		}
-		if seen++; seen%stride != 0 {
-			return nil
-		}
-		if len(sample) == maxSample {
-			for i := range maxSample / 2 {
-				sample[i] = sample[2*i]
-			}
-			sample, stride = sample[:maxSample/2], 2*stride
-		}
-		sample = append(sample, x.Example)
-		longest = max(longest, textBytes(x.Example)+markup*len(x.Messages))
-		return nil
-	})
-	return sample, longest, err
 }
 
 func textBytes(x corpus.Example) int {

@@ -11,8 +11,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -40,6 +42,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	}
 	n, keys, markup := int64(-1), o.keys(s), o.markup(p.encoder)
 	warned := "" // the file
+	var outdated bool
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
 		r := core.Record{Number: n, Line: at.line, ID: at.id, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
@@ -54,12 +57,26 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		if err = cmp.Or(checkRecord(src, record, at), err); err == nil {
 			r.Prompt, err = p.prompt(x, markup, m.Fit.Chat)
 		}
+		if err == nil && x.Outdated != "" && !outdated && !slices.Equal(r.Prompt, p.newestPrompt(keys, record, markup, m.Fit.Chat)) {
+			outdated = true
+			r.Warnings = append(r.Warnings, core.Warning{Field: "data.rules", File: at.file, Line: at.line,
+				Message: "a prompt that spells a conversation is read as plain text (this is the first), because the model has earlier rules for reading; to read its messages, use " + corpus.UseNewestRules()})
+		}
 		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
 			r.Err = at.errorf(s.Path, "%v", err)
 		}
 		return f(&r)
 	})
+}
+
+// newestPrompt returns the prompt of a record under the newest rules, or nil if it has an error.
+func (p *Prompter) newestPrompt(keys corpus.Keys, record []byte, markup corpus.Markup, chats bool) (prompt []int32) {
+	keys.Rules = rules.Newest
+	if x, err := keys.Parse(record); err == nil {
+		prompt, _ = p.prompt(x, markup, chats)
+	}
+	return prompt
 }
 
 // extensionOf returns the format of prompts that begin with head. They are CSV if the first line names a column of prompts.

@@ -9,10 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
+// inHeader matches a part of the header of a table.
+const inHeader = `[\w" ,;\t]*`
+
 // These match the beginning of a file whose name hides that it has records.
 var (
-	jsonHead  = regexp.MustCompile(`^\s*\[?\s*\{(?s:.*)"(messages|conversations|prompt|instruction|text)"\s*:`)
-	tableHead = regexp.MustCompile(`^[\w" ,;\t]*\b(prompt"?[,;\t]"?completion|instruction"?[,;\t]"?(input|output|context|response))\b[\w" ,;\t]*\r?\n`)
+	jsonHead  = regexp.MustCompile(`^[\s\[]*\{\s*"[^"\n]*"\s*:`)
+	tableHead = regexp.MustCompile(`^` + inHeader + `\b(prompt"?[,;\t]"?completion|question"?[,;\t]"?answer|instruction"?[,;\t]"?(input|output|context|response))\b` + inHeader + `\r?\n`)
+	chatsHead = regexp.MustCompile(`^` + inHeader + `\b(messages|conversations)\b` + inHeader + `\r?\n.*\[\s*\{`)
 )
 
 // hiddenFormat returns the extension that suits a file of plain text, if it begins as records do; otherwise "".
@@ -31,7 +35,7 @@ func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) 
 	switch head, _ := r.Peek(r.Size()); {
 	case jsonHead.Match(head):
 		return ".jsonl"
-	case tableHead.Match(head):
+	case tableHead.Match(head), chatsHead.Match(head):
 		return ".csv"
 	}
 	return ""

@@ -41,6 +41,7 @@ type place struct {
 	blank    int // the first empty line before it, or 0
 	record   int64
 	numbered bool
+	unusual  bool            // as tablefile.Object.Unusual
 	id       string          // its key in a JSON document, or ""
 	table    *tablefile.Rows // that has the record, or nil
 	bad      error           // why its row cannot be read, or nil
@@ -116,7 +117,7 @@ func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, 
 	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}
 	return tablefile.Objects(ctx, e.Dir, file, o.Encoding, o.keys(s).Names(), func(record tablefile.Object) error {
 		if record.Number == 0 {
-			at = place{field: s.Path, file: record.Source.Name, numbered: !record.IsLine}
+			at = place{field: s.Path, file: record.Source.Name, numbered: !record.IsLine, unusual: record.Unusual}
 		}
 		if record.IsLine && record.Line > at.line+1 {
 			at.blank = cmp.Or(at.blank, at.line+1)

@@ -44,11 +44,13 @@ func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) bo
 	return x != nil && (x.Messages != nil || x.Unanswered)
 }
 
-// firstRow returns the first row of a CSV file, or nil if that is not an example.
+// firstRow returns the first row of a CSV file, or nil if that is not an example. Under earlier rules, a file
+// stays the plain text that their releases took it for.
 func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys corpus.Keys) (first *corpus.Example) {
+	keys.Rules = rules.Version(o.Rules)
 	if isCSV(s.Files.Path) {
 		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error { // what is not a table is plain text
-			if x, err := keys.Parse(record); err == nil {
+			if x, err := keys.Parse(record); err == nil && (!x.Novel || keys.Rules.MessagesInStrings()) {
 				first = &x
 			}
 			return io.EOF

@@ -88,8 +88,9 @@ func (o occurrences) skipped(reason string) core.Skipped {
 }
 
 func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.Manifest) *sequenceWriter {
+	found := &findings{field: s.Path, source: sourceOf(s), length: p.encoder.Length, fixed: s.Path == datafile.NewRecords}
 	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, Prompter: p,
-		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size), found: &findings{length: p.encoder.Length, fixed: s.Path == datafile.NewRecords}}
+		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size), found: found}
 }
 
 // example queues the records of an example.
@@ -98,6 +99,7 @@ func (w *sequenceWriter) example(parsed *example) error {
 	w.table = at.table
 	w.noteUnread(append(x.Unread, w.unusedKeys(x)...), at)
 	w.found.examine(x, at)
+	w.countMasks(x.Masks)
 	switch {
 	case x.Unanswered:
 		w.unanswered.add(at)
@@ -109,6 +111,16 @@ func (w *sequenceWriter) example(parsed *example) error {
 		return w.document(at).End(x.Text)
 	}
 	return nil
+}
+
+func (w *sequenceWriter) countMasks(keys []string) {
+	for _, key := range keys {
+		if at := slices.IndexFunc(w.text.Masked, func(c core.Count) bool { return c.Name == key }); at >= 0 {
+			w.text.Masked[at].Count++
+		} else {
+			w.text.Masked = append(w.text.Masked, core.Count{Name: key, Count: 1})
+		}
+	}
 }
 
 func (w *sequenceWriter) document(at place) *corpus.Document {

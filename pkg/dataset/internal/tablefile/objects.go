@@ -20,6 +20,8 @@ type Object struct {
 	// Line is where it begins, or 0. IsLine means that the file is JSON Lines.
 	Line   int
 	IsLine bool
+	// Unusual means that the file is JSON, but neither JSON Lines nor one list of objects.
+	Unusual bool
 	// Number counts the records of its file from 0.
 	Number int64
 	// ID is its key or index in a JSON document, or "".
@@ -58,7 +60,10 @@ func Objects(ctx context.Context, dir datafile.Dir, s File, encoding string, key
 func (f *file) jsonObjects(keys []string, each func(Object) error) error {
 	o := f.jsonOptions(nil)
 	o.Columns, o.AnyColumn, o.Keyed = keys, true, true
-	records, err := textfile.NewJSONRecords(func() (io.Reader, error) { return f.openText() }, o)
+	records, err := textfile.NewJSONRecords(func() (io.Reader, error) {
+		text, err := f.openText()
+		return explainedReader{text, f.Source}, err
+	}, o)
 
 	for n := int64(0); err == nil; n++ {
 		var record []byte
@@ -66,6 +71,7 @@ func (f *file) jsonObjects(keys []string, each func(Object) error) error {
 			break
 		}
 		object := Object{Source: f.Source, JSON: record, Line: records.Line(), IsLine: records.Lines(), Number: n}
+		object.Unusual = !records.Lines() && !records.InList()
 		if ids := records.IDs(); n < int64(len(ids)) {
 			object.ID = ids[n]
 		}
@@ -74,13 +80,24 @@ func (f *file) jsonObjects(keys []string, each func(Object) error) error {
 		}
 	}
 
-	switch {
-	case err == io.EOF:
+	if err == io.EOF {
 		return nil
-	case f.Source.Compression != "" && !errors.Is(err, textfile.ErrJSON) && !errors.As(err, new(*datafile.Error)):
-		return f.Source.Unreadable(err)
 	}
 	return f.jsonError(err)
+}
+
+// explainedReader explains the errors of reading a file, which sets them apart from those of its content.
+type explainedReader struct {
+	text   io.Reader
+	source *datafile.File
+}
+
+func (r explainedReader) Read(p []byte) (int, error) {
+	n, err := r.text.Read(p)
+	if err != nil && err != io.EOF && !errors.As(err, new(*datafile.Error)) {
+		err = r.source.Unreadable(err)
+	}
+	return n, err
 }
 
 func (f *file) parquetObjects(each func(Object) error) error {
