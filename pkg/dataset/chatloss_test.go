@@ -84,6 +84,7 @@ func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 		{"a.txt", `{"text": "a"}`, "^[__text__ _a__$]", "end in .jsonl"},
 		{"a.txt", "prompt,completion\na,b", "^[prompt_completion\na_b$]", "end in .csv"},
 		{"a.txt", `[{"role": "a"}]`, "^[___role__ _a___$]", "end in .jsonl"},
+		{"a.txt", `{'text': 'a'}`, "^[__text__ _a__$]", "json.dumps"},
 		{"a.txt", `{"question": "a"}`, "^[__question__ _a__$]", "end in .jsonl"},
 		{"a.txt", "messages\n\"[{", "^[messages\n___$]", "end in .csv"},
 		{"a.txt", "messages\na", "^[messages\na$]", ""},

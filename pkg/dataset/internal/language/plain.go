@@ -15,11 +15,15 @@ const inHeader = `[\w" ,;\t]*`
 // These match the beginning of a file whose name hides that it has records.
 var (
 	jsonHead  = regexp.MustCompile(`^[\s\[]*\{\s*"[^"\n]*"\s*:`)
+	reprHead  = regexp.MustCompile(`^[\s\[]*\{\s*'[^'\n]*'\s*:`)
 	tableHead = regexp.MustCompile(`^` + inHeader + `\b(prompt"?[,;\t]"?completion|question"?[,;\t]"?answer|instruction"?[,;\t]"?(input|output|context|response))\b` + inHeader + `\r?\n`)
 	chatsHead = regexp.MustCompile(`^` + inHeader + `\b(messages|conversations)\b` + inHeader + `\r?\n.*\[\s*\{`)
 )
 
-// hiddenFormat returns the extension that suits a file of plain text, if it begins as records do; otherwise "".
+// printedByPython stands for records that no format reads.
+const printedByPython = "repr"
+
+// hiddenFormat returns the extension that suits a file of plain text, or printedByPython, if it begins as records do; otherwise "".
 func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) string {
 	src, err := e.Open(s.Path, s.Files.Path)
 	if err != nil { // reading the text reports it
@@ -35,6 +39,8 @@ func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) 
 	switch head, _ := r.Peek(r.Size()); {
 	case jsonHead.Match(head):
 		return ".jsonl"
+	case reprHead.Match(head):
+		return printedByPython
 	case tableHead.Match(head), chatsHead.Match(head):
 		return ".csv"
 	}
@@ -51,6 +57,8 @@ func (o *Language) plainWarnings(ctx context.Context, e *core.Env, s core.Split)
 	switch extension := o.hiddenFormat(ctx, e, s); {
 	case isCSV(s.Files.Path):
 		message += "with a loss on its header, separators and prompts; to read its rows, use " + remedy.Set("data.table", true) + ", or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+	case extension == printedByPython:
+		message += "with a loss on its keys, punctuation and prompts; to read its records, write them with json.dumps, not as Python prints them, to a file whose name ends in .jsonl"
 	case extension != "":
 		message += "with a loss on its keys, punctuation and prompts; to read its records, let its name end in " + extension
 	case o.Prompt+o.Answer != "":
