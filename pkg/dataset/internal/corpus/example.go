@@ -38,6 +38,8 @@ type Example struct {
 	Contradictions []string
 	// Guessed means that a string was read as the messages of a prompt, although its completion is plain text.
 	Guessed bool
+	// HidesChat means that the document has a conversation beside it, which it does not repeat, and which is not read.
+	HidesChat bool
 	// Outdated says what goes wrong because the rules are not the newest, or is "" if those read the record alike.
 	Outdated string
 	// Revised means that the newest rules read the record differently from earlier ones.
@@ -45,7 +47,8 @@ type Example struct {
 	// Novel means that the releases before the newest rules refuse the record.
 	Novel bool
 
-	rules rules.Version
+	rules  rules.Version
+	listed bool // the prompt was given as a list of messages
 }
 
 const forms = `"messages", "prompt" and "completion", "text", "conversations" (ShareGPT), or "instruction" and "output" (Alpaca)`
@@ -113,47 +116,9 @@ func (k Keys) read(object fields) (e Example, err error) {
 	if e.Masks != nil && err == nil && !slices.ContainsFunc(e.Messages[1:], isLearned) {
 		e.Unanswered = true
 	}
+	e.unapplyMarksOfRecord(object)
 	e.noteUnread("", object)
 	return e, err
-}
-
-// readText reads a document, or the conversation beside it if the text only spells that out.
-func (k Keys) readText(object fields) (e Example, err error) {
-	if e.Text, err = object.content("text"); err != nil {
-		return e, err
-	}
-
-	if object.has("instruction") || object.has("conversations") {
-		chat, err := k.read(maps.Clone(object))
-		if err == nil && repeats(e.Text, chat.Messages) &&
-			e.revise(k.Rules.ChatsBeforeTheirText(), `"text" is trained in place of the conversation that it repeats, without template and mask`) {
-			chat.Revised = true
-			return chat, nil
-		}
-	}
-
-	switch hasTools := !object.lacks("tools"); {
-	case hasTools && e.Revised:
-		return e, fmt.Errorf(`has "tools" beside "text"; to read the conversation that the text repeats, use %s`, UseNewestRules())
-	case hasTools:
-		return e, errors.New(`has "tools" beside "text"; tools belong to a conversation`)
-	case !e.Revised:
-		e.noteUnread("", object)
-	}
-	return e, nil
-}
-
-// repeats reports whether there are messages, and a text has the first line of each, in their order.
-func repeats(text string, messages []tokenizer.Message) bool {
-	for _, m := range messages {
-		line, _, _ := strings.Cut(strings.TrimSpace(m.Content), "\n")
-		at := strings.Index(text, strings.TrimSpace(line))
-		if at < 0 {
-			return false
-		}
-		text = text[at:]
-	}
-	return len(messages) > 0 && strings.TrimSpace(messages[0].Content) != ""
 }
 
 // isPreference reports whether a record has keys such as "chosen" and "rejected", or "chosen_response" and "rejected_response".

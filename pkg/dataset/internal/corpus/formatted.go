@@ -9,8 +9,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Has reports whether an example is formatted.
+// Has reports whether an example is formatted. A list of messages is not: its question only quotes the markup.
 func (m Markup) Has(x Example) bool {
+	return !(x.listed && x.rules.MessagesInStrings()) && m.occursIn(x)
+}
+
+// Revise notes in a list of messages that earlier rules take it for a formatted chat, if they do.
+func (m Markup) Revise(x *Example) {
+	if x.listed && m.occursIn(*x) {
+		x.revise(x.rules.MessagesInStrings(), "a message that quotes the template's markup is read as a formatted chat, without its own headers")
+	}
+}
+
+// MayQuoteMarkup reports whether a Markup is worth making to revise the example. The tags of templates have brackets.
+func (e Example) MayQuoteMarkup() bool {
+	return e.listed && len(e.Messages) > 0 && len(e.Messages) <= 2 && strings.ContainsAny(e.Messages[0].Content, "<[")
+}
+
+// occursIn reports whether a text, or the only question of a conversation, has the header of an answer.
+func (m Markup) occursIn(x Example) bool {
 	if m.header == nil || x.Messages == nil {
 		return m.header != nil && m.header.MatchString(x.Text)
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
 // Tools mark the messages that have a loss with these keys:
@@ -13,6 +15,7 @@ import (
 //	loss_weight       LLaMA-Factory
 //	loss, loss_scale  ms-swift
 //	step_loss_mask    slime
+//	loss_mask         verl
 //	masked            torchtune, where true means no loss
 //
 // An answer is trained whole or not at all, and no other message is. Example.Unapplied lists the marks that ask for more.
@@ -21,7 +24,7 @@ import (
 type marks struct{ off, on, other string }
 
 func takeMarks(object fields) (m marks) {
-	for _, key := range [...]string{"weight", "train", "training", "loss_weight", "loss", "loss_scale", "step_loss_mask", "masked"} {
+	for _, key := range [...]string{"weight", "train", "training", "loss_weight", "loss", "loss_scale", "step_loss_mask", "loss_mask", "masked"} {
 		if !object.has(key) {
 			continue
 		}
@@ -44,6 +47,9 @@ func takeMarks(object fields) (m marks) {
 func (e *Example) readMarks(object fields, role string) (off string, _ error) {
 	weight := object.scalar("weight")
 	own := takeMarks(object)
+	if text, isText := weight.(string); isText {
+		return "", fmt.Errorf(`has the "weight" %q, which is a string; write the number 1, or 0 for an answer without a loss, without quotes`, wording.Clip(text))
+	}
 	if own.other == "weight" {
 		return "", fmt.Errorf(`has the "weight" %v; expected 1, or 0 for an answer without a loss`, weight)
 	}
@@ -99,6 +105,15 @@ func marksOfAll(objects []value) (first marks, off bool) {
 		off = off && m.off != ""
 	}
 	return first, off
+}
+
+// unapplyMarksOfRecord takes the marks that stand beside the messages. A list there may count messages, answers or tokens.
+func (e *Example) unapplyMarksOfRecord(object fields) {
+	for _, key := range [...]string{"loss_mask", "step_loss_mask", "loss_weight", "loss_scale"} {
+		if !isEmpty(object.take(key)) {
+			e.unapply(key, " on the record")
+		}
+	}
 }
 
 // unapply adds a key to Unapplied, unless it is "".

@@ -33,6 +33,8 @@ func (e *Example) addMessages(object fields, key, role string) error {
 	default:
 		return fmt.Errorf(`%q must be a list like [{"role": "user", "content": "…"}, {"role": "assistant", "content": "…"}]`, key)
 	}
+
+	e.listed = e.listed || role != "assistant"
 	for i, item := range list {
 		object := objectOf(item)
 		m, off, err := e.readMessage(object)

@@ -27,6 +27,7 @@ type findings struct {
 	contradicted, guessed     occurrences // examples with corpus.Example.Contradictions and Guessed
 	contradictions            []string
 	quoted                    occurrences // prompts that are the source of a conversation
+	hiding                    occurrences // examples with corpus.Example.HidesChat
 
 	length, context int
 	fixed           bool        // the length is that of a trained model
@@ -68,6 +69,7 @@ func (f *findings) examine(x corpus.Example, at place) {
 	f.contradicted.addIf(x.Contradictions != nil, at)
 	f.contradictions = union(f.contradictions, x.Contradictions)
 	f.guessed.addIf(x.Guessed, at)
+	f.hiding.addIf(x.HidesChat, at)
 	f.serialized.addIf(spellsMessages(x.Text), at)
 	for i, m := range x.Messages {
 		if i == 0 || m.Role != "assistant" || m.NoLoss {
@@ -112,6 +114,7 @@ func (f *findings) merge(other *findings) {
 	f.contradictions = union(f.contradictions, other.contradictions)
 	f.guessed.merge(other.guessed)
 	f.quoted.merge(other.quoted)
+	f.hiding.merge(other.hiding)
 
 	f.length, f.context = other.length, other.context
 	f.tooLong.merge(other.tooLong)
@@ -155,6 +158,9 @@ func (f *findings) warnings() []core.Warning {
 	warn(f.quoted, "the source of a conversation is read as one message, with its keys and brackets, in %s (this is the first); "+
 		"if the model should read that, put an instruction before it; otherwise give the list as valid JSON, not as a string",
 		wording.Plural(int(f.quoted.count), "prompt"))
+	warn(f.hiding, `"text" differs from the conversation beside it, in %s (this is the first), so the text is trained, without template and mask, and the conversation is not; `+
+		`to train the conversation, remove "text", or move it into the prompt if it belongs there; to train the text, remove the conversation`,
+		wording.Plural(int(f.hiding.count), "record"))
 	warn(f.blank, `%d of %s empty or "nan" (this is the first), so the model learns to answer so; fill them in, remove them, or mask them with %s`,
 		f.blank.count, answersAre(f.answers, f.blank.count), mask)
 	warn(f.serialized, `the loss is on the source of a conversation, with its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
@@ -30,9 +31,19 @@ const (
 )
 
 // Needed returns the settings of the options, raised up to limit where the splits need it. The first split decides the length.
-// load returns the options' tokenizer. It is not called if all conversations are short.
+// load returns the options' tokenizer. It is called at most once, and only if a conversation is long or may quote markup.
 func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, limit Needs, load func() ([]shard.Tokenizer, error)) (Needs, error) {
 	needs := Needs{cmp.Or(o.Rules, int(rules.Default)), o.Tokenizers[0].Length}
+	load = sync.OnceValues(load)
+	var markupErr error
+	markup := sync.OnceValue(func() corpus.Markup {
+		var encoder corpus.Encoder
+		if encoder, markupErr = o.loadEncoder(load); markupErr != nil {
+			return corpus.Markup{}
+		}
+		return o.markup(encoder)
+	})
+
 	var drawn sample
 	var seen []source
 	for i, s := range splits {
@@ -43,7 +54,7 @@ func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, 
 		search := needs.Rules < limit.Rules && limit.Rules >= int(rules.Newest) && !slices.Contains(seen, sourceOf(s))
 		seen = append(seen, sourceOf(s))
 
-		if (search || into != nil) && o.HasExamples(s.Files.Path) && o.survey(ctx, e, s, search, into) {
+		if (search || into != nil) && o.HasExamples(s.Files.Path) && o.survey(ctx, e, s, search, markup, into) {
 			needs.Rules = int(rules.Newest)
 		}
 	}
@@ -51,12 +62,20 @@ func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, 
 	o = core.Changed(o, func(c *Language) { c.Rules = needs.Rules })
 	length, err := o.neededLength(ctx, drawn.conversations(o.keys(splits[0])), limit.Length, load)
 	needs.Length = length
-	return needs, cmp.Or(err, ctx.Err())
+	return needs, cmp.Or(markupErr, err, ctx.Err())
+}
+
+func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (corpus.Encoder, error) {
+	loaded, err := load()
+	if err != nil {
+		return corpus.Encoder{}, err
+	}
+	return o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
 }
 
 // survey reads a split up to its first error, and offers the records to a sample unless that is nil. With search, it
 // parses them until one needs the newest rules, and reports whether one does.
-func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, into *sample) (found bool) {
+func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() corpus.Markup, into *sample) (found bool) {
 	queue := offload.NewQueue(ctx, e.Threads)
 	defer queue.Close()
 	n, keys := int64(-1), o.keys(s)
@@ -81,6 +100,9 @@ func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search
 		own := bytes.Clone(record)
 		work := &offload.Local{TextBytes: len(own), Run: func() { x, err = keys.Parse(own) }}
 		return queue.Add(func([]offload.Result) error {
+			if err == nil && !found && x.MayQuoteMarkup() {
+				markup().Revise(&x)
+			}
 			found = found || err == nil && (x.Revised || x.Novel || at.unusual)
 			return err
 		}, offload.Item{Local: work})
@@ -125,11 +147,7 @@ func (o *Language) neededLength(ctx context.Context, chats []corpus.Example, lim
 		return length, nil
 	}
 
-	loaded, err := load()
-	if err != nil {
-		return length, err
-	}
-	encoder, err := o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
+	encoder, err := o.loadEncoder(load)
 	if err != nil {
 		return length, err
 	}

@@ -45,7 +45,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	var outdated bool
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
-		r := core.Record{Number: n, Line: at.line, ID: at.id, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
+		r := core.Record{Number: n, Line: at.line, ID: at.id, Kept: kept(record, at.id, s.Keep), Warnings: core.NewNotes(at.table)}
 		if misnamed && n == 0 {
 			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Message: "each line is a prompt, with its keys and punctuation; to read its records, let its name end in .jsonl"})
 		}
@@ -55,12 +55,13 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		}
 		x, err := parse(src.Field, keys, record, at)
 		if err = cmp.Or(checkRecord(src, record, at), err); err == nil {
+			markup.Revise(&x)
 			r.Prompt, err = p.prompt(x, markup, m.Fit.Chat)
 		}
 		if err == nil && x.Outdated != "" && !outdated && !slices.Equal(r.Prompt, p.newestPrompt(keys, record, markup, m.Fit.Chat)) {
 			outdated = true
 			r.Warnings = append(r.Warnings, core.Warning{Field: "data.rules", File: at.file, Line: at.line,
-				Message: "a prompt that spells a conversation is read as plain text (this is the first), because the model has earlier rules for reading; to read its messages, use " + corpus.UseNewestRules()})
+				Message: x.Outdated + " (this is the first), because the model has earlier rules for reading; use " + corpus.UseNewestRules()})
 		}
 		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
@@ -135,12 +136,15 @@ func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f
 }
 
 // kept returns the values of some keys: a string as it is, any other as JSON, and "" for none.
-func kept(record []byte, keys []string) (values []string) {
+// id is the key of the record in its document. It is the value of "id", unless the record has its own.
+func kept(record []byte, id string, keys []string) (values []string) {
 	var object map[string]json.RawMessage
 	_ = json.Unmarshal(record, &object) // parse reports it
 	for _, key := range keys {
 		text := ""
-		if json.Unmarshal(object[key], &text) != nil {
+		if key == "id" && object[key] == nil {
+			text = id
+		} else if json.Unmarshal(object[key], &text) != nil {
 			text = string(object[key])
 		}
 		values = append(values, text)

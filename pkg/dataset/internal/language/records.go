@@ -41,7 +41,7 @@ type place struct {
 	blank    int // the first empty line before it, or 0
 	record   int64
 	numbered bool
-	unusual  bool            // as tablefile.Object.Unusual
+	unusual  bool            // the releases before the newest rules refuse the layout of its file
 	id       string          // its key in a JSON document, or ""
 	table    *tablefile.Rows // that has the record, or nil
 	bad      error           // why its row cannot be read, or nil
@@ -95,7 +95,10 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 		x, own := &example{at: at}, bytes.Clone(record)
 		work := &offload.Local{TextBytes: len(own), Run: func() {
 			x.Example, err = parse(src.Field, keys, own, x.at)
-			x.formatted = err == nil && markup.Has(x.Example)
+			if err == nil {
+				markup.Revise(&x.Example)
+				x.formatted = markup.Has(x.Example)
+			}
 		}}
 		return queue.Add(func([]offload.Result) error {
 			if err != nil {

@@ -62,7 +62,7 @@ func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys
 // tableRecords calls f with the rows of CSV or Excel files, as JSON objects.
 func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
-		WholeObjects: true, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+		WholeObjects: true, SoleColumns: o.keys(s).Names(), MissingWords: []string{""}, Numeric: func(string) bool { return false }}
 	wanted := []shard.Column{{Name: cmp.Or(o.Prompt, "prompt")}} // they help to find the header
 	if !s.Unlabelled {
 		wanted = append(wanted, shard.Column{Name: cmp.Or(o.Answer, "completion")})
@@ -78,7 +78,7 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 		if err == nil {
 			record, err = o.rowObject(&rows.Row)
 		}
-		at := place{field: s.Path, file: rows.Source.Name, line: rows.Line, table: rows}
+		at := place{field: s.Path, file: rows.Source.Name, line: rows.Line, table: rows, unusual: rows.HasSoleColumn}
 		switch bad := tablefile.RowError(err); {
 		case err == io.EOF:
 			return nil

@@ -180,7 +180,7 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 		}
 		w.unreasoned.addIf(unreasoned, at)
 		w.closed.addIf(closed, at)
-		w.mismatched.addIf(mismatched, at)
+		w.mismatched.addIf(mismatched && x.Outdated == "", at) // the warning of the rules has the remedy
 		for _, c := range records {
 			w.found.kept += int64(corpus.Learned(c.Answer))
 			if err := w.sequence(c, at); err != nil {

@@ -30,6 +30,8 @@ type file struct {
 	texts        []int        // the columns of strings that noteMissingTexts watches
 	durations    func() []int // the columns that are converted to seconds; nil if it is a text
 
+	HasSoleColumn bool // its header has only one of Options.SoleColumns, beside an index
+
 	sums       []int64         // the reads that will give a sum
 	footer     bool            // only remarks follow the last of them
 	gap        bool            // it had an empty row

@@ -54,6 +54,8 @@ type Options struct {
 	TrainedSeparator string
 	// Named are the columns that the job or the command names, besides the wanted ones. They need not be there.
 	Named []string
+	// SoleColumns are names that make a table by themselves. A sheet may have one as its only name, beside an index.
+	SoleColumns []string
 	// Unnest makes several rows of one with lists, unless it is the zero value.
 	Unnest Unnest
 

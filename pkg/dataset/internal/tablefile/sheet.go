@@ -128,6 +128,16 @@ func (s *sheetRows) guessHeader() int {
 	return above
 }
 
+// soleHeader returns the number of rows above a header that only names the last column, as pandas writes one column
+// and its index, or -1. Such a row looks like a title, and is one if the guessed header has one of the names.
+func (s *sheetRows) soleHeader(names []string) int {
+	guessed := s.guessHeader()
+	if guessed == 0 || slices.ContainsFunc(names, func(name string) bool { return findColumn(s.head[guessed], name) >= 0 }) {
+		return -1
+	}
+	return slices.IndexFunc(s.head[:guessed], func(row []string) bool { return filled(row) == 1 && slices.Contains(names, row[len(row)-1]) })
+}
+
 func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column) error {
 	book, err := xlsx.Open(data, size, f.Options.Rules)
 	if err != nil {
@@ -139,7 +149,12 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 	}
 	f.sheet, f.Reader = s, &typedRows{fieldReader: s, stream: &f.stream, line: func() int { return s.line }}
 	f.durations = func() []int { return f.facts().Durations }
-	switch above := s.header(wanted); {
+	above := s.header(wanted)
+	if above < 0 {
+		above = s.soleHeader(f.Options.SoleColumns)
+		f.HasSoleColumn = above >= 0
+	}
+	switch {
 	case !f.Options.Header && (f.fitted || f.skips || above < 0):
 	case above >= 0:
 		f.setHeader(true)
