@@ -138,6 +138,10 @@ func (v Version) MasksOfOtherTools() bool { return v.since(7) }
 // it, is those messages. Otherwise it is the text of one message.
 func (v Version) MessagesInStrings() bool { return v.since(7) }
 
-// ChatsBeforeTheirText reports whether a record is a conversation if its "text" only repeats that, as in Alpaca.
+// ChatsBeforeTheirText reports whether a record is a conversation if its "text" is empty or only repeats that, as in Alpaca.
 // Otherwise it is a document.
 func (v Version) ChatsBeforeTheirText() bool { return v.since(7) }
+
+// MessagesMayQuoteMarkup reports whether a list of messages gets its template even if its question has the template's
+// markup. Otherwise that question counts as a formatted chat.
+func (v Version) MessagesMayQuoteMarkup() bool { return v.since(7) }

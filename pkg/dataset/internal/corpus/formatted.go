@@ -11,13 +11,13 @@ import (
 
 // Has reports whether an example is formatted. A list of messages is not: its question only quotes the markup.
 func (m Markup) Has(x Example) bool {
-	return !(x.listed && x.rules.MessagesInStrings()) && m.occursIn(x)
+	return !(x.listed && x.rules.MessagesMayQuoteMarkup()) && m.occursIn(x)
 }
 
 // Revise notes in a list of messages that earlier rules take it for a formatted chat, if they do.
 func (m Markup) Revise(x *Example) {
 	if x.listed && m.occursIn(*x) {
-		x.revise(x.rules.MessagesInStrings(), "a message that quotes the template's markup is read as a formatted chat, without its own headers")
+		x.revise(x.rules.MessagesMayQuoteMarkup(), "a message that quotes the template's markup is read as a formatted chat, without its own headers")
 	}
 }
 
