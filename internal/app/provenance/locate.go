@@ -28,7 +28,8 @@ const (
 
 // Locate finds the data files that a pinned job does not name yet below root, and returns the job
 // with its data. Where no file has the recorded records, it takes the most similar one. If that is a table that
-// the job cannot read, the error is *Unreadable. The job drops the ignored columns that its table lacks.
+// the job cannot read, the error is *Unreadable; if the network does not fit its records, *Changed.
+// The job drops the ignored columns that its table lacks.
 func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenance) (*prepare.Job, error) {
 	if _, err := spec.Data.LoadTokenizers(root, nil); err != nil { // otherwise every file would seem unreadable
 		return nil, spec.Explain(err)
@@ -49,7 +50,11 @@ func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenanc
 	if err := checkDistinct(spec, found, root, p); err != nil {
 		return nil, err
 	}
-	return prepare.Outline(ctx, spec, root)
+	j, err := prepare.Outline(ctx, spec, root)
+	if err != nil {
+		return nil, blameData(ctx, spec, root, p, err)
+	}
+	return j, nil
 }
 
 // checkDistinct returns an error if a split that was searched for has got the file of another split, for want of its own.
@@ -57,7 +62,8 @@ func checkDistinct(spec *job.Spec, found map[shard.Split]attempt, root string, p
 	for _, split := range splits() {
 		for _, other := range splits() {
 			a, b := found[split], found[other]
-			shared := b.spec != nil && filesOf(spec, split) == filesOf(spec, other) && a.records == b.records && p.Data[split].SHA256 != p.Data[other].SHA256
+			sameRows := a.rows == b.rows || tableOptions(spec) != nil // a folder of another format may hold several splits
+			shared := b.spec != nil && filesOf(spec, split) == filesOf(spec, other) && sameRows && p.Data[split].SHA256 != p.Data[other].SHA256
 			if a.searched && !a.exact && shared && (b.exact || a.distance[1] > b.distance[1]) {
 				return notFound(split, "data."+string(split), root)
 			}
@@ -84,22 +90,26 @@ type search struct {
 }
 
 func newSearch(spec *job.Spec, root string, split shard.Split, p *model.Provenance) search {
-	s := search{root: root, split: split, want: p.Data[split]}
+	return search{root: root, split: split, want: p.Data[split], rows: rowsInFiles(spec, split, p.Data)}
+}
+
+// rowsInFiles returns the records of a split, with those that are held out of its files.
+func rowsInFiles(spec *job.Spec, split shard.Split, data map[shard.Split]model.DataDigest) (rows int64) {
 	for _, part := range splits() {
 		if part == split || split == shard.Train && resolve.InTrainingFile(filesOf(spec, part)) {
-			s.rows += p.Data[part].Records
+			rows += data[part].Records
 		}
 	}
-	return s
+	return rows
 }
 
 // attempt is the result of reading a split with a choice of files.
 type attempt struct {
 	spec     *job.Spec
-	err      error // why the files cannot be read
-	exact    bool  // they have the recorded records
-	records  int64
-	distance []int64 // the equal shards, negated, and the difference in records
+	err      error   // why the files cannot be read
+	exact    bool    // they have the recorded records
+	rows     int64   // the records of all splits in these files
+	distance []int64 // the equal shards, negated, and the difference in rows
 	searched bool    // the user has not named the files
 }
 
@@ -160,12 +170,13 @@ func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Settin
 }
 
 func (s search) try(ctx context.Context, spec *job.Spec) attempt {
-	got, err := s.read(ctx, *spec)
+	data, err := s.read(ctx, *spec)
 	if err != nil {
 		return attempt{spec: spec, err: err}
 	}
+	got, rows := data[s.split], rowsInFiles(spec, s.split, data)
 	equal := len(got.Shards) - len(changedShards(got, s.want))
-	return attempt{spec: spec, exact: got.SHA256 == s.want.SHA256, records: got.Records, distance: []int64{-int64(equal), difference(got.Records, s.want.Records)}}
+	return attempt{spec: spec, exact: got.SHA256 == s.want.SHA256, rows: rows, distance: []int64{-int64(equal), difference(rows, s.rows)}}
 }
 
 // retry repeats a failed attempt with a changed job. If the settings make no valid job, it returns a.
@@ -179,8 +190,8 @@ func (s search) retry(ctx context.Context, a attempt, settings ...job.Setting) a
 
 func difference(a, b int64) int64 { return max(a-b, b-a) }
 
-// read returns the digest of the split, read without the other held-out splits that have files of their own.
-func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, err error) {
+// read returns the digests of the splits, without the other held-out splits that have files of their own.
+func (s search) read(ctx context.Context, spec job.Spec) (map[shard.Split]model.DataDigest, error) {
 	for split, f := range map[shard.Split]*dataset.Files{shard.Validation: &spec.Data.Validation, shard.Test: &spec.Data.Test} {
 		if f.Path == model.Unnamed || f.Images == model.Unnamed || split != s.split && tableOptions(&spec) != nil && !resolve.InTrainingFile(*f) {
 			*f = dataset.Files{}
@@ -190,11 +201,20 @@ func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, er
 	if err != nil && (spec.Start.Weights != "" || spec.Start.Vocabulary != "" || len(spec.Pretrained) > 0) {
 		all, err = dataset.BuildAll(ctx, spec.Data, s.root) // the base may be the wrong one, which Locate then reports
 	}
-	m := map[shard.Split]*shard.Manifest{shard.Train: all.Train, shard.Validation: all.Validation, shard.Test: all.Test}[s.split]
-	if err != nil || m == nil {
-		return d, cmp.Or(err, fmt.Errorf("data.%s has no records", s.split))
+	if err != nil {
+		return nil, err
 	}
-	return model.DigestOf(m), nil
+
+	digests := map[shard.Split]model.DataDigest{}
+	for split, m := range map[shard.Split]*shard.Manifest{shard.Train: all.Train, shard.Validation: all.Validation, shard.Test: all.Test} {
+		if m != nil {
+			digests[split] = model.DigestOf(m)
+		}
+	}
+	if _, ok := digests[s.split]; !ok {
+		return nil, fmt.Errorf("data.%s has no records", s.split)
+	}
+	return digests, nil
 }
 
 // assignments returns all ways to give each field one of the names.

@@ -6,6 +6,7 @@
 package provenance
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -35,8 +37,8 @@ type Sources struct {
 // splits returns the splits in the order in which they are located: the others are encoded as the first.
 func splits() []shard.Split { return []shard.Split{shard.Train, shard.Validation, shard.Test} }
 
-// Explain replaces the remedy in an error about the checksum of a base model or its tokenizer, since
-// a recorded job cannot be edited. It returns other errors unchanged.
+// Explain rewrites the problems of a recorded job, which the user can neither see nor edit. They lose their places in it,
+// and those about a missing file or the checksum of a base model get the remedies of verify. It returns other errors unchanged.
 func (s Sources) Explain(err error) error {
 	var problems job.Problems
 	if !errors.As(err, &problems) {
@@ -46,12 +48,35 @@ func (s Sources) Explain(err error) error {
 	if s.Base == "" {
 		remedy = "delete the downloaded copy of the base model, and verify again"
 	}
+	var messages []string
 	for _, p := range problems {
 		if cause, _, ok := strings.Cut(p.Message, phrase.RestorePinned); ok {
 			return fmt.Errorf("%s; %s", cause, remedy)
 		}
+		messages = append(messages, cmp.Or(s.missingFile(p), p.Message))
 	}
-	return err
+	return errors.New(strings.Join(messages, "\n"))
+}
+
+// missingFile returns a message if a problem concerns a field for which the user has named no existing file, or else "".
+func (s Sources) missingFile(p job.Problem) string {
+	for _, text := range s.Files {
+		field, path, _ := strings.Cut(text, "=")
+		if !strings.HasPrefix(p.Message, field) || remote.Is(path) {
+			continue
+		}
+
+		message := "--set " + text + ": no such file"
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(s.Root, path)
+			message += fmt.Sprintf("; a relative path starts from --data-root, which is %q", cmp.Or(s.Root, "."))
+		}
+		matches, _ := filepath.Glob(path) // a malformed pattern matches nothing
+		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) && len(matches) == 0 && !strings.Contains(path, "**") {
+			return message
+		}
+	}
+	return ""
 }
 
 // Job returns the recorded job, with the files that the user has named.

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -33,8 +34,9 @@ type Verdict struct {
 	Differences   []string          `json:"differences"`
 	Reasons       []string          `json:"reasons,omitempty"` // why it is undecided
 
-	continued bool  // an earlier release may have begun the training
-	selfTest  error // of this build
+	changedField string // the first split whose records differ, if any do
+	continued    bool   // an earlier release may have begun the training
+	selfTest     error  // of this build
 }
 
 // compare records how a model differs from the one that its job has given again.
@@ -95,7 +97,7 @@ func (v *Verdict) Err(path string) error {
 	}
 	text += listed(v.Differences)
 	if !v.Trained {
-		text += "\nif other files than those above hold the data, name them: --set data.train=PATH"
+		text += "\nif other files than those above hold the data, name them: --set " + cmp.Or(v.changedField, "data.train") + "=PATH"
 	}
 
 	if !v.Undecided {

@@ -98,8 +98,13 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if table, ok := errors.AsType[*provenance.Unreadable](err); ok {
 		fmt.Fprintf(v.On.Log, "%s: %s\n", table.Field, table.File)
 		result.Files[table.Field], result.Differences = table.File, table.Differences
+		result.changedField = table.Field
 		result.decide(selfTest)
 		return result, nil
+	}
+	changed, misfits := errors.AsType[*provenance.Changed](err)
+	if misfits {
+		j = changed.Data
 	} else if err != nil {
 		return nil, usererr.Usage(v.Sources.Explain(err))
 	}
@@ -109,6 +114,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 		fit = &data.Fit
 	}
 	result.Differences = provenance.Compare(j, p, fit)
+	result.changedField = provenance.ChangedField(j, p)
 	for _, fields := range []iter.Seq2[string, string]{j.Spec.Data.Fields(), j.Spec.Start.Fields(), j.Spec.Models()} {
 		for field, name := range fields {
 			result.Files[field] = cmp.Or(result.Files[field], name)
@@ -121,6 +127,10 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 		fmt.Fprintf(v.On.Log, "data.train lacks the column %q, which does not count, because the job ignores it\n", name)
 	}
 
+	if misfits { // there is no network to train
+		result.decide(selfTest)
+		return result, nil
+	}
 	if len(result.Differences) > 0 {
 		result.Reasons = edition.RecordReasons(p.Edition, provenance.Traits(j))
 	} else if !v.DataOnly {
