@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
@@ -55,6 +56,16 @@ func (o *CSV) checkTargets(bad core.Reporter) {
 	}
 }
 
+// howToLeaveOut says what it takes to ignore a column that an input names.
+func (o *CSV) howToLeaveOut(input, column string) string {
+	edit := "remove it here"
+	if len(o.Inputs[input]) == 1 {
+		edit = "remove this input with its layers and groups"
+	}
+	flag := strings.Trim(remedy.Column(column, core.ColIgnore), "`") // within a command, it stays a flag
+	return fmt.Sprintf("%s. If init wrote this job, repeat that command: `lockstep init … --force %s`", edit, flag)
+}
+
 func (o *CSV) checkInputs(bad core.Reporter) {
 	owner := map[string]string{}
 	for _, input := range core.SortedKeys(o.Inputs) {
@@ -67,7 +78,7 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 			case IsTarget(o, name) || name == o.Weight && name != "":
 				bad(path, "column %q is a target or the weight, so it cannot be an input; remove it", name)
 			case ColumnType(o, name) == core.ColIgnore:
-				bad(path, "column %q is ignored; give it a type in columns", name)
+				bad(path, "column %q is ignored; give it a type in columns, or %s", name, o.howToLeaveOut(input, name))
 			default:
 				columns = append(columns, shard.Column{Type: ColumnType(o, name)})
 			}
