@@ -42,6 +42,8 @@ func TestPredictionsKeepTheIDsOfJSON(t *testing.T) {
 		check("predict --format csv", "line,id,", "\n1,007,", "\n2,8b,", "\n3,9c,")
 		check("predict --format json", `{"record":0,"id":"007",`, `{"record":1,"id":"8b","error"`)
 		check("predict --json", `{"record":2,"id":"9c",`)
+		check("predict --json --keep id", `"id":"007","kept":{"id":"007"}`, `"kept":{"id":"8b"}`)
+		check("predict --format csv --keep x,id", "\n3,9c,3,9c,")
 		check("explain --json", `"id":"007"`)
 
 		out := filepath.Join(dir, "out.parquet")
@@ -56,6 +58,9 @@ func TestPredictionsKeepTheIDsOfJSON(t *testing.T) {
 
 	write(t, records, `[{"x": 1}]`)
 	check("predict --format csv", "line,value,")
+	if _, err := typed(t, "predict", model, "--records", records, "--keep", "id"); err == nil || !strings.Contains(err.Error(), `has no column "id" to keep`) {
+		t.Errorf("records without ids: got %v", err)
+	}
 
 	records = filepath.Join(dir, "parts")
 	if err := os.Mkdir(records, 0o755); err != nil {

@@ -60,7 +60,7 @@ type RowEncoder struct {
 }
 
 // emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
-func (c *RowEncoder) emitAll(kept []int) error {
+func (c *RowEncoder) emitAll(kept keptColumns) error {
 	defer c.queue.Close()
 	r, rows := new(core.Record), c.Rows
 	core.DataOf(r).Planes = c.Planes
@@ -80,9 +80,12 @@ func (c *RowEncoder) emitAll(kept []int) error {
 		if r.Err == nil && !keep {
 			continue
 		}
-		empty = false
-		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept)
 		r.ID = rows.ID()
+		if empty && r.ID == "" && kept.withoutKeys != nil {
+			return kept.withoutKeys
+		}
+		empty = false
+		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept.at)
 		if r.Warnings = nil; c.Opts.unlabelled { // other records have a summary
 			r.Warnings = core.NewNotes(rows)
 		}

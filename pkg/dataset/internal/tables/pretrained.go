@@ -44,6 +44,9 @@ func (c *RowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) e
 func (c *RowEncoder) take(kept []int) []string {
 	fields := c.Rows.Take(kept)
 	for i, at := range kept {
+		if at == rowKey {
+			fields[i] = c.Rows.ID()
+		}
 		for _, t := range c.pretrained {
 			if fields[i] != "" && slices.ContainsFunc(t.columns, func(col csvColumn) bool { return col.At == at }) {
 				fields[i] = strings.Clone(c.Rows.Text(at))

@@ -143,7 +143,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	c.ctx, c.images = ctx, images
 	c.changes, c.holdout = s.changesInFile(ctx, m), s.Holdout
 	c.Observe(s.Seen)
-	kept, err := rows.Find(s.Keep)
+	kept, err := findKept(rows, s.Keep)
 	if err != nil {
 		return err
 	}
