@@ -54,7 +54,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 		return nil, err
 	}
 	if path := spec.Data.Test.Path; path != "" {
-		fmt.Fprintf(v.On.Log, "lockstep: warning: the folds divide the training data; the test set %s is not used\n", path)
+		display.Warn(v.On.Log, fmt.Sprintf("lockstep: warning: the folds divide the training data; the test set %s is not used", path))
 	}
 	local := true
 	if v.On.Remote && v.Models == "" {
@@ -159,7 +159,7 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	}
 	if f.Number == 1 { // the other folds would repeat them
 		for _, note := range answer.GetNotes() {
-			fmt.Fprintln(v.On.Log, display.OneLine(display.SpellOut(ctx, note)))
+			display.Warn(v.On.Log, display.OneLine(display.SpellOut(ctx, note)))
 		}
 	}
 	path, id := v.File.Path, answer.GetJobId()

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"golang.org/x/term"
 
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/logqueue"
 )
 
@@ -48,12 +48,29 @@ func TerminalWidth(out io.Writer) int {
 	return 80
 }
 
+// RulerOf returns the way to measure text for out.
+func RulerOf(out io.Writer) wrap.Ruler {
+	if TerminalWidth(out) > 0 {
+		return wrap.Columns
+	}
+	return wrap.Runes
+}
+
+// Warn prints a warning. A terminal gets it wrapped between its words.
+func Warn(out io.Writer, text string) {
+	var lines []string
+	for line := range strings.SplitSeq(text, "\n") {
+		lines = append(lines, wrap.Sentence(line, TerminalWidth(out))...)
+	}
+	fmt.Fprintln(out, strings.Join(lines, "\n"))
+}
+
 // WrapLine breaks a line that is wider than width, between columns if it can, and indents the rest.
 // A width of 0 is unlimited.
 func WrapLine(line string, width int) (lines []string) {
 	const indent = "    "
-	for width > 2*len(indent) && utf8.RuneCountInString(line) > width {
-		fits := string([]rune(line)[:width])
+	for width > 2*len(indent) && wrap.Columns.Width(line) > width {
+		fits := wrap.Columns.Head(line, width)
 		at := strings.LastIndex(fits, "  ")
 		if at <= len(indent) {
 			at = strings.LastIndex(fits, " ")
@@ -89,12 +106,7 @@ func Redraw(out io.Writer, text string, width int) {
 func Erase(out io.Writer) { Redraw(out, "", 0) }
 
 // Clip shortens text to at most width columns.
-func Clip(text string, width int) string {
-	if runes := []rune(text); len(runes) > width {
-		return string(runes[:max(width, 0)])
-	}
-	return text
-}
+func Clip(text string, width int) string { return wrap.Columns.Head(text, width) }
 
 // Bar returns a bar of the given width in columns, including its brackets.
 func Bar(share float64, width int) string {
@@ -161,10 +173,10 @@ func AlignedLines(rows [][]string, columns int) []string {
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 }
 
-// Widest returns the length of the longest line.
+// Widest returns the columns of the widest line.
 func Widest(lines []string) (width int) {
 	for _, line := range lines {
-		width = max(width, utf8.RuneCountInString(line))
+		width = max(width, wrap.Columns.Width(line))
 	}
 	return width
 }

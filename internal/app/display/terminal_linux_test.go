@@ -64,3 +64,18 @@ func TestCSVCannotControlTerminal(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestWarningIsWrappedOnlyInATerminal(t *testing.T) {
+	text := "warning:" + strings.Repeat(" 银行名称", 9)
+	terminal, nextLine := openTerminal(t)
+	Warn(Escaping(terminal), text)
+	if got, want := nextLine(), "warning:"+strings.Repeat(" 银行名称", 8); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	var file strings.Builder
+	Warn(&file, text)
+	if file.String() != text+"\n" {
+		t.Errorf("a file got %q", &file)
+	}
+}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"io"
 	"strings"
-
-	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 )
 
 // WrappedText lays out text that is wrapped to the width of the terminal, or to 80 columns.
@@ -30,7 +28,7 @@ func (p *WrappedText) Heading(text string) {
 
 // Paragraph adds indented text with a label in its margin. A longer label gets its own line.
 func (p *WrappedText) Paragraph(label string, indent int, text string) {
-	for _, line := range wrap.Paragraph(label, indent, text, p.width) {
+	for _, line := range RulerOf(p.out).Paragraph(label, indent, text, p.width) {
 		p.text.WriteString(line + "\n")
 	}
 }

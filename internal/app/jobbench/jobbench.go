@@ -106,7 +106,7 @@ func (b *Benchmark) measure(ctx context.Context, t *trials, r *Report) error {
 		return err
 	}
 	for _, note := range checked.Notes {
-		fmt.Fprintln(b.On.Log, display.OneLine(display.SpellOut(ctx, note)))
+		display.Warn(b.On.Log, display.OneLine(display.SpellOut(ctx, note)))
 	}
 	estimates := checked.Benchmark.StepSeconds
 	counts := workerCounts(estimates)

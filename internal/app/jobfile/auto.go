@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
@@ -204,7 +205,7 @@ func SplitBy(group, time string) map[string]any {
 // environment may set them for another command.
 func (f *File) warnUnused() {
 	if f.Auto != nil && !f.IsData() && (f.Auto.namesModel() || !f.Auto.hasOnly(Auto{})) {
-		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; set its fields instead, as in "+remedy.Set("data.target", remedy.Verbatim("NAME")))
+		display.Warn(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; set its fields instead, as in "+remedy.Set("data.target", remedy.Verbatim("NAME")))
 	}
 }
 

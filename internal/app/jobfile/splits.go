@@ -121,7 +121,7 @@ func (f *File) findSplits(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", f.Path, f.folder.Err)
 	}
 	if warning := f.folder.Ambiguity(f.Path); warning != "" { // before the data are read, because it may explain their error
-		fmt.Fprintln(f.Warnings(), "lockstep:", display.OneLine(warning))
+		display.Warn(f.Warnings(), "lockstep: "+display.OneLine(warning))
 	}
 	f.noteParts()
 	f.dropReplacedSplits()

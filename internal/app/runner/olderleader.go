@@ -31,8 +31,8 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	}
 
 	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
-		fmt.Fprintf(c.on.Log, "lockstep: warning: the leader %s runs lockstep %s and resolves the job from its own files, so the hash may be that of its version; "+
-			"for version %s, upgrade all coordinators\n", leader.GetId(), leader.GetVersion(), defaults.Newest.Release())
+		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s and resolves the job from its own files, so the hash may be that of its version; "+
+			"for version %s, upgrade all coordinators", leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))
 		return nil
 	}
 
@@ -73,7 +73,7 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 func printChoices(log io.Writer, given *job.Spec, j *prepare.Job) {
 	for _, note := range defaults.Of(j.Spec).Notes {
 		if !slices.Contains(defaults.Of(given).Notes, note) { // Read has shown those
-			fmt.Fprintln(log, "warning:", note)
+			display.Warn(log, "warning: "+note)
 		}
 	}
 	if note := j.PrecisionNote(); note != "" {

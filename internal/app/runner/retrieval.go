@@ -42,8 +42,8 @@ func (r *RetrievalReport) Print(out io.Writer) error {
 	}
 	fmt.Fprintf(out, "retrieval: %s queries, %s documents\n", display.Thousands(r.Queries), display.Thousands(r.Documents))
 	if r.Tied > 0 {
-		fmt.Fprintf(out, "warning: for %s of the queries a relevant document has exactly the score of another, and ranks behind it; "+
-			"remove duplicates, or use a model whose tokens tell the documents apart\n", display.Thousands(r.Tied))
+		display.Warn(out, fmt.Sprintf("warning: for %s of the queries a relevant document has exactly the score of another, and ranks behind it; "+
+			"remove duplicates, or use a model whose tokens tell the documents apart", display.Thousands(r.Tied)))
 	}
 	var rows [][]string
 	if r.Before != nil {

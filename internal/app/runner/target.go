@@ -64,7 +64,7 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 	end()
 	if err == nil {
 		for _, note := range defaults.Of(spec).Notes { // the coordinator gets the job after these stages
-			fmt.Fprintln(f.Warnings(), "warning:", note)
+			display.Warn(f.Warnings(), "warning: "+note)
 		}
 	}
 	return spec, request, err
@@ -220,7 +220,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 // reportStalePlan warns if a new job has got the plan of an earlier one, as when data that only the cluster has were changed.
 func (c *Conn) reportStalePlan(answer *pb.SubmitResponse) {
 	if earlier := c.on.expansion.Earlier; earlier != "" && !answer.GetAttached() {
-		fmt.Fprintf(c.on.Log, "lockstep: warning: %s is a new job, but planned for the machines of %s; "+
-			"if the cluster has changed since, cancel and delete both, and repeat the call\n", answer.GetJobId(), earlier)
+		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: %s is a new job, but planned for the machines of %s; "+
+			"if the cluster has changed since, cancel and delete both, and repeat the call", answer.GetJobId(), earlier))
 	}
 }

@@ -77,7 +77,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 			if u == "never" {
 				request.FileDigests = nil
 				if answer, err = ask(); err == nil {
-					fmt.Fprintf(warn, "lockstep: warning: %v; with --upload never, the job trains on the cluster's files\n", refusal)
+					display.Warn(warn, fmt.Sprintf("lockstep: warning: %v; with --upload never, the job trains on the cluster's files", refusal))
 				}
 				return answer, err
 			}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -94,7 +95,7 @@ func guard(ctx context.Context, cluster *localcluster.Cluster, config localclust
 		case <-ctx.Done():
 			return
 		case exit := <-cluster.Exits():
-			fmt.Fprintln(warn, "lockstep: warning:", exit)
+			display.Warn(warn, fmt.Sprint("lockstep: warning: ", exit))
 			coordinators, workers := cluster.Alive()
 			if coordinators <= config.Coordinators/2 {
 				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is not a quorum: %w", coordinators, config.Coordinators, exit))

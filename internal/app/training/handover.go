@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -25,7 +26,7 @@ func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb
 		if c.Attaches() {
 			err = fmt.Errorf("%w; %s, from the same start weights, tries again without training", err, t.On.SameCall())
 		}
-		fmt.Fprintln(t.On.Log, "lockstep: warning: could not download the optimizer's state:", err)
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: could not download the optimizer's state: ", err))
 		return nil
 	}
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
@@ -166,7 +167,7 @@ func (r *Resumption) run() string {
 // began records what the next command needs if this one is killed.
 func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reader, id, run string, warn io.Writer) error {
 	if r.trouble != nil {
-		fmt.Fprintf(warn, "lockstep: warning: this training cannot be continued if it is interrupted: %v; name a folder with --checkpoint-dir\n", r.trouble)
+		display.Warn(warn, fmt.Sprintf("lockstep: warning: this training cannot be continued if it is interrupted: %v; name a folder with --checkpoint-dir", r.trouble))
 	}
 	if r.kept == nil {
 		return nil
@@ -179,7 +180,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), (&runner.SpecCache{Reader: reader}).TotalSteps(j)
 	r.kept.Runs(string(j.GetSpecYaml())) // with its mark, which the digest in a checkpoint covers
 	if err := r.kept.Begin(); err != nil {
-		fmt.Fprintln(warn, "lockstep: warning:", err)
+		display.Warn(warn, fmt.Sprint("lockstep: warning: ", err))
 	}
 	return nil
 }
@@ -188,7 +189,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 	if len(points) > 0 && r.from > 0 && points[0].GetGlobalStep() <= r.from {
 		r.from = 0
-		fmt.Fprintln(warn, "lockstep: warning: the checkpoint does not fit the job and its data after all, so training has started from the beginning")
+		display.Warn(warn, "lockstep: warning: the checkpoint does not fit the job and its data after all, so training has started from the beginning")
 	}
 }
 
@@ -205,7 +206,7 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 		_ = r.kept.Save() // the record that is there will do
 	}
 	if err := end(); err != nil {
-		fmt.Fprintf(warn, "lockstep: warning: checkpoints in %s: %v\n", r.kept.Dir(), err)
+		display.Warn(warn, fmt.Sprintf("lockstep: warning: checkpoints in %s: %v", r.kept.Dir(), err))
 	}
 	if r.kept.Checkpoint() == "" {
 		return ""

@@ -229,7 +229,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return nil, err
 	}
 	for _, note := range answer.GetNotes() {
-		fmt.Fprintln(t.Notes, display.OneLine(display.SpellOut(ctx, note)))
+		display.Warn(t.Notes, display.OneLine(display.SpellOut(ctx, note)))
 	}
 	id := answer.GetJobId()
 	if err := t.Resume.began(ctx, c, t.File.Reader, id, k.ID(), t.On.Log); err != nil {
@@ -252,7 +252,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	})
 	j, err = t.Supervisor.beside(ctx, c, answer, await)
 	if c.Local == nil && !answer.GetAttached() && t.Supervisor.missed(t.Steps) {
-		fmt.Fprintln(t.On.Log, "lockstep: warning: the job has waited only after its epochs; callbacks within them need lockstep 0.9 on all machines")
+		display.Warn(t.On.Log, "lockstep: warning: the job has waited only after its epochs; callbacks within them need lockstep 0.9 on all machines")
 	}
 	if errors.Is(err, client.ErrUnreachable) && c.Attaches() && t.Supervisor != nil {
 		return j, usererr.Hint(err, "once the cluster is back, "+t.On.SameCall()+" attaches to "+id+", with its callback")

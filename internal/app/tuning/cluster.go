@@ -46,7 +46,7 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 	}
 	t.unresolve(request, base, spec)
 	if _, err := os.Stat(t.StudyFile); err == nil {
-		fmt.Fprintf(t.On.Log, "lockstep: warning: the cluster starts a new search; --coordinators= resumes the local one in %s\n", t.StudyFile)
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the cluster starts a new search; --coordinators= resumes the local one in %s", t.StudyFile))
 	}
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 		answer, err := t.submit(ctx, c, spec, request)
@@ -262,7 +262,7 @@ func (t *Tuning) adoptVersion(v defaults.Version) {
 	t.job = *t.job.WithDefaults(v)
 	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides) // conclude reports an error
 	if err == nil && defaults.Of(spec).Version > v {
-		fmt.Fprintf(t.On.Log, "lockstep: warning: the leader knows versions only up to %s, so the trials had that, and the best job names it\n", v.Release())
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the leader knows versions only up to %s, so the trials had that, and the best job names it", v.Release()))
 		t.File.Overrides = append(slices.Clip(t.File.Overrides), job.Setting{Path: "version", Value: v.Release()}.Override())
 	}
 }

@@ -210,6 +210,6 @@ func (t *Tuning) label(trial tune.Trial, best bool) {
 	}
 	settings := pathscope.RedactAll(slices.Concat(t.File.Settings(), trial.Settings))
 	if err := s.SetTrial(trial.Run, t.Objective.Label(t.study.ID, trial, best), settings); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(t.On.Log, "lockstep: warning: run %s lacks the result of its trial: %v\n", trial.Run, err)
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: run %s lacks the result of its trial: %v", trial.Run, err))
 	}
 }

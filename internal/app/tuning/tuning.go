@@ -141,7 +141,7 @@ func (t *Tuning) warn(warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("trials are ranked on the %s data, which makes the best result optimistic; add data.validation, such as {fraction: 0.2}", t.Objective.Split))
 	}
 	for _, warning := range warnings {
-		fmt.Fprintln(t.On.Log, "lockstep: warning:", display.OneLine(warning))
+		display.Warn(t.On.Log, "lockstep: warning: "+display.OneLine(warning))
 	}
 }
 

@@ -44,9 +44,9 @@ func description(text string) (lines []string) {
 			words = append(words, strings.Fields(line)...)
 			continue
 		}
-		lines, words = slices.Concat(lines, fill("", 0, words, helpWidth), listItem(line)), nil
+		lines, words = slices.Concat(lines, Columns.fill("", 0, words, helpWidth), listItem(line)), nil
 	}
-	return append(lines, fill("", 0, words, helpWidth)...)
+	return append(lines, Columns.fill("", 0, words, helpWidth)...)
 }
 
 // listItem wraps a line below the beginning of its last column.
@@ -79,6 +79,6 @@ func commandLine(line string) []string {
 		}
 	}
 	parts[0] = "  " + parts[0]
-	lines := fill("", 0, parts, helpWidth-len("     \\"))
+	lines := Columns.fill("", 0, parts, helpWidth-len("     \\"))
 	return strings.Split(strings.Join(lines, " \\\n    "), "\n")
 }

@@ -1,11 +1,10 @@
 // Package wrap lays out text for a terminal: paragraphs with a hanging indent, tables, and the help
-// of commands. Widths are counted in runes. A word that is longer than a line is not broken, so that
+// of commands. Widths are counted in its columns. A word that is longer than a line is not broken, so that
 // paths, hashes and settings can be copied.
 package wrap
 
 import (
 	"strings"
-	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
@@ -13,14 +12,38 @@ import (
 // Paragraph fills lines of at most width columns with the words of text, which begin at column
 // indent. The label stands in the margin of the first line, or on its own line if it is too long.
 func Paragraph(label string, indent int, text string, width int) []string {
-	return fill(label, indent, remedy.Words(text), width)
+	return Columns.Paragraph(label, indent, text, width)
 }
 
-func fill(label string, indent int, words []string, width int) (lines []string) {
+// Paragraph is the function [Paragraph] with this ruler.
+func (m Ruler) Paragraph(label string, indent int, text string, width int) []string {
+	return m.fill(label, indent, remedy.Words(text), width)
+}
+
+// Sentence breaks a line that is wider than width between its words, and indents the rest. A width of 0 is unlimited.
+func Sentence(line string, width int) []string {
+	const indent = 4
+	words := remedy.Words(line)
+	if width == 0 || length(line) <= width || len(words) == 0 {
+		return []string{line}
+	}
+
+	lines := []string{line[:strings.Index(line, words[0])] + words[0]}
+	for _, word := range words[1:] {
+		if last := &lines[len(lines)-1]; length(*last)+1+length(word) <= width {
+			*last += " " + word
+		} else {
+			lines = append(lines, strings.Repeat(" ", indent)+word)
+		}
+	}
+	return lines
+}
+
+func (m Ruler) fill(label string, indent int, words []string, width int) (lines []string) {
 	line := label
 	for i, word := range words {
-		n := length(line)
-		if i == 0 && n > 0 && n >= indent || i > 0 && n+1+length(word) > width {
+		n := m.Width(line)
+		if i == 0 && n > 0 && n >= indent || i > 0 && n+1+m.Width(word) > width {
 			lines, line, n = append(lines, line), "", 0
 		}
 		line += strings.Repeat(" ", max(indent-n, min(n, 1))) + word
@@ -31,4 +54,4 @@ func fill(label string, indent int, words []string, width int) (lines []string) 
 	return lines
 }
 
-func length(s string) int { return utf8.RuneCountInString(s) }
+func length(s string) int { return Columns.Width(s) }

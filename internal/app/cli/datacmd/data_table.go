@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -126,19 +125,19 @@ func printProfile(out io.Writer, t *profile.Table) error {
 	if !t.Header {
 		head += ", no header"
 	}
-	lines := []string{t.File, head}
+	ruler, lines := display.RulerOf(out), []string{t.File, head}
 	for _, s := range t.Skipped {
 		lines = append(lines, fmt.Sprint("left out: ", s))
 	}
-	lines = slices.Concat(lines, []string{""}, columnLines(t.Columns))
+	lines = slices.Concat(lines, []string{""}, columnLines(ruler, t.Columns))
 	var notes []string
 	for _, c := range t.Columns {
 		if c.Task != "" {
-			notes = append(notes, wrap.Paragraph("target:", 9, fmt.Sprintf("%s, %s", c.Name, taskName(c)), profileWidth)...)
+			notes = append(notes, ruler.Paragraph("target:", 9, fmt.Sprintf("%s, %s", c.Name, taskName(c)), profileWidth)...)
 		}
 	}
 	for _, w := range t.Warnings {
-		notes = append(notes, wrap.Paragraph("warning:", 9, strings.TrimPrefix(w.Column+": "+w.Message, ": "), profileWidth)...)
+		notes = append(notes, ruler.Paragraph("warning:", 9, strings.TrimPrefix(w.Column+": "+w.Message, ": "), profileWidth)...)
 	}
 	if len(notes) > 0 {
 		lines = slices.Concat(lines, []string{""}, notes)
@@ -161,24 +160,25 @@ func taskName(c profile.Column) string {
 }
 
 // columnLines returns a line for each column, below a heading.
-func columnLines(columns []profile.Column) (lines []string) {
+func columnLines(ruler wrap.Ruler, columns []profile.Column) (lines []string) {
 	rows := [][5]string{{"COLUMN", "TYPE", "MISSING", "DISTINCT", "VALUES"}}
 	for _, c := range columns {
 		distinct := display.Thousands(c.Distinct)
 		if c.Approximate {
 			distinct = "~" + distinct
 		}
-		rows = append(rows, [5]string{clipLine(display.Dash(c.Name), maxNameWidth), c.Type, display.Thousands(c.Missing), distinct, profileValues(c)})
+		rows = append(rows, [5]string{clipLine(ruler, display.Dash(c.Name), maxNameWidth), c.Type, display.Thousands(c.Missing), distinct, profileValues(c)})
 	}
 	var widths [4]int
 	for _, row := range rows {
 		for i := range widths {
-			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+			widths[i] = max(widths[i], ruler.Width(row[i]))
 		}
 	}
 	for _, row := range rows {
-		line := fmt.Sprintf("%-*s  %-*s  %*s  %*s  ", widths[0], row[0], widths[1], row[1], widths[2], row[2], widths[3], row[3])
-		lines = append(lines, line+clipLine(row[4], profileWidth-utf8.RuneCountInString(line)))
+		name := row[0] + strings.Repeat(" ", widths[0]-ruler.Width(row[0]))
+		line := fmt.Sprintf("%s  %-*s  %*s  %*s  ", name, widths[1], row[1], widths[2], row[2], widths[3], row[3])
+		lines = append(lines, line+clipLine(ruler, row[4], profileWidth-ruler.Width(line)))
 	}
 	return lines
 }
@@ -214,13 +214,9 @@ func rounded(v float64, digits int) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// clipLine returns text as one line of at most width characters.
-func clipLine(text string, width int) string {
-	runes := []rune(display.OneLine(strings.Join(strings.Fields(text), " ")))
-	if len(runes) > width {
-		return string(runes[:max(width-1, 0)]) + "…"
-	}
-	return string(runes)
+// clipLine returns text as one line that fits width.
+func clipLine(ruler wrap.Ruler, text string, width int) string {
+	return ruler.Shorten(display.OneLine(strings.Join(strings.Fields(text), " ")), width)
 }
 
 // PrintTypes prints the columns of an automatic job's table, for a command that goes on to show the warnings of its data.

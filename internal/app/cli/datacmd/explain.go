@@ -25,7 +25,7 @@ const (
 func printExplained(out io.Writer, spec *job.Spec) error {
 	rows := [][]string{{"SETTING", "VALUE", "ORIGIN", "REASON"}}
 	for _, s := range resolve.Settings(spec) {
-		rows = append(rows, []string{s.Path, clipLine(s.Value, maxExplainedValue), string(s.Origin), s.Reason})
+		rows = append(rows, []string{s.Path, clipLine(wrap.Runes, s.Value, maxExplainedValue), string(s.Origin), s.Reason})
 	}
 	if err := printSettings(out, rows, display.TerminalWidth(out)); err != nil {
 		return err

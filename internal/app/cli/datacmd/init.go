@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
@@ -119,7 +120,7 @@ func jobComments(table *profile.Table) map[string]string {
 		"data.test":              "measured once, at the end",
 		"data.validation":        "measured after every epoch, for early stopping or calibration",
 		"data.columns":           "number, category, date, list, id, text, image or ignore",
-		"data.inputs":            "what the model reads; to leave a column out, remove it here",
+		"data.inputs":            "what the model reads; to leave a column out, repeat `lockstep init … --force --set data.columns.NAME=ignore`",
 		"data.period":            "targets are summed and other numbers averaged, unless combine says otherwise",
 		"data.coerce":            "other values in these columns count as missing",
 		"data.missing":           "fills in inputs; rows without a target are skipped",
@@ -136,7 +137,7 @@ func jobComments(table *profile.Table) map[string]string {
 		return comments
 	}
 	for _, c := range table.Columns {
-		comments["data.columns."+c.Name] = clipLine(profileValues(c), 60)
+		comments["data.columns."+c.Name] = clipLine(wrap.Runes, profileValues(c), 60)
 	}
 	for _, w := range slices.Backward(prepare.TableWarnings(table)) {
 		comments["data.columns."+w.Column] = "warning: " + remedy.JobFile.Spell(w.Message)

@@ -105,7 +105,9 @@ func (p *progress) lastEpoch(j *pb.Job) {
 func (p *progress) setbacks(j *pb.Job) {
 	for _, w := range j.GetWarnings() {
 		if !slices.Contains(p.warnings, w) {
-			p.line("warning: " + w)
+			for _, line := range wrap.Sentence(display.OneLine("warning: "+w), p.width()) {
+				p.line(line)
+			}
 		}
 	}
 	p.warnings = j.GetWarnings()

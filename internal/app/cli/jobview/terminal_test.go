@@ -84,11 +84,42 @@ func TestResultIsShortOnlyInATerminal(t *testing.T) {
 func TestChangedAnswerFitsAnyTerminal(t *testing.T) {
 	for width := 14; width < 100; width++ {
 		for n := range 120 {
-			same := strings.Repeat("é", n)
+			same := strings.Repeat("é", n) + strings.Repeat("银", n%50)
 			lines := changeLines(heldout.Change{Prompt: same, Expected: same, Start: same, Model: same + "\x1b"}, width)[1:]
 			if display.Widest(lines) > width || strings.Contains(strings.Join(lines, ""), "\x1b") {
 				t.Fatalf("width %d: %q", width, lines)
 			}
 		}
+	}
+}
+
+func TestChangedAnswerShowsNoRoles(t *testing.T) {
+	for prompt, want := range map[string]string{
+		"user\nWho?\nassistant":                      "Who?",
+		"user\n\nWho?assistant":                      "Who?",
+		"user\nWho?\nmodel":                          "Who?",
+		"user\nWho?\nassistant\n<think>\n\n</think>": "Who?",
+		"user names of my assistant":                 "user names of my assistant",
+	} {
+		if got := changeLines(heldout.Change{Prompt: prompt}, 80)[1]; got != "  prompt    "+want {
+			t.Errorf("%q: got %q, want %q", prompt, got, want)
+		}
+	}
+}
+
+func TestSentencesBreakBetweenWordsOnlyInATerminal(t *testing.T) {
+	warning := strings.Repeat("some words ", 20) + "more"
+	learned := &heldout.Result{Threshold: &heldout.Threshold{Probability: 0.25, Class: "yes"}}
+	printed := func(width int) []string {
+		var out strings.Builder
+		p := &progress{out: &out, width: func() int { return width }, now: time.Now}
+		p.setbacks(&pb.Job{Warnings: []string{warning}})
+		return append(strings.Split(out.String(), "\n"), conclusion(&pb.Job{}, learned, nil, width)...)
+	}
+
+	words := func(lines []string) []string { return strings.Fields(strings.Join(lines, " ")) }
+	terminal, pipe := printed(60), printed(0)
+	if display.Widest(terminal) > 60 || !slices.Equal(words(terminal), words(pipe)) || pipe[0] != "warning: "+warning {
+		t.Errorf("a terminal got %q, and a pipe %q", terminal, pipe)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -86,7 +87,12 @@ func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline
 	for _, text := range runner.Shortfalls(j, learned) {
 		lines = append(lines, "warning: "+text)
 	}
-	return append(lines, "weights sha256:"+j.GetWeightsSha256())
+
+	var wrapped []string
+	for _, line := range lines {
+		wrapped = append(wrapped, wrap.Sentence(display.OneLine(line), width)...)
+	}
+	return append(wrapped, "weights sha256:"+j.GetWeightsSha256())
 }
 
 // splitLines returns the loss and the metrics of a split.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -49,7 +50,7 @@ func (t *trainCommand) measureRetrieval(ctx context.Context, spec *job.Spec, roo
 	}
 	after, before, err := t.rank(ctx, spec, root)
 	if err != nil {
-		fmt.Fprintln(t.On.Log, "lockstep: warning: retrieval was not measured in full:", err)
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: retrieval was not measured in full: ", err))
 	}
 	return runner.NewRetrievalReport(after, before)
 }

@@ -117,7 +117,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Reader, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
 	out := cmd.OutOrStdout()
 	for _, note := range answer.GetNotes() {
-		fmt.Fprintln(cmd.ErrOrStderr(), display.OneLine(display.SpellOut(ctx, note)))
+		display.Warn(cmd.ErrOrStderr(), display.OneLine(display.SpellOut(ctx, note)))
 	}
 	id := answer.GetJobId()
 	if asJSON {

@@ -220,7 +220,7 @@ func (t *trainCommand) printJSON(stdout io.Writer, result any) error {
 
 func (t *trainCommand) writeTrace(ctx context.Context, c *client.Client, j *pb.Job) {
 	if err := clustercmd.WriteTrace(ctx, c, j, t.trace, t.On.Log); err != nil {
-		fmt.Fprintln(t.On.Log, "lockstep: warning: there is no trace:", err)
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: there is no trace: ", err))
 	}
 }
 
@@ -279,7 +279,7 @@ func (t *trainCommand) measureSeries(ctx context.Context, spec *job.Spec, root s
 		r.BeforeRefit(m)
 	}
 	if err != nil {
-		fmt.Fprintln(t.On.Log, "lockstep: warning: there are no errors by series:", err)
+		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: there are no errors by series: ", err))
 	}
 	return r
 }

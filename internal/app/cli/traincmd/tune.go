@@ -122,7 +122,7 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 			"`lockstep init` writes the job file; it takes the same data and flags as train"))
 	case t.On.Remote:
 		for _, name := range localFlags(flags) {
-			fmt.Fprintf(stderr, "lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine\n", name)
+			display.Warn(stderr, fmt.Sprintf("lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine", name))
 		}
 	case t.Detach && config.OnCommandLine(flags, "detach"):
 		return usererr.Usage(errors.New("--detach needs a cluster that continues the search: give --coordinators"))
