@@ -66,7 +66,7 @@ func (s Sources) missingFile(p job.Problem) string {
 			continue
 		}
 
-		message := "--set " + text + ": no such file"
+		message := "--set " + text + ": found no file"
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(s.Root, path)
 			message += fmt.Sprintf("; a relative path starts from --data-root, which is %q", cmp.Or(s.Root, "."))

@@ -16,25 +16,21 @@ const (
 )
 
 // wide has the blocks of the East Asian scripts, of the full-width forms, and of most emoji.
-var wide = &unicode.RangeTable{
-	R16: []unicode.Range16{
-		{Lo: 0x1100, Hi: 0x115f, Stride: 1}, // Hangul Jamo
-		{Lo: 0x2e80, Hi: 0xa4cf, Stride: 1}, // CJK, kana and Yi
-		{Lo: 0xa960, Hi: 0xa97f, Stride: 1}, // Hangul Jamo
-		{Lo: 0xac00, Hi: 0xd7a3, Stride: 1}, // Hangul syllables
-		{Lo: 0xf900, Hi: 0xfaff, Stride: 1}, // compatibility ideographs
-		{Lo: 0xfe10, Hi: 0xfe6f, Stride: 1}, // vertical and small forms
-		{Lo: 0xff01, Hi: 0xff60, Stride: 1}, // full-width forms
-		{Lo: 0xffe0, Hi: 0xffe6, Stride: 1}, // full-width signs
-	},
-	R32: []unicode.Range32{
-		{Lo: 0x16fe0, Hi: 0x1b2ff, Stride: 1}, // Tangut, Khitan and kana
-		{Lo: 0x1f200, Hi: 0x1f64f, Stride: 1}, // emoji, as the next three
-		{Lo: 0x1f680, Hi: 0x1f6ff, Stride: 1},
-		{Lo: 0x1f900, Hi: 0x1f9ff, Stride: 1},
-		{Lo: 0x1fa70, Hi: 0x1faff, Stride: 1},
-		{Lo: 0x20000, Hi: 0x3fffd, Stride: 1}, // ideographs
-	},
+var wide = []struct{ first, last rune }{
+	{0x1100, 0x115f},   // Hangul Jamo
+	{0x2e80, 0xa4cf},   // CJK, kana and Yi
+	{0xa960, 0xa97f},   // Hangul Jamo
+	{0xac00, 0xd7a3},   // Hangul syllables
+	{0xf900, 0xfaff},   // compatibility ideographs
+	{0xfe10, 0xfe6f},   // vertical and small forms
+	{0xff01, 0xff60},   // full-width forms
+	{0xffe0, 0xffe6},   // full-width signs
+	{0x16fe0, 0x1b2ff}, // Tangut, Khitan and kana
+	{0x1f200, 0x1f64f}, // emoji, as the next three
+	{0x1f680, 0x1f6ff},
+	{0x1f900, 0x1f9ff},
+	{0x1fa70, 0x1faff},
+	{0x20000, 0x3fffd}, // ideographs
 }
 
 func (m Ruler) runeWidth(r rune) int {
@@ -43,8 +39,12 @@ func (m Ruler) runeWidth(r rune) int {
 		return 1
 	case unicode.In(r, unicode15.Mn, unicode15.Me, unicode15.Cf):
 		return 0
-	case unicode.Is(wide, r):
-		return 2
+	}
+
+	for _, block := range wide {
+		if block.first <= r && r <= block.last {
+			return 2
+		}
 	}
 	return 1
 }
