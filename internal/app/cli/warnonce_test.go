@@ -8,7 +8,7 @@ import (
 func TestChatsWarnOnceForAllSplits(t *testing.T) {
 	tinyLanguageModel(t, "qwen2")
 	short, long := conversation("a", "b"), conversation("a", strings.Repeat("b", 200))
-	unanswered := `{"messages": [{"role": "user", "content": "a"}]}` + "\n"
+	unanswered := `{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b", "weight": 0}]}` + "\n"
 	write(t, "train.jsonl", strings.Repeat(short, 20)+strings.Repeat(long, 3)+unanswered)
 	write(t, "test.jsonl", strings.Repeat(short, 20)+strings.Repeat(long, 2)+strings.Repeat(unanswered, 4))
 	write(t, "job.yaml", "name: tuned\ndata: {train: train.jsonl, test: test.jsonl, length: 60}\nmodel: base\n")
