@@ -217,3 +217,11 @@ func TestNeededLength(t *testing.T) {
 		}
 	}
 }
+
+func TestMarksAreFoundAfterARecordThatOnlyOlderRulesRead(t *testing.T) {
+	marked := `{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b", "train": false}]}`
+	d := newLanguageData(t, "a.jsonl", `{"instruction": "a", "text": ""}`+"\n"+strings.Repeat(letterChat(1, 1), 5000)+marked, 64, "")
+	if got, _ := NeededByChats(t.Context(), d.spec, d.root, 7, 64); got != 7 {
+		t.Errorf("the rules are %d", got)
+	}
+}

@@ -22,6 +22,10 @@ func (c *Changed) Error() string { return "the data have changed: " + cause(c.er
 
 // blameData returns *Changed if the data of a job that has failed with err are not the recorded ones, and otherwise err.
 func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Provenance, err error) error {
+	if spec.Start.Weights != "" || spec.Start.Vocabulary != "" { // a wrong base also gives other records
+		return err
+	}
+
 	all, unreadable := prepare.ReadData(ctx, spec, root)
 	if unreadable != nil {
 		return err

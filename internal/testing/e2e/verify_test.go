@@ -94,7 +94,7 @@ func TestVerifyFromLocalWeights(t *testing.T) {
 	tier.From(t, tier.All)
 	c, dir := newCluster(t, 1, 1), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
-	for name, content := range map[string][]byte{"job.yaml": []byte(verifiedJob), "train.csv": labelled(0, 200, -1), "test.csv": labelled(200, 300, -1)} {
+	for name, content := range map[string][]byte{"job.yaml": []byte(verifiedJob), "train.csv": labelled(0, 200, -1), "test.csv": labelled(200, 300, -1), "other.csv": labelled(300, 450, -1)} {
 		noError(t, os.WriteFile(in(name), content, 0o644))
 	}
 	for _, step := range []struct {
@@ -105,6 +105,8 @@ func TestVerifyFromLocalWeights(t *testing.T) {
 		{[]string{"submit", in("job.yaml"), "--out", in("tuned.safetensors"), "--set", "start={weights: base.safetensors}"}, "succeeded"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir}, "name it with --base"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("tuned.safetensors")}, "; --base must name the model that the job started from"},
+		{[]string{"submit", in("job.yaml"), "--out", in("other.safetensors"), "--set", "data.train=other.csv"}, "succeeded"},
+		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("other.safetensors")}, "; --base must name the model that the job started from"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors")}, "verified: "},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors"), "--data-only"}, "start.weights: " + in("base.safetensors")},
 	} {

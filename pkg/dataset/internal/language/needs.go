@@ -73,7 +73,7 @@ func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (corpus.E
 	return o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
 }
 
-// survey reads a split up to its first error, and offers the records to a sample unless that is nil. With search, it
+// survey reads a split up to its first error under any rules, and offers the records to a sample unless that is nil. With search, it
 // parses them until one needs the newest rules, and reports whether one does.
 func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() corpus.Markup, into *sample) (found bool) {
 	queue := offload.NewQueue(ctx, e.Threads)
@@ -96,15 +96,19 @@ func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search
 		}
 
 		var x corpus.Example
-		var err error
+		var err, underOwnRules error
 		own := bytes.Clone(record)
-		work := &offload.Local{TextBytes: len(own), Run: func() { x, err = keys.Parse(own) }}
+		work := &offload.Local{TextBytes: len(own), Run: func() {
+			if x, err = keys.Parse(own); err != nil {
+				_, underOwnRules = o.keys(s).Parse(own)
+			}
+		}}
 		return queue.Add(func([]offload.Result) error {
 			if err == nil && !found && x.MayQuoteMarkup() {
 				markup().Revise(&x)
 			}
 			found = found || err == nil && (x.Revised || x.Novel || at.unusual)
-			return err
+			return underOwnRules
 		}, offload.Item{Local: work})
 	})
 	_ = queue.Flush()
