@@ -78,14 +78,17 @@ func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []sha
 			return
 		}
 		all.Texts, all.Cut, all.Longest = all.Texts+t.Texts, all.Cut+t.Cut, max(all.Longest, t.Longest)
-		if float64(t.Unknown) > manyUnknown*float64(t.Tokens) {
+
+		// Held-out names have new words. Nothing helps against that if the vocabulary has all training tokens.
+		full := s.Train.Text != nil && s.Train.Text.Unknown > 0
+		if float64(t.Unknown) > manyUnknown*float64(t.Tokens) && (full || p.File != s.Train.File) {
 			advice := "train on texts like these"
-			if train := s.Train.Text; train != nil && train.Unknown > 0 { // otherwise it has all training tokens already
+			if full {
 				advice = "raise vocabulary, or " + advice
 			}
 			amount := fmt.Sprintf("%d of %d tokens", t.Unknown, t.Tokens)
 			once.Add(name, core.Topic{Kind: "unknown tokens", Amount: amount},
-				warningf("vocabulary", p.File, "%s are not in the vocabulary; unless they are unique numbers or codes, %s", amount, advice))
+				warningf("vocabulary", p.File, "%s are not in the vocabulary; unless they are names, numbers or codes, %s", amount, advice))
 		}
 	}
 	if s.Format == language.Format().Name { // it has its own warnings

@@ -16,19 +16,19 @@ func TestCommandsWarnOnceOfAColumn(t *testing.T) {
 	tier.From(t, tier.CI)
 	t.Chdir(t.TempDir())
 	r := rand.New(rand.NewPCG(1, 2))
-	table := "spend,cancelled,title,churn\n"
+	table := "spend,cancelled,seller,title,churn\n"
 	for i := range 600 {
 		left := r.IntN(2)
 		date := []string{"", fmt.Sprintf("2024-%02d-%02d", 1+i%12, 1+i%28)}[left]
-		table += fmt.Sprintf("%.4f,%s,the w%d of w%d,%d\n", r.Float64(), date, r.IntN(900), r.IntN(900), left)
+		table += fmt.Sprintf("%.4f,%s,s%d,the w%d of w%d,%d\n", r.Float64(), date, r.IntN(200), r.IntN(900), r.IntN(900), left)
 	}
 	write(t, "t.csv", table)
 
-	for set, want := range map[string]string{"seed=1": "data.columns.cancelled=ignore", "data.columns.cancelled=ignore": "data.columns.title=text"} {
+	for set, want := range map[string]string{"seed=1": "data.columns.cancelled=ignore", "data.columns.cancelled=ignore": "data.columns.seller=id"} {
 		for _, command := range [][]string{{"data"}, {"validate"}, {"init", "--out", set + ".yaml"}} {
 			out, err := typed(t, append(command, "t.csv", "--target", "churn", "--set", set)...)
-			if err != nil || strings.Count(out, want) != 1 {
-				t.Errorf("%s with %s should recommend %s once; %v:\n%s", command[0], set, want, err, out)
+			if err != nil || strings.Count(out, want) != 1 || strings.Contains(out, "data.vocabulary") {
+				t.Errorf("%s with %s should recommend %s once, and accept the titles; %v:\n%s", command[0], set, want, err, out)
 			}
 		}
 	}

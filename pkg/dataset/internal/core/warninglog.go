@@ -50,5 +50,5 @@ func MostlyUnknown(unknown, tokens int64) string {
 	if 2*unknown <= tokens {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d tokens are not in the vocabulary; check the language and encoding of the text", unknown, tokens)
+	return fmt.Sprintf("%d of %d tokens are not in the vocabulary; unless they are names, check the language and encoding of the text", unknown, tokens)
 }
