@@ -152,6 +152,7 @@ func (p *printed) withTasks(t *testing.T) {
 	p.run(t, "data", table, "--target", "rent")
 	p.run(t, "validate", table, "--target", "rent", "--explain")
 	p.run(t, "validate", filepath.Join(dir, "sgd.yaml"), "--machines", "2", "--network-latency", "5ms")
+	p.run(t, "validate", filepath.Join(dir, "sgd.yaml"), "--machines", "2", "--set", "scale.adjust=[global_batch]") // has notes
 }
 
 // asAdministrator adds the commands of a cluster with certificates, and its searches.
