@@ -18,7 +18,7 @@ import (
 // maxChatLength bounds the default length. Memory grows with the longest record, and the time of attention with its square.
 const maxChatLength = 4096
 
-// pinnedLength is where pinning has written data.length.
+// pinnedLength is the field into which pinning copies data.length.
 const pinnedLength = "data.tokenizers[0].length"
 
 // chats gives a job the rules and the length that its conversations need. A job that continues a model keeps the length of that.

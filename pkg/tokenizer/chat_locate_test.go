@@ -57,7 +57,7 @@ func encodeByDefinition(c *Chat, text string, answers []answerSpan) (out Convers
 	return out
 }
 
-// turnTokens are those of the published templates.
+// turnTokens lists the turn markers of the published templates.
 var turnTokens = []string{"<|im_start|>", "<|im_end|>", "<|eot_id|>", "<end_of_turn>", "<|end|>", "<turn|>", "<|tool_response>", "</s>"}
 
 // withTurnTokens returns a tiny tokenizer that has turnTokens, with some of their flags set.

@@ -39,7 +39,7 @@ type Event struct {
 	Error  *Error `json:"error,omitempty"`
 }
 
-// Plan is what the field scale has made of a job. In a fed job, a larger batch is a multiple of the loader's.
+// Plan holds the settings that the field scale has chosen for a job. In a fed job, a larger batch is a multiple of the loader's.
 type Plan struct {
 	GlobalBatch   int `json:"global_batch"`
 	Steps         int `json:"steps"`

@@ -16,7 +16,7 @@ import (
 // manyShards is the number of shards from which it is telling that all of them differ.
 const manyShards = 4
 
-// Compare says how the data of a job differ from the recorded ones; it returns no lines if they do not. fit is that of the model, or nil.
+// Compare says how the data of a job differ from the recorded ones; it returns no lines if they do not. fit is the model's fit, or nil.
 //
 // A model has no copy of its data. It has the number of records, checksums of their shards, and statistics of the
 // training rows, so a line that goes beyond those says "probably", or names the possible causes.

@@ -16,7 +16,7 @@ type FlagGroup struct {
 	Flags []string
 }
 
-// flagTextColumn is where the descriptions of grouped flags begin.
+// flagTextColumn is the column in which the descriptions of grouped flags begin.
 const flagTextColumn = 30
 
 // GroupedHelp makes the help of cmd begin with its examples, and list its flags in groups; those without a group come first,

@@ -18,7 +18,7 @@ const (
 // ErrJSON means that a document or a record is not valid JSON.
 var ErrJSON = errors.New("is not valid JSON")
 
-// JSONRows gives JSONRecords as the rows of a table. A record is an object, whose names are those of the columns, or a list.
+// JSONRows gives JSONRecords as the rows of a table. A record is an object, whose keys name the columns, or a list.
 type JSONRows struct {
 	// Null stands for null, and for a name that the object lacks.
 	Null string

@@ -17,7 +17,7 @@ type Keys struct {
 	Prompt, Answer string
 	// PromptsOnly means that a record needs no answer. One without is Unanswered.
 	PromptsOnly bool
-	// Rules are those of the job.
+	// Rules is the job's data.rules.
 	Rules rules.Version
 }
 

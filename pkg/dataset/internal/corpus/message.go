@@ -23,7 +23,7 @@ func (e *Example) addTextOrMessages(object fields, key, role string) (isText boo
 	return true, nil
 }
 
-// addMessages reads a list of messages. role is that of a prompt or completion, or "".
+// addMessages reads a list of messages. role names the speaker of a prompt or completion, or is "".
 func (e *Example) addMessages(object fields, key, role string) error {
 	list, _ := listOf(e.fromPython(object.take(key)))
 	switch {

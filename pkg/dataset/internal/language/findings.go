@@ -30,7 +30,7 @@ type findings struct {
 	hiding                    occurrences // examples with corpus.Example.HidesChat
 
 	length, context int
-	fixed           bool        // the length is that of a trained model
+	fixed           bool        // a trained model has fixed the length
 	tooLong, cut    occurrences // conversations
 	kept, lost      int64       // tokens of answers
 	needed          int         // the length at which nothing is cut
