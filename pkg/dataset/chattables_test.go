@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -60,6 +61,17 @@ func TestBadChatTables(t *testing.T) {
 		d := tableData(t, "a.csv", content, Language{Prompt: "question", Answer: "answers"})
 		if _, _, err := Inspect(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", content, err, want)
+		}
+	}
+}
+
+func TestAnEmptyFileOfChatsIsNamed(t *testing.T) {
+	for file, content := range map[string]string{"a.jsonl": "", "b.jsonl": "\n\n", "a.json": "[]", "a.csv": "question,answers\n"} {
+		d := tableData(t, file, content, Language{Prompt: "question", Answer: "answers"})
+		d.spec.Test.Fraction = 0.2
+		_, _, err := Inspect(t.Context(), d.spec, d.root)
+		if bad, ok := errors.AsType[*Error](err); !ok || bad.Path != "data.train" || bad.File != file {
+			t.Errorf("%s: %v", file, err)
 		}
 	}
 }

@@ -107,6 +107,9 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 			return f(x)
 		}, offload.Item{Local: work})
 	})
+	if err == nil && n < 0 && s.Path != datafile.NewRecords {
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no records; expected conversations, prompts with answers, or texts"}
+	}
 	return cmp.Or(queue.Flush(), err) // the queued records precede an error of reading
 }
 
