@@ -64,7 +64,8 @@ func (f *fake) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error)
 	if r.JobId == "" {
 		return nil, status.Error(codes.NotFound, "no such job")
 	}
-	return &pb.GetResponse{Job: &pb.Job{Id: r.JobId, WeightsSha256: map[string]string{"a-1": fmt.Sprintf("%x", sha256.Sum256([]byte("model")))}[r.JobId]}}, f.script.next()
+	hashes := map[string]string{"a-1": fmt.Sprintf("%x", sha256.Sum256([]byte("model"))), "other-2": fmt.Sprintf("%x", sha256.Sum256(nil))}
+	return &pb.GetResponse{Job: &pb.Job{Id: r.JobId, WeightsSha256: hashes[r.JobId]}}, f.script.next()
 }
 
 // Watch sends the points after AfterStep up to 10, three at a time. The script may
@@ -275,6 +276,11 @@ func TestDownload(t *testing.T) {
 	}
 	if err := c.Download(testContext(t), "other-2", &b); err == nil || !strings.Contains(err.Error(), "damaged") {
 		t.Errorf("a model with another hash gave %v", err)
+	}
+
+	err := c.Download(testContext(t), "restored-3", &b)
+	if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != codes.FailedPrecondition {
+		t.Errorf("a job that has lost its result meanwhile gave %v", err)
 	}
 }
 

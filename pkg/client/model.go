@@ -73,6 +73,10 @@ func (c *Client) modelHash(ctx context.Context, id string) (hash string, err err
 		}
 		return false, err
 	})
+	if err == nil && hash == "" {
+		err = &Error{Code: codes.FailedPrecondition, Message: fmt.Sprintf(
+			"the cluster went back to before the end of %s, as in a restore: download its model once it has succeeded again", id)}
+	}
 	return hash, err
 }
 

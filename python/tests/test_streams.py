@@ -56,6 +56,14 @@ def test_download_continues_and_is_verified() -> None:
     assert [file.name for file in Path().iterdir()] == ["model"]
 
 
+def test_a_restore_during_a_download_is_no_damage() -> None:
+    restored = jobs_pb2.GetResponse(job=jobs_pb2.Job(state=types_pb2.JOB_STATE_QUEUED))
+    with serving(Download=lambda *_: iter([jobs_pb2.DownloadResponse(data=MODEL)]), Get=lambda *_: restored) as client:
+        with pytest.raises(lockstep.FailedPrecondition, match="restore"):
+            client.job("a-1").download("model")
+        assert not list(Path().iterdir())
+
+
 def test_watch_continues_after_a_rollback() -> None:
     requests = []
 

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/lockstep-ml/lockstep/internal/app/feed"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/testing/fedjob"
@@ -79,7 +81,11 @@ func (r *callRun) startCaller(host string, settings ...string) *caller {
 		})
 	}
 	c.running.Go(func() {
-		c.ended <- c.follow(ctx)
+		err := c.follow(ctx)
+		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition && hasSucceeded(c.sees()) {
+			err = c.follow(ctx) // a restore has undone the end of the job before the model arrived
+		}
+		c.ended <- err
 		_ = c.client.Hold(ctx, c.id) // until it is replaced, or a restore forgets the job
 	})
 	if r.kind == plainCall {

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from lockstep._connection import Connection, Deadline, Endpoint, StrPath
-from lockstep._errors import Error, JobCancelled, JobFailed
+from lockstep._errors import Error, FailedPrecondition, JobCancelled, JobFailed
 from lockstep._outfile import check_output
 from lockstep._predict import F, predict
 from lockstep._progress import bytes_bar, set_status, steps_bar
@@ -132,6 +132,8 @@ class Job:
             got = self._receive(partial, deadline, progress)
             request = jobs_pb2.GetRequest(job_id=self._reference)
             want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline, follows=self.id).job.weights_sha256
+            if not want:
+                raise FailedPrecondition(f"the cluster went back to before the end of {self.id}, as in a restore; download its model once it has succeeded again")
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")
             return partial.replace(path)
