@@ -61,11 +61,18 @@ func (f *fake) Submit(_ context.Context, r *pb.SubmitRequest) (*pb.SubmitRespons
 }
 
 func (f *fake) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
-	if r.JobId == "" {
+	if r.JobId == "" || r.JobId == "search-4" {
 		return nil, status.Error(codes.NotFound, "no such job")
 	}
 	hashes := map[string]string{"a-1": fmt.Sprintf("%x", sha256.Sum256([]byte("model"))), "other-2": fmt.Sprintf("%x", sha256.Sum256(nil))}
 	return &pb.GetResponse{Job: &pb.Job{Id: r.JobId, WeightsSha256: hashes[r.JobId]}}, f.script.next()
+}
+
+// runningSearch is a search with a best trial so far.
+type runningSearch struct{ pb.UnimplementedSearchesServer }
+
+func (runningSearch) Get(context.Context, *pb.GetSearchRequest) (*pb.GetSearchResponse, error) {
+	return &pb.GetSearchResponse{Search: &pb.Search{Best: &pb.SearchTrial{WeightsSha256: fmt.Sprintf("%x", sha256.Sum256(nil))}}}, nil
 }
 
 // Watch sends the points after AfterStep up to 10, three at a time. The script may
@@ -146,6 +153,7 @@ func serve(t *testing.T, s *script, options ...grpc.ServerOption) string {
 	}
 	server := grpc.NewServer(options...)
 	pb.RegisterJobsServer(server, &fake{script: s})
+	pb.RegisterSearchesServer(server, runningSearch{})
 	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(l) }()
@@ -278,9 +286,11 @@ func TestDownload(t *testing.T) {
 		t.Errorf("a model with another hash gave %v", err)
 	}
 
-	err := c.Download(testContext(t), "restored-3", &b)
-	if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != codes.FailedPrecondition {
-		t.Errorf("a job that has lost its result meanwhile gave %v", err)
+	for _, id := range []string{"restored-3", "search-4"} {
+		err := c.Download(testContext(t), id, &b)
+		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != codes.FailedPrecondition {
+			t.Errorf("%s has lost its result meanwhile, and gave %v", id, err)
+		}
 	}
 }
 

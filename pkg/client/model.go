@@ -67,7 +67,9 @@ func (c *Client) modelHash(ctx context.Context, id string) (hash string, err err
 		}
 
 		search, searchErr := pb.NewSearchesClient(conn).Get(ctx, &pb.GetSearchRequest{SearchId: c.known.of(id)})
-		hash = search.GetSearch().GetBest().GetWeightsSha256()
+		if search.GetSearch().GetEndedAt() != nil { // until then another trial may win
+			hash = search.Search.GetBest().GetWeightsSha256()
+		}
 		if searchErr == nil || unavailable(searchErr) {
 			return false, searchErr
 		}

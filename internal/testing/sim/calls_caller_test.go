@@ -81,11 +81,7 @@ func (r *callRun) startCaller(host string, settings ...string) *caller {
 		})
 	}
 	c.running.Go(func() {
-		err := c.follow(ctx)
-		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition && hasSucceeded(c.sees()) {
-			err = c.follow(ctx) // a restore has undone the end of the job before the model arrived
-		}
-		c.ended <- err
+		c.ended <- r.follow(ctx, c)
 		_ = c.client.Hold(ctx, c.id) // until it is replaced, or a restore forgets the job
 	})
 	if r.kind == plainCall {
@@ -103,6 +99,18 @@ func (r *callRun) startCaller(host string, settings ...string) *caller {
 		return feeder.Run(ctx, c.client, c.id, &job.Spec{Steps: fedjob.Steps, FeedSteps: fedjob.StepsPerEpoch, GlobalBatch: fedjob.GlobalBatch})
 	})
 	return c
+}
+
+// follow waits for the model of a caller. It waits again if a restore has undone the end of the job before the model arrived.
+func (r *callRun) follow(ctx context.Context, c *caller) error {
+	for {
+		restores := r.restores.Load()
+		err := c.follow(ctx)
+		refusal, ok := errors.AsType[*client.Error](err)
+		if !ok || refusal.Code != codes.FailedPrecondition || !hasSucceeded(c.sees()) || r.restores.Load() == restores {
+			return err
+		}
+	}
 }
 
 func (c *caller) decide(ctx context.Context, _ *pb.EpochResult) (stop bool, err error) {

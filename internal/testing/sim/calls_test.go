@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,7 @@ type callRun struct {
 	callers map[string]*caller // by host
 	owner   *caller
 
+	restores atomic.Int32
 	backedUp *pb.Job // as the backup has it
 	// withoutOptimizer means that the cluster went back to before the job's end. Workers keep only the model.
 	withoutOptimizer bool
@@ -94,6 +96,7 @@ func (r *callRun) backUp() {
 // restore replaces all coordinators by empty ones, and gives them the last backup.
 func (r *callRun) restore() {
 	r.withoutOptimizer = r.withoutOptimizer || hasSucceeded(r.job()) && !hasSucceeded(r.backedUp)
+	r.restores.Add(1)
 	r.killAll("c")
 	for id := range r.peers {
 		r.must(os.RemoveAll(filepath.Join(r.machines[id].disk, "data")))
