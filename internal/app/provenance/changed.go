@@ -3,6 +3,7 @@ package provenance
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -22,7 +23,7 @@ func (c *Changed) Error() string { return "the data have changed: " + cause(c.er
 
 // blameData returns *Changed if the data of a job that has failed with err are not the recorded ones, and otherwise err.
 func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Provenance, err error) error {
-	if spec.Start.Weights != "" || spec.Start.Vocabulary != "" { // a wrong base also gives other records
+	if !hasItsBase(ctx, &spec.Start, root) { // a wrong base also gives other records
 		return err
 	}
 
@@ -42,6 +43,16 @@ func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Proven
 		return err
 	}
 	return &Changed{j, err}
+}
+
+// hasItsBase reports whether a job surely has the start weights that it has recorded, or needs none.
+func hasItsBase(ctx context.Context, s *job.Start, root string) bool {
+	if s.Weights == "" {
+		return s.Vocabulary == ""
+	}
+	path := s.Scope.Path(root, s.Weights)
+	sums, err := blobstore.Hashes(ctx, []string{path}, func(_, _ int64) {})
+	return err == nil && sums[path] == s.SHA256
 }
 
 // ChangedField returns the first field, such as data.test, whose files do not have the recorded records, or "".

@@ -114,4 +114,10 @@ func TestVerifyFromLocalWeights(t *testing.T) {
 			t.Fatalf("lockstep %v: want %q in:\n%s", step.args, step.want, out)
 		}
 	}
+
+	noError(t, os.WriteFile(in("train.csv"), append(labelled(0, 200, -1), strings.Repeat("1,1,maybe\n", 5)...), 0o644))
+	out, _ := c.lockstep("verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors"))
+	if !strings.Contains(out, "data.train has 205 records, expected 200") {
+		t.Errorf("a new class with the right base gives:\n%s", out)
+	}
 }
