@@ -20,10 +20,11 @@ import (
 // freeAddress returns an address of this machine that nobody uses.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	addresses, err := machine.FreeAddresses(1)
+	addresses, release, err := machine.ReserveAddresses(1)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(release)
 	return addresses[0]
 }
 

@@ -128,6 +128,7 @@ type Cluster struct {
 
 	mu        sync.Mutex // guards what follows
 	processes []*Process
+	releases  []func() // of reserved addresses
 	stopping  bool
 	temporary bool // Stop removes config.Dir
 }
@@ -203,7 +204,7 @@ func (c *Cluster) start(ctx context.Context) (err error) {
 // AddWorker starts another worker, with env added to its environment. It does not
 // wait until the worker has joined the cluster.
 func (c *Cluster) AddWorker(env ...string) (*Process, error) {
-	addresses, err := machine.FreeAddresses(1)
+	addresses, err := c.reserve(1)
 	if err != nil {
 		return nil, err
 	}
@@ -342,6 +343,9 @@ func (c *Cluster) Stop() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, release := range c.releases {
+		release()
+	}
 	if c.temporary {
 		errs = append(errs, os.RemoveAll(c.config.Dir))
 	}

@@ -12,7 +12,7 @@ import (
 // ports returns an address for each process, those of coordinators first.
 func (c *Cluster) ports() ([]string, error) {
 	if c.config.Port == 0 {
-		return machine.FreeAddresses(c.config.Coordinators + c.config.Workers)
+		return c.reserve(c.config.Coordinators + c.config.Workers)
 	}
 	var addresses []string
 	for i := range c.config.Coordinators {
@@ -35,6 +35,22 @@ func (c *Cluster) ports() ([]string, error) {
 		if err := l.Close(); err != nil {
 			return nil, err
 		}
+	}
+	return addresses, nil
+}
+
+// reserve returns free addresses. The cluster keeps them until it stops, so that a killed process can start again.
+func (c *Cluster) reserve(n int) ([]string, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	addresses, release, err := machine.ReserveAddresses(n)
+	switch {
+	case err != nil:
+		return nil, err
+	case c.stopping: // no process will start
+		release()
+	default:
+		c.releases = append(c.releases, release)
 	}
 	return addresses, nil
 }

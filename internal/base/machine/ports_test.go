@@ -1,13 +1,19 @@
 package machine
 
 import (
+	"net"
 	"net/netip"
 	"testing"
 )
 
-func TestFreeAddressesDifferAndAreNotEphemeral(t *testing.T) {
+func TestReservedAddressesDifferAndAreNotEphemeral(t *testing.T) {
 	const n, firstEphemeral = 5, 32768
-	addresses, err := FreeAddresses(n)
+	addresses, release, err := ReserveAddresses(n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer release()
+
 	ports := map[uint16]bool{}
 	for _, address := range addresses {
 		a := netip.MustParseAddrPort(address)
@@ -16,7 +22,25 @@ func TestFreeAddressesDifferAndAreNotEphemeral(t *testing.T) {
 		}
 		ports[a.Port()] = true
 	}
-	if err != nil || len(ports) != n {
-		t.Errorf("%d different ports, want %d: %v", len(ports), n, err)
+	if len(ports) != n {
+		t.Errorf("%d different ports, want %d", len(ports), n)
 	}
+}
+
+func TestAReservedAddressIsOnlyForItsOwner(t *testing.T) {
+	addresses, release, err := ReserveAddresses(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer release()
+
+	if lock, err := reserve(addresses[0], nil); err == nil {
+		lock.Close()
+		t.Error("it was reserved twice")
+	}
+	l, err := net.Listen("tcp", addresses[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
 }

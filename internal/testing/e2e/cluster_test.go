@@ -113,11 +113,12 @@ func (c *cluster) awaitWorkers(workers int) {
 	})
 }
 
-// freeAddresses returns addresses whose ports were free just now.
+// freeAddresses returns addresses that are reserved for the test.
 func freeAddresses(t *testing.T, n int) []string {
 	t.Helper()
-	addresses, err := machine.FreeAddresses(n)
+	addresses, release, err := machine.ReserveAddresses(n)
 	noError(t, err)
+	t.Cleanup(release)
 	return addresses
 }
 
