@@ -10,7 +10,7 @@ import (
 
 // TestOneHashBetweenMachines trains a network of several buckets on workers with addresses of their
 // own, which share no memory. They try groupings, halving and stripes, and one of them is
-// killed half way.
+// killed and replaced half way.
 func TestOneHashBetweenMachines(t *testing.T) {
 	tier.From(t, tier.All)
 	const length = "steps=80"
@@ -19,14 +19,18 @@ func TestOneHashBetweenMachines(t *testing.T) {
 	for _, workers := range []int{3, 5} {
 		t.Run(fmt.Sprint("workers=", workers), func(t *testing.T) {
 			c := newCluster(t, 1, 0)
-			for i := range workers {
+			start := func(i int) {
 				id, isa := fmt.Sprint("w", i+1), tensor.ISAs()[i%len(tensor.ISAs())]
 				c.start(id, program("worker"), []string{"LOCKSTEP_ISA=" + isa}, append(c.workerArgs(id), "--listen", fmt.Sprintf("127.0.0.%d:0", i+2))...)
 			}
+			for i := range workers {
+				start(i)
+			}
 			c.awaitWorkers(workers)
-			id := c.submit(jobFile, model, length, fmt.Sprint("workers.min=", workers-1))
+			id := c.submit(jobFile, model, length, fmt.Sprint("workers.min=", workers)) // or the slow portable kernels would be left out
 			c.reach("w1", 40)
 			c.kill("w1")
+			start(workers)
 			if job := c.finish(id); job.GetWeightsSha256() != want || job.GetGeneration() < 2 {
 				t.Errorf("weights %s in generation %d, want %s after the loss of a worker", job.GetWeightsSha256(), job.GetGeneration(), want)
 			}
