@@ -98,8 +98,7 @@ func TestShardBytesOfATableComeFromTheClient(t *testing.T) {
 	in := New(nn.Kinds{}, child.Config{}, time.Minute, zap.NewNop())
 	for claimed, want := range map[int64]int64{6000: 3000, -6000: 0} {
 		job := &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {format: csv, train: parts, target: price}\nmodel: auto"), TableBytes: claimed}
-		r := new(blobstore.Upload).RoomRequest(blobstore.WithJob(t.Context(), job))
-		if got := in.ShardBytes(t.Context(), r, some, whole); got != want {
+		if got := in.ShardBytes(t.Context(), job, some, whole); got != want {
 			t.Errorf("got %d bytes for half of %d, want %d", got, claimed, want)
 		}
 	}

@@ -70,17 +70,33 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 	if p.Bytes < minChecked {
 		return nil
 	}
-	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+
+	request := p.RoomRequest(ctx)
+	scarce, err := c.askForRoom(ctx, p, request)
+	if err != nil || !scarce {
+		return err
+	}
+	if request.TableBytes = blobstore.TableBytes(ctx); request.TableBytes > 0 {
+		_, err = c.askForRoom(ctx, p, request)
+	}
+	return err
+}
+
+// askForRoom reports whether an upload fits, but its table may not.
+func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *pb.SubmitRequest) (scarce bool, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.SendList(ctx, conn)
 		if err == nil {
-			_, err = pb.NewUploadsClient(conn).CheckRoom(ctx, p.RoomRequest(ctx))
-			p.AtOnce = status.Code(err) == codes.Unimplemented
+			var answer *pb.CheckRoomResponse
+			answer, err = pb.NewUploadsClient(conn).CheckRoom(ctx, request)
+			scarce, p.AtOnce = err == nil && !answer.Ample, status.Code(err) == codes.Unimplemented
 		}
 		if status.Code(err) == codes.ResourceExhausted || err != nil && unavailable(err) {
 			return worked, err
 		}
 		return worked, nil
 	})
+	return scarce, err
 }
 
 // send sends what the cluster lacks of an upload.

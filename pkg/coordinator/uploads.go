@@ -32,7 +32,7 @@ func (s *uploads) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.Che
 	if err := s.c.files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return s.c.intake.ShardBytes(ctx, r, some, whole) }); err != nil {
 		return nil, refusal(err)
 	}
-	return &pb.CheckRoomResponse{}, nil
+	return &pb.CheckRoomResponse{Ample: s.c.files.HasAmpleRoom(ctx, id)}, nil
 }
 
 // Describe finds the splits of the caller's upload.

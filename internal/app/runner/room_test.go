@@ -69,10 +69,13 @@ func TestIdentifiersThatAnAutomaticJobIgnoresNeedNoRoom(t *testing.T) {
 	}
 }
 
-// fullCoordinator refuses an upload with the counts that it has got.
+// fullCoordinator has room for files, but refuses their shards with the counts that it has got.
 type fullCoordinator struct{ pb.UnimplementedUploadsServer }
 
 func (fullCoordinator) CheckRoom(_ context.Context, r *pb.SubmitRequest) (*pb.CheckRoomResponse, error) {
+	if r.PackedImages+r.TableBytes == 0 {
+		return &pb.CheckRoomResponse{}, nil
+	}
 	return nil, status.Errorf(codes.ResourceExhausted, "no room for %d images and %d bytes", r.PackedImages, r.TableBytes)
 }
 

@@ -133,13 +133,16 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 
 	packed := packedImages(ctx, spec, root, paths, warn)
 	warnOfWholeLanes(spec, root, max(packed, int64(len(paths))), warn)
-	ctx = blobstore.WithJob(ctx, &pb.SubmitRequest{JobYaml: request.JobYaml, FileName: request.FileName, Overrides: request.Overrides,
-		PackedImages: packed, TableBytes: tableBytes(ctx, spec, root, warn)})
+	counted := &pb.SubmitRequest{JobYaml: request.JobYaml, FileName: request.FileName, Overrides: request.Overrides, PackedImages: packed}
 
 	stated := statedHashes(spec, root)
 	maps.Copy(stated, pathscope.StatedHashes(ctx))
 	t := display.NewTransfer(warn, "")
-	id, err := c.SendFiles(pathscope.WithHashes(ctx, stated), root, paths, models, t.Of(len(paths)+len(models)))
+	sending := blobstore.WithJob(pathscope.WithHashes(ctx, stated), counted, func() int64 {
+		t.End() // of the reading
+		return tableBytes(ctx, spec, root, warn)
+	})
+	id, err := c.SendFiles(sending, root, paths, models, t.Of(len(paths)+len(models)))
 	t.End()
 	if err != nil {
 		return "", fmt.Errorf("send the data: %w", err)

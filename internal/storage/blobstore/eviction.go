@@ -191,6 +191,15 @@ func (s *Store) Room() int64 {
 	return spare + s.unused(used, pending)
 }
 
+// Unused is Room without eviction.
+func (s *Store) Unused() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	parts, _ := s.partsLocked() // without the files that cannot be read
+	used, _, pending := s.usageLocked(parts, nil)
+	return s.unused(used, pending)
+}
+
 // Usable returns by how much Room would grow if others freed some bytes of the disk.
 func (s *Store) Usable(freed int64) int64 {
 	s.mu.Lock()

@@ -3,6 +3,7 @@ package blobstore
 import (
 	"context"
 	"slices"
+	"sync"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -25,14 +26,29 @@ func (s *Store) Unreserved(l *List) (rest *List, bytes int64) {
 
 type jobKey struct{}
 
-// WithJob returns a context in which an upload must leave room for the shards of a job.
-func WithJob(ctx context.Context, r *pb.SubmitRequest) context.Context {
-	return context.WithValue(ctx, jobKey{}, r)
+// uploadJob is the job that reads an upload.
+type uploadJob struct {
+	request    *pb.SubmitRequest
+	tableBytes func() int64
 }
 
-// RoomRequest returns the request of Uploads.CheckRoom, which needs SendList first.
+// WithJob returns a context in which an upload must leave room for the shards of a job.
+// tableBytes estimates those of its table. That takes a pass over the table, so it is called only if room is scarce.
+func WithJob(ctx context.Context, r *pb.SubmitRequest, tableBytes func() int64) context.Context {
+	return context.WithValue(ctx, jobKey{}, uploadJob{r, sync.OnceValue(tableBytes)})
+}
+
+// RoomRequest returns the request of Uploads.CheckRoom, without TableBytes. It needs SendList first.
 func (p *Upload) RoomRequest(ctx context.Context) *pb.SubmitRequest {
-	r, _ := ctx.Value(jobKey{}).(*pb.SubmitRequest)
-	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(),
-		PackedImages: r.GetPackedImages(), TableBytes: r.GetTableBytes()}
+	j, _ := ctx.Value(jobKey{}).(uploadJob)
+	r := j.request
+	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(), PackedImages: r.GetPackedImages()}
+}
+
+// TableBytes returns the estimate of [WithJob], or 0.
+func TableBytes(ctx context.Context) int64 {
+	if j, ok := ctx.Value(jobKey{}).(uploadJob); ok {
+		return j.tableBytes()
+	}
+	return 0
 }

@@ -292,7 +292,9 @@ func (*SendResponse) Descriptor() ([]byte, []int) {
 }
 
 type CheckRoomResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The shards of a table of this size will hardly lack room, so the client need not read it for table_bytes.
+	Ample         bool `protobuf:"varint,1,opt,name=ample,proto3" json:"ample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,6 +327,13 @@ func (x *CheckRoomResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CheckRoomResponse.ProtoReflect.Descriptor instead.
 func (*CheckRoomResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CheckRoomResponse) GetAmple() bool {
+	if x != nil {
+		return x.Ample
+	}
+	return false
 }
 
 type FetchRequest struct {
@@ -594,8 +603,9 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x06output\x18\x02 \x01(\bR\x06output\">\n" +
 	"\x0fMissingResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x0e\n" +
-	"\fSendResponse\"\x13\n" +
-	"\x11CheckRoomResponse\"S\n" +
+	"\fSendResponse\")\n" +
+	"\x11CheckRoomResponse\x12\x14\n" +
+	"\x05ample\x18\x01 \x01(\bR\x05ample\"S\n" +
 	"\fFetchRequest\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\x12\x16\n" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\"v\n" +

@@ -116,6 +116,25 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	return err
 }
 
+// HasAmpleRoom reports whether the shards of a table in a list are unlikely to change the result of CheckUploadRoom, or to need an eviction.
+func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
+	// A number takes 4 bytes in a shard, and at least 2 in a text. The rest allows for the compression of that text.
+	const shardsPerFile = 9
+
+	list, err := s.Blobs.FetchList(ctx, id, nil, 0)
+	if err != nil {
+		return false
+	}
+	_, files := s.Blobs.Unreserved(list)
+	if files == 0 || s.conf.SharedCache {
+		return true
+	}
+
+	_, promised := s.reserved(&cluster.Submit{}, "")
+	fits := files <= (s.Blobs.Unused()-promised)/(1+shardsPerFile)
+	return fits && s.ensureQuorumRoom(ctx, files*(1+shardsPerFile)+promised) == nil
+}
+
 // ReserveToResume reserves room for a job that gave it up when it failed or was cancelled; see reserve.
 func (s *Store) ReserveToResume(ctx context.Context, j *cluster.Job) (release func(), err error) {
 	op := &cluster.Submit{DataRoot: j.DataRoot, ModelBytes: unstoredBytes(j), Base: j.Base}

@@ -6,8 +6,10 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class CheckRoomResponse(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["ample"]
+    AMPLE_FIELD_NUMBER: _ClassVar[int]
+    ample: bool
+    def __init__(self, ample: bool = ...) -> None: ...
 
 class DataMissing(_message.Message):
     __slots__ = ["paths"]
