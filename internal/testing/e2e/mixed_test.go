@@ -70,7 +70,8 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5, 6]}}\n")
 	lockstep := commandsIn(t, dir)
-	hubtest.Write(t, dir, "old.yaml", regexp.MustCompile(`(?m)^(precision|edition|calibrate|# lockstep): .*\n`).ReplaceAllString(lockstep("validate job.yaml --resolved"), ""))
+	resolved := lockstep("validate job.yaml --resolved --set version=0.8") // which still states every default
+	hubtest.Write(t, dir, "old.yaml", regexp.MustCompile(`(?m)^(version|precision|edition|calibrate|# lockstep): .*\n`).ReplaceAllString(resolved, ""))
 	loss := func(command string) float64 {
 		var r struct{ Loss, Result float64 }
 		noError(t, json.Unmarshal([]byte(lockstep(command+" --json")), &r))
