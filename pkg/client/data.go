@@ -72,24 +72,26 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 	}
 
 	request := p.RoomRequest(ctx)
-	scarce, err := c.askForRoom(ctx, p, request)
-	if err != nil || !scarce {
-		return err
+	if p.Files < blobstore.MaxAnnounced { // for more files, a check that passes deletes what is in their way
+		scarce, err := c.askForRoom(ctx, p, request)
+		if !scarce || blobstore.TableBytes(ctx) == 0 {
+			return err
+		}
 	}
-	if request.TableBytes = blobstore.TableBytes(ctx); request.TableBytes > 0 {
-		_, err = c.askForRoom(ctx, p, request)
-	}
+	request.TableBytes = blobstore.TableBytes(ctx)
+	_, err := c.askForRoom(ctx, p, request)
 	return err
 }
 
-// askForRoom reports whether an upload fits, but its table may not.
+// askForRoom reports whether the shards of a table may change the answer, or the room that a refusal names.
 func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *pb.SubmitRequest) (scarce bool, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.SendList(ctx, conn)
 		if err == nil {
 			var answer *pb.CheckRoomResponse
 			answer, err = pb.NewUploadsClient(conn).CheckRoom(ctx, request)
-			scarce, p.AtOnce = err == nil && !answer.Ample, status.Code(err) == codes.Unimplemented
+			scarce = err == nil && !answer.Ample || status.Code(err) == codes.ResourceExhausted
+			p.AtOnce = status.Code(err) == codes.Unimplemented
 		}
 		if status.Code(err) == codes.ResourceExhausted || err != nil && unavailable(err) {
 			return worked, err

@@ -32,7 +32,8 @@ func (s *uploads) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.Che
 	if err := s.c.files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return s.c.intake.ShardBytes(ctx, r, some, whole) }); err != nil {
 		return nil, refusal(err)
 	}
-	return &pb.CheckRoomResponse{Ample: s.c.files.HasAmpleRoom(ctx, id)}, nil
+	mayCount := r.Upload == nil && len(r.JobYaml) > 0 && r.TableBytes == 0 // other clients read no tables
+	return &pb.CheckRoomResponse{Ample: mayCount && s.c.files.HasAmpleRoom(ctx, id)}, nil
 }
 
 // Describe finds the splits of the caller's upload.

@@ -69,17 +69,26 @@ func TestIdentifiersThatAnAutomaticJobIgnoresNeedNoRoom(t *testing.T) {
 	}
 }
 
-// fullCoordinator has room for files, but refuses their shards with the counts that it has got.
-type fullCoordinator struct{ pb.UnimplementedUploadsServer }
+// fullCoordinator refuses an upload with the counts that it has got.
+type fullCoordinator struct {
+	pb.UnimplementedUploadsServer
+	filesFit bool // without their shards
+}
 
-func (fullCoordinator) CheckRoom(_ context.Context, r *pb.SubmitRequest) (*pb.CheckRoomResponse, error) {
-	if r.PackedImages+r.TableBytes == 0 {
+func (c fullCoordinator) CheckRoom(_ context.Context, r *pb.SubmitRequest) (*pb.CheckRoomResponse, error) {
+	if c.filesFit && r.PackedImages+r.TableBytes == 0 {
 		return &pb.CheckRoomResponse{}, nil
 	}
 	return nil, status.Errorf(codes.ResourceExhausted, "no room for %d images and %d bytes", r.PackedImages, r.TableBytes)
 }
 
 func TestUploadAsksForRoomWithItsCounts(t *testing.T) {
+	for _, filesFit := range []bool{false, true} {
+		t.Run(fmt.Sprint("filesFit=", filesFit), func(t *testing.T) { checkCounts(t, fullCoordinator{filesFit: filesFit}) })
+	}
+}
+
+func checkCounts(t *testing.T, coordinator fullCoordinator) {
 	var images bytes.Buffer
 	archive := tar.NewWriter(&images)
 	for i := range 8000 {
@@ -96,7 +105,7 @@ func TestUploadAsksForRoomWithItsCounts(t *testing.T) {
 
 	server := grpc.NewServer()
 	pb.RegisterFilesServer(server, &blobstore.Server{Store: store, Accepts: true})
-	pb.RegisterUploadsServer(server, fullCoordinator{})
+	pb.RegisterUploadsServer(server, coordinator)
 	go func() { _ = server.Serve(listener) }() // until Stop
 	defer server.Stop()
 	c, err := client.New(client.Config{Coordinators: []string{listener.Addr().String()}})

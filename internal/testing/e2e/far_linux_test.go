@@ -16,7 +16,7 @@ func TestOneHashBetweenMachines(t *testing.T) {
 	const length = "steps=80"
 	const model = "model=[{conv2d: 2}, batch_norm, {conv2d: {filters: 1, padding: 2}}, flatten, {dense: 800}, batch_norm, relu, {dense: 10}]"
 	want := train(t, nil, "--workers", "1", "--set", model, "--set", length).WeightsSHA256
-	for _, workers := range []int{3, 5} {
+	for _, workers := range []int{2, 3, 4, 5} {
 		t.Run(fmt.Sprint("workers=", workers), func(t *testing.T) {
 			c := newCluster(t, 1, 0)
 			start := func(i int) {

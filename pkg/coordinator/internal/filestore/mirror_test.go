@@ -91,14 +91,16 @@ func TestRoomIsCheckedBeforeAnUpload(t *testing.T) {
 
 func TestRoomIsAmpleWithoutEvictionOnAQuorum(t *testing.T) {
 	for name, c := range map[string]struct {
+		file                         string
 		secondKiB, unusedKiB, newKiB int
 		want                         bool
 	}{
-		"plenty":              {200, 0, 5, true},
-		"a larger table":      {200, 0, 20, false},
-		"only by an eviction": {200, 70, 5, false},
-		"a small follower":    {60, 0, 5, false},
-		"in use already":      {60, 70, 0, true},
+		"plenty":              {"t.csv", 200, 0, 10, true},
+		"a larger table":      {"t.csv", 200, 0, 30, false},
+		"a compressed table":  {"t.csv.gz", 200, 0, 10, false},
+		"only by an eviction": {"t.csv", 200, 70, 10, false},
+		"a small follower":    {"t.csv", 60, 0, 10, false},
+		"in use already":      {"t.csv", 60, 70, 0, true},
 	} {
 		inGroup(t, func(t *testing.T, g *group) {
 			c1 := g.add("c1", 150<<10, true)
@@ -107,7 +109,7 @@ func TestRoomIsAmpleWithoutEvictionOnAQuorum(t *testing.T) {
 			g.must(c1.addPatients(kept))
 			c1.put(strings.Repeat("u", c.unusedKiB<<10))
 
-			id, err := c1.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "old", File: g.describe(kept)}, {Path: "new", File: g.describe(strings.Repeat("n", c.newKiB<<10))}})
+			id, err := c1.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "old", File: g.describe(kept)}, {Path: c.file, File: g.describe(strings.Repeat("n", c.newKiB<<10))}})
 			g.must(err)
 			if got := c1.HasAmpleRoom(t.Context(), id); got != c.want {
 				t.Errorf("%s: got %v", name, got)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -118,21 +119,29 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 
 // HasAmpleRoom reports whether the shards of a table in a list are unlikely to change the result of CheckUploadRoom, or to need an eviction.
 func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
-	// A number takes 4 bytes in a shard, and at least 2 in a text. The rest allows for the compression of that text.
-	const shardsPerFile = 9
-
 	list, err := s.Blobs.FetchList(ctx, id, nil, 0)
 	if err != nil {
 		return false
 	}
-	_, files := s.Blobs.Unreserved(list)
+	fresh, files := s.Blobs.Unreserved(list)
 	if files == 0 || s.conf.SharedCache {
 		return true
 	}
 
 	_, promised := s.reserved(&cluster.Submit{}, "")
-	fits := files <= (s.Blobs.Unused()-promised)/(1+shardsPerFile)
-	return fits && s.ensureQuorumRoom(ctx, files*(1+shardsPerFile)+promised) == nil
+	need := float64(promised)
+	for _, f := range fresh.Files {
+		need += float64(f.Size) * growth(f.Path)
+	}
+	return need <= float64(s.Blobs.Unused()) && s.ensureQuorumRoom(ctx, int64(need)) == nil
+}
+
+// growth returns how many times its size a file of a table may take together with its shards.
+func growth(name string) float64 {
+	if extension := path.Ext(name); extension == ".csv" || extension == ".tsv" {
+		return 5 // a cell takes at least 1 byte, and 4 in a shard
+	}
+	return 100 // Parquet and compressed texts have no such bound
 }
 
 // ReserveToResume reserves room for a job that gave it up when it failed or was cancelled; see reserve.
