@@ -133,7 +133,9 @@ class Job:
             request = jobs_pb2.GetRequest(job_id=self._reference)
             want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline, follows=self.id).job.weights_sha256
             if not want:
-                raise FailedPrecondition(f"the cluster went back to before the end of {self.id}, as in a restore; download its model once it has succeeded again")
+                raise FailedPrecondition(
+                    f"the cluster went back to before the end of {self.id}, as in a restore; download its model once it has succeeded again"
+                )
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")
             return partial.replace(path)
