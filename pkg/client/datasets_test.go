@@ -16,8 +16,8 @@ import (
 )
 
 // storing returns a client of a coordinator that keeps at most limit bytes. Its first forgets
-// transfers fail as if another user had begun the same file anew.
-func storing(t *testing.T, limit int64, forgets int) (c *Client, address string) {
+// transfers fail as if another user had begun the same file anew. Each function of more registers another service.
+func storing(t *testing.T, limit int64, forgets int, more ...func(*grpc.Server)) (c *Client, address string) {
 	t.Helper()
 	store, err := blobstore.NewStore(filepath.Join(t.TempDir(), "sent"), limit, nil)
 	if err != nil {
@@ -29,6 +29,9 @@ func storing(t *testing.T, limit int64, forgets int) (c *Client, address string)
 	}
 	server := grpc.NewServer()
 	pb.RegisterFilesServer(server, &forgetful{&blobstore.Server{Store: store, Accepts: true}, forgets})
+	for _, register := range more {
+		register(server)
+	}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
 	if c, err = New(Config{Coordinators: []string{l.Addr().String()}}); err != nil {

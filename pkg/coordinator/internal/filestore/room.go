@@ -124,24 +124,30 @@ func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
 		return false
 	}
 	fresh, files := s.Blobs.Unreserved(list)
-	if files == 0 || s.conf.SharedCache {
+	var shards float64
+	for _, f := range fresh.Files {
+		shards += float64(f.Size) * tableGrowth(f.Path)
+	}
+	if shards == 0 || s.conf.SharedCache {
 		return true
 	}
 
 	_, promised := s.reserved(&cluster.Submit{}, "")
-	need := float64(promised)
-	for _, f := range fresh.Files {
-		need += float64(f.Size) * growth(f.Path)
-	}
+	need := float64(promised+files) + shards
 	return need <= float64(s.Blobs.Unused()) && s.ensureQuorumRoom(ctx, int64(need)) == nil
 }
 
-// growth returns how many times its size a file of a table may take together with its shards.
-func growth(name string) float64 {
-	if extension := path.Ext(name); extension == ".csv" || extension == ".tsv" {
-		return 5 // a cell takes at least 1 byte, and 4 in a shard
+// tableGrowth returns how many times the size of a file its shards may take, or 0 if dataset.TableBytes does not count such a file.
+func tableGrowth(name string) float64 {
+	isText := func(name string) bool { return strings.HasSuffix(name, ".csv") || strings.HasSuffix(name, ".tsv") }
+	name = strings.ToLower(name)
+	switch extension := path.Ext(name); {
+	case isText(name):
+		return 4 // a cell takes at least 1 byte, and 4 in a shard
+	case extension == ".parquet" || isText(strings.TrimSuffix(name, extension)):
+		return 99 // compressed cells have no such bound
 	}
-	return 100 // Parquet and compressed texts have no such bound
+	return 0
 }
 
 // ReserveToResume reserves room for a job that gave it up when it failed or was cancelled; see reserve.
