@@ -3,7 +3,10 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/base/child"
@@ -12,9 +15,10 @@ import (
 
 // TestMain lets the test binary be the coordinator and the workers that train starts from it, and their children.
 func TestMain(m *testing.M) {
-	if child.Is() || len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
+	if child.Is() || len(os.Args) > 1 && slices.Contains([]string{"coordinator", "worker", "help"}, os.Args[1]) {
 		os.Exit(Program{}.Main())
 	}
+	cobra.EnableCommandSorting = false // as in Program.Main
 	tier.RelaxGC()
 	dir, err := os.MkdirTemp("", "lockstep-cli-")
 	if err != nil {

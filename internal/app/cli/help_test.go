@@ -2,6 +2,7 @@ package cli
 
 import (
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -73,6 +74,13 @@ func TestFirstScreenHasTheCommandsOfTheREADME(t *testing.T) {
 		if regexp.MustCompile(`lockstep `+cmd.Name()+`\b`).Match(readme) && cmd.Name() != "help" && !strings.Contains(screen, item) {
 			t.Errorf("the README uses %s, which the first screen lacks", cmd.Name())
 		}
+	}
+}
+
+func TestProgramListsTheDemoBeforeOtherCommands(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), os.Args[0], "help").Output()
+	if err != nil || !strings.Contains(string(out), "All in one command:\n  demo ") {
+		t.Errorf("got %v and\n%s", err, out)
 	}
 }
 

@@ -43,6 +43,7 @@ type Program struct {
 // Main runs the command in os.Args and returns the exit code of the process. Ctrl-C, SIGTERM
 // and the closing of the terminal stop the command.
 func (p Program) Main() int {
+	cobra.EnableCommandSorting = false // help keeps the order of root, for newcomers
 	machine.LimitThreads()
 	ctx, stop := untilSignal(daemon.Begin(p.Kinds))
 	root := p.root()

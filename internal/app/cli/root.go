@@ -58,7 +58,6 @@ const (
 )
 
 func (p Program) root() *cobra.Command {
-	cobra.EnableCommandSorting = false // help lists commands in the order below, for newcomers
 	root := &cobra.Command{
 		Use:           "lockstep",
 		Short:         "Train neural networks on several machines, with bit-identical results",
