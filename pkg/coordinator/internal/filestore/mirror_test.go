@@ -90,20 +90,23 @@ func TestRoomIsCheckedBeforeAnUpload(t *testing.T) {
 }
 
 func TestRoomIsAmpleWithoutEvictionOnAQuorum(t *testing.T) {
+	type sizes = map[string]int
 	for name, c := range map[string]struct {
-		file                         string
-		secondKiB, unusedKiB, newKiB int
-		want                         bool
+		newKiB               sizes
+		secondKiB, unusedKiB int
+		want                 bool
 	}{
-		"plenty":              {"t.csv", 200, 0, 10, true},
-		"a larger table":      {"t.csv", 200, 0, 30, false},
-		"a compressed table":  {"t.csv.gz", 200, 0, 10, false},
-		"Parquet":             {"t.parquet", 200, 0, 10, false},
-		"capitals":            {"T.CSV", 200, 0, 30, false},
-		"not a table":         {"images.tar.gz", 60, 70, 10, true},
-		"only by an eviction": {"t.csv", 200, 70, 10, false},
-		"a small follower":    {"t.csv", 60, 0, 10, false},
-		"in use already":      {"t.csv", 60, 70, 0, true},
+		"plenty":               {sizes{"t.csv": 10}, 200, 0, true},
+		"a larger table":       {sizes{"t.csv": 30}, 200, 0, false},
+		"a compressed table":   {sizes{"t.csv.gz": 10}, 200, 0, false},
+		"Parquet":              {sizes{"t.parquet": 10}, 200, 0, false},
+		"capitals":             {sizes{"T.CSV": 30}, 200, 0, false},
+		"not a table":          {sizes{"images.tar.gz": 10, "t.csv.bak": 10}, 60, 70, true},
+		"beside small weights": {sizes{"t.csv": 10, "w.safetensors": 10}, 200, 0, true},
+		"beside large weights": {sizes{"t.csv": 10, "w.safetensors": 70}, 200, 0, false},
+		"only by an eviction":  {sizes{"t.csv": 10}, 200, 70, false},
+		"a small follower":     {sizes{"t.csv": 10}, 60, 0, false},
+		"in use already":       {nil, 60, 70, true},
 	} {
 		inGroup(t, func(t *testing.T, g *group) {
 			c1 := g.add("c1", 150<<10, true)
@@ -112,7 +115,11 @@ func TestRoomIsAmpleWithoutEvictionOnAQuorum(t *testing.T) {
 			g.must(c1.addPatients(kept))
 			c1.put(strings.Repeat("u", c.unusedKiB<<10))
 
-			id, err := c1.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "old", File: g.describe(kept)}, {Path: c.file, File: g.describe(strings.Repeat("n", c.newKiB<<10))}})
+			files := []blobstore.Entry{{Path: "old.csv", File: g.describe(kept)}}
+			for file, size := range c.newKiB {
+				files = append(files, blobstore.Entry{Path: file, File: g.describe(file + strings.Repeat("n", size<<10))})
+			}
+			id, err := c1.Blobs.PutList(t.Context(), "/", files)
 			g.must(err)
 			if got := c1.HasAmpleRoom(t.Context(), id); got != c.want {
 				t.Errorf("%s: got %v", name, got)

@@ -141,10 +141,13 @@ func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
 func tableGrowth(name string) float64 {
 	isText := func(name string) bool { return strings.HasSuffix(name, ".csv") || strings.HasSuffix(name, ".tsv") }
 	name = strings.ToLower(name)
-	switch extension := path.Ext(name); {
+	extension := path.Ext(name)
+	compressed := slices.Contains([]string{".gz", ".zst", ".zstd"}, extension)
+
+	switch {
 	case isText(name):
 		return 4 // a cell takes at least 1 byte, and 4 in a shard
-	case extension == ".parquet" || isText(strings.TrimSuffix(name, extension)):
+	case extension == ".parquet" || compressed && isText(strings.TrimSuffix(name, extension)):
 		return 99 // compressed cells have no such bound
 	}
 	return 0
