@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -145,7 +144,7 @@ func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 
 // measureRing measures what the ring costs a worker, apart from the links: two ranks sum over
 // connections of this machine.
-func (o PredictOptions) measureRing(ctx context.Context) (net costmodel.Network, err error) {
+func (o PredictOptions) measureRing(ctx context.Context) (net ringModel, err error) {
 	const bytes = 4 << 20
 	two := AllReduceOptions{World: 2, Link: netem.Link{Rate: 1e15}} // which shares no memory
 	rs, err := startRanks(ctx, 2, o.Rank, two.hello)
@@ -170,7 +169,7 @@ func (o PredictOptions) measureRing(ctx context.Context) (net costmodel.Network,
 			long = append(long, s.cpu)
 		}
 	}
-	return costmodel.Network{
+	return ringModel{
 		BytesPerSecond: float64(o.Link.Rate) / 8, Latency: o.Link.Latency,
 		Message:  time.Duration(slices.Min(short) / 2 * float64(time.Second)), // there are two rounds; others delay some
 		Handling: Median(long) / (2 * bytes),                                  // each of two ranks sends as many bytes
@@ -178,7 +177,7 @@ func (o PredictOptions) measureRing(ctx context.Context) (net costmodel.Network,
 }
 
 // predict measures the busiest of some workers and predicts their step.
-func (o PredictOptions) predict(eng *tensor.Engine, net costmodel.Network, n network, workers int) (PredictResult, error) {
+func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, workers int) (PredictResult, error) {
 	work, err := o.newWork(eng, n, workers)
 	if err != nil {
 		return PredictResult{}, err

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
@@ -24,7 +23,7 @@ type work struct {
 	batch      *nn.Batch            // the records of this worker
 	clock      func() time.Duration // of one thread, that of the processor: other programs do not count
 	began      time.Duration        // when the current computing began
-	operations []costmodel.Operation
+	operations []ringOperation
 }
 
 // prepare makes the trainer of rank 0 and the records of its lanes.
@@ -47,14 +46,14 @@ func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers
 
 // step is a measured step.
 type step struct {
-	operations []costmodel.Operation
+	operations []ringOperation
 	update     time.Duration
 	all        time.Duration // without waiting
 }
 
 // measure returns the operations of the fastest step, which other programs disturbed least, and
 // how long its update takes.
-func (w *work) measure(runs int) ([]costmodel.Operation, time.Duration, error) {
+func (w *work) measure(runs int) ([]ringOperation, time.Duration, error) {
 	const warmUp = 3 // exponents settle, and memory is mapped
 	var steps []step
 	for run := range warmUp + runs {
@@ -71,7 +70,7 @@ func (w *work) measure(runs int) ([]costmodel.Operation, time.Duration, error) {
 }
 
 // predict returns the step with the fastest of the groupings that real workers try.
-func (w *work) predict(net costmodel.Network, operations []costmodel.Operation, update time.Duration) (best costmodel.Step, err error) {
+func (w *work) predict(net ringModel, operations []ringOperation, update time.Duration) (best predictedStep, err error) {
 	for i, g := range overlap.Groupings(w.loop.Learner) {
 		s, err := net.Predict(grouped(operations, g), update)
 		if err != nil {
@@ -86,7 +85,7 @@ func (w *work) predict(net costmodel.Network, operations []costmodel.Operation, 
 
 // grouped returns the operations of a step in which the last part of each group sums the numbers
 // of the whole group.
-func grouped(operations []costmodel.Operation, g overlap.Grouping) []costmodel.Operation {
+func grouped(operations []ringOperation, g overlap.Grouping) []ringOperation {
 	operations = slices.Clone(operations)
 	part, held := 0, 0
 	for i := range operations {
@@ -147,6 +146,6 @@ func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 
 // note ends a stretch of computing with an operation.
 func (w *work) note(numbers int, wait bool) {
-	w.operations = append(w.operations, costmodel.Operation{After: w.clock() - w.began, Numbers: numbers, Wait: wait})
+	w.operations = append(w.operations, ringOperation{After: w.clock() - w.began, Numbers: numbers, Wait: wait})
 	w.began = w.clock()
 }

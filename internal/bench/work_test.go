@@ -7,7 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
@@ -71,7 +70,7 @@ func predicted(t *testing.T, n network, gradients string, workers int) traffic {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := costmodel.Network{Workers: workers}.Predict(work, 0)
+	got, err := ringModel{Workers: workers}.Predict(work, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,8 +79,8 @@ func predicted(t *testing.T, n network, gradients string, workers int) traffic {
 
 func TestGrouped(t *testing.T) {
 	// Three buckets with an exchange after the first, and the statistics.
-	work := []costmodel.Operation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50}, {Numbers: 3, Wait: true}}
-	want := []costmodel.Operation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true}}
+	work := []ringOperation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50}, {Numbers: 3, Wait: true}}
+	want := []ringOperation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true}}
 	if got := grouped(work, overlap.Grouping{false, true, false, true}); !slices.Equal(got, want) {
 		t.Errorf("operations %v, want %v", got, want)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/model/internal/retrieval"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -26,9 +25,9 @@ type Retrieval struct {
 	Tied int64
 }
 
-func retrievalOf(queries []retrieval.Query, documents int64) *Retrieval {
-	r := &Retrieval{Queries: int64(len(queries)), Documents: documents, Tied: retrieval.Tied(queries)}
-	r.NDCG, r.MRR, r.Recall = retrieval.Measure(queries)
+func retrievalOf(queries []query, documents int64) *Retrieval {
+	r := &Retrieval{Queries: int64(len(queries)), Documents: documents, Tied: countTied(queries)}
+	r.NDCG, r.MRR, r.Recall = rankingMetrics(queries)
 	return r
 }
 
@@ -78,7 +77,7 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 		s.Keep = append(s.Keep, features[slices.IndexFunc(features, func(f shard.Feature) bool { return f.Name == input })].Columns[0])
 	}
 	s.Keep = slices.Compact(s.Keep) // a list of negatives is several inputs
-	var pairs retrieval.Pairs
+	var pairs queryPairs
 	texts := map[string]string{} // by id: texts that differ only by the white space around them are one document
 	err := s.Each(ctx, func(r *dataset.Record) error {
 		if r.Err != nil {
@@ -98,17 +97,17 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 	if err != nil || len(texts) == 0 {
 		return nil, err
 	}
-	size, err := m.search(ctx, pairs.Queries, corpusOf(texts), retrieval.K)
+	size, err := m.search(ctx, pairs.Queries, corpusOf(texts), rankCutoff)
 	if err != nil {
 		return nil, err
 	}
 	return retrievalOf(pairs.Queries, size), nil
 }
 
-func corpusOf(texts map[string]string) retrieval.Corpus {
-	return func(f func(retrieval.Document) error) error {
+func corpusOf(texts map[string]string) documentSource {
+	return func(f func(document) error) error {
 		for _, id := range slices.Sorted(maps.Keys(texts)) {
-			if err := f(retrieval.Document{ID: id, Text: texts[id]}); err != nil {
+			if err := f(document{ID: id, Text: texts[id]}); err != nil {
 				return err
 			}
 		}
@@ -117,7 +116,7 @@ func corpusOf(texts map[string]string) retrieval.Corpus {
 }
 
 func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval, error) {
-	var pairs retrieval.Pairs
+	var pairs queryPairs
 	var count int64
 	s.Keep = m.parts.Data.Input.Features[0].Columns
 	for p, err := range m.PredictStream(ctx, s) {
@@ -131,12 +130,12 @@ func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval,
 			return nil, nil
 		}
 		q := pairs.Add(strings.TrimSpace(p.Kept[0]), p.Kept[1], relevant)
-		q.Ranking, count = append(q.Ranking, retrieval.Document{ID: p.Kept[1], Score: pairScore(p)}), count+1
+		q.Ranking, count = append(q.Ranking, document{ID: p.Kept[1], Score: pairScore(p)}), count+1
 	}
 	mixed := 0
 	for i := range pairs.Queries {
 		q := &pairs.Queries[i]
-		if q.Sort(); len(q.Relevant) > 0 && slices.ContainsFunc(q.Ranking, func(d retrieval.Document) bool { return !q.Relevant[d.ID] }) {
+		if q.Sort(); len(q.Relevant) > 0 && slices.ContainsFunc(q.Ranking, func(d document) bool { return !q.Relevant[d.ID] }) {
 			mixed++
 		}
 	}
@@ -158,13 +157,13 @@ type Corpus struct {
 
 // Check reads the queries, their relevant documents and the first document.
 func (c Corpus) Check() error {
-	_, _, err := retrieval.OpenBEIR(c.Dir, c.Qrels)
+	_, _, err := openBEIR(c.Dir, c.Qrels)
 	return err
 }
 
 // RankCorpus measures retrieval on a corpus, which it reads once and does not hold in memory.
 func (m *Model) RankCorpus(ctx context.Context, c Corpus) (*Retrieval, error) {
-	searcher, n := m, retrieval.K
+	searcher, n := m, rankCutoff
 	switch reranks := m.scoresPairs(); {
 	case !m.Ranks():
 		return nil, fmt.Errorf("%s neither embeds texts nor scores pairs of them, so it cannot rank a corpus", m.Name())
@@ -175,7 +174,7 @@ func (m *Model) RankCorpus(ctx context.Context, c Corpus) (*Retrieval, error) {
 	case c.Retriever != nil:
 		return nil, fmt.Errorf("%s searches the corpus itself; only a reranker needs a retriever", m.Name())
 	}
-	queries, corpus, err := retrieval.OpenBEIR(c.Dir, c.Qrels)
+	queries, corpus, err := openBEIR(c.Dir, c.Qrels)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +189,7 @@ func (m *Model) RankCorpus(ctx context.Context, c Corpus) (*Retrieval, error) {
 }
 
 // rerank orders the candidates of a query by the model's scores.
-func (m *Model) rerank(q *retrieval.Query) error {
+func (m *Model) rerank(q *query) error {
 	columns, pairs := m.parts.Data.Input.Features[0].Columns, []any{}
 	for _, d := range q.Ranking {
 		pairs = append(pairs, map[string]any{columns[0]: q.Text, columns[1]: d.Text})
@@ -204,8 +203,8 @@ func (m *Model) rerank(q *retrieval.Query) error {
 }
 
 // search finds the n nearest documents of each query, with the model's prompts for both.
-func (m *Model) search(ctx context.Context, queries []retrieval.Query, corpus retrieval.Corpus, n int) (size int64, err error) {
-	var embed []retrieval.Embed
+func (m *Model) search(ctx context.Context, queries []query, corpus documentSource, n int) (size int64, err error) {
+	var embed []embedFunc
 	for _, prompt := range []string{queryPrompt, documentPrompt} {
 		data, err := m.DataWithPrompt(prompt)
 		if err != nil {
@@ -225,7 +224,7 @@ func (m *Model) search(ctx context.Context, queries []retrieval.Query, corpus re
 		return 0, err
 	}
 	defer engine.Close()
-	return retrieval.Searcher{Engine: engine, Queries: embed[0], Documents: embed[1]}.Search(ctx, queries, corpus, n)
+	return searcher{Engine: engine, Queries: embed[0], Documents: embed[1]}.Search(ctx, queries, corpus, n)
 }
 
 func (m *Model) embed(texts []string) (all []float32, err error) {

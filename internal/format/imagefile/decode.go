@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/format/imagefile/baseline"
 )
 
 // maxPixels is the largest image that is read.
@@ -85,7 +84,7 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 
 func (k kind) decodeFile(data []byte) (image.Image, error) {
 	if k.name == "JPEG" {
-		if img := baseline.Decode(data); img != nil {
+		if img := decodeBaseline(data); img != nil {
 			return img, nil
 		}
 	}

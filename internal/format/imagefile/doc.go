@@ -18,6 +18,6 @@
 //
 // # Cost
 //
-// Decoding a photograph spends most of its time in package baseline, or else in image/jpeg. Memory estimates the allocations.
+// Decoding a photograph spends most of its time in decodeBaseline, or else in image/jpeg. Memory estimates the allocations.
 // A header that declares more pixels than the file can hold is refused before they are allocated.
 package imagefile

@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
-	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -67,7 +66,7 @@ type variable struct {
 // importer turns the operators of a graph into layers, one after the other.
 type importer struct {
 	m            *onnx.Model
-	module       *statedict.Module // nil unless the file describes a PyTorch module
+	module       *torchModule // nil unless the file describes a PyTorch module
 	nodes        []*pb.NodeProto
 	constant     map[string]onnx.Tensor
 	variables    map[string]variable
@@ -313,7 +312,7 @@ func (im *importer) uniqueName(title string) string {
 			return r
 		}
 		return '_'
-	}, strings.Trim(statedict.Scope(title), "/"))
+	}, strings.Trim(scopeOf(title), "/"))
 	if _, err := strconv.Atoi(title); err == nil || title == "" || len(title) > 64 {
 		return ""
 	}

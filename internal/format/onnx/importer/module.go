@@ -7,11 +7,10 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// If a file describes a PyTorch module (package statedict), the tensors of the network get the names and the
+// If a file describes a PyTorch module (statedict.go), the tensors of the network get the names and the
 // shapes of its state_dict, and layers share a tensor exactly if they read the same entry.
 
 // Differences says how a network differs from the PyTorch module that its file was exported from.
@@ -30,16 +29,16 @@ type Differences struct {
 
 // restoreModule makes the nodes read the tensors of the module, if the file describes one.
 func (im *importer) restoreModule() error {
-	im.module = statedict.Restore(im.m, im.nodes, im.constant)
+	im.module = restoreModule(im.m, im.nodes, im.constant)
 	dropout := slices.ContainsFunc(im.nodes, func(n *pb.NodeProto) bool { return n.GetOpType() == "Dropout" })
 	im.net.Differences.NoDropout = im.fromPyTorch() && !dropout && (im.module == nil || !im.module.Training)
 	return nil
 }
 
 // entry returns what the module says of a constant, or of the matrix that it is the transpose of.
-func (im *importer) entry(t onnx.Tensor) (e statedict.Entry, ok bool) {
+func (im *importer) entry(t onnx.Tensor) (e moduleEntry, ok bool) {
 	if im.module != nil {
-		e, ok = im.module.Entries[statedict.Original(t.Name)]
+		e, ok = im.module.Entries[originalName(t.Name)]
 	}
 	return e, ok
 }
@@ -47,7 +46,7 @@ func (im *importer) entry(t onnx.Tensor) (e statedict.Entry, ok bool) {
 // transposedName returns the name for the transpose of a matrix. Only the tensors of a module get another one.
 func (im *importer) transposedName(t onnx.Tensor) string {
 	if _, ok := im.entry(t); ok {
-		return statedict.Transposed(t.Name)
+		return transposedName(t.Name)
 	}
 	return t.Name
 }
@@ -67,7 +66,7 @@ func (im *importer) entryName(l *importedLayer, i int) string {
 	}
 	name, t := l.sources[i].Name, l.tensors[i]
 	e, ok := im.entry(l.sources[i])
-	comparable := e.Value.F32 != nil && name == statedict.Original(name)
+	comparable := e.Value.F32 != nil && name == originalName(name)
 	if !ok || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }) || comparable && !equal(t, onnx.Tensor{Shape: storedShape(e.Value), F32: e.Value.F32}) {
 		return ""
 	}
@@ -134,10 +133,10 @@ func (im *importer) claim(owners map[string]owner, name, usual string, o owner) 
 	if read {
 		name = ""
 	} else {
-		first, read = owners[statedict.Transposed(name)]
+		first, read = owners[transposedName(name)]
 	}
 	if read {
-		im.net.Untied = append(im.net.Untied, Untied{Tensor: statedict.Original(first.tensor.Name), Layers: [2]string{first.layer, o.layer}})
+		im.net.Untied = append(im.net.Untied, Untied{Tensor: originalName(first.tensor.Name), Layers: [2]string{first.layer, o.layer}})
 	}
 	for ; name == ""; usual += "_" {
 		_, taken := owners[usual]
@@ -156,5 +155,5 @@ func (im *importer) claim(owners map[string]owner, name, usual string, o owner) 
 // mayBeTrained reports whether a constant is not known to be fixed.
 func (im *importer) mayBeTrained(t onnx.Tensor) bool {
 	e, _ := im.entry(t)
-	return e.Kind == statedict.Unknown || e.Kind == statedict.Parameter
+	return e.Kind == unknownEntry || e.Kind == parameterEntry
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
@@ -227,7 +226,7 @@ func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...o
 // other constants.
 func module(constant string) string {
 	for _, of := range []string{".weight", ".bias"} {
-		if name, ok := strings.CutSuffix(statedict.Original(constant), of); ok {
+		if name, ok := strings.CutSuffix(originalName(constant), of); ok {
 			return name
 		}
 	}

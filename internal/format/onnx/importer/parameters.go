@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 )
 
 // ONNX does not distinguish trained parameters from fixed buffers; only PyTorch's metadata does. Without it, the
@@ -14,8 +13,8 @@ import (
 
 // isParameter reports whether an operand is a trained parameter.
 func (im *importer) isParameter(t onnx.Tensor) bool {
-	if e, _ := im.entry(t); e.Kind != statedict.Unknown {
-		return e.Kind == statedict.Parameter
+	if e, _ := im.entry(t); e.Kind != unknownEntry {
+		return e.Kind == parameterEntry
 	}
 	name := t.Name[strings.LastIndex(t.Name, ".")+1:]
 	return slices.Contains([]string{"weight", "bias", "gamma", "beta", "layer_scale", "pos_embed", "pos_embedding", "positional_embedding"}, name)

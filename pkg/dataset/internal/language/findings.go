@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -21,13 +20,13 @@ type findings struct {
 
 	answers                   int64
 	blank, serialized, echoes occurrences // answers; serialized also counts documents
-	outdated, unapplied       occurrences // examples with corpus.Example.Outdated and Unapplied
+	outdated, unapplied       occurrences // examples with example.Outdated and Unapplied
 	consequence               string      // of the first outdated example
 	marks                     []string    // that are not applied
-	contradicted, guessed     occurrences // examples with corpus.Example.Contradictions and Guessed
+	contradicted, guessed     occurrences // examples with example.Contradictions and Guessed
 	contradictions            []string
 	quoted                    occurrences // prompts that are the source of a conversation
-	hiding                    occurrences // examples with corpus.Example.HidesChat
+	hiding                    occurrences // examples with example.HidesChat
 
 	length, context int
 	fixed           bool        // a trained model has fixed the length
@@ -57,7 +56,7 @@ func spellsMessages(text string) bool {
 }
 
 // examine looks at what an example has a loss on.
-func (f *findings) examine(x corpus.Example, at place) {
+func (f *findings) examine(x example, at place) {
 	f.unapplied.addIf(x.Unapplied != nil, at)
 	f.marks = union(f.marks, x.Unapplied)
 	if x.Outdated != "" { // it explains whatever else is wrong
@@ -86,7 +85,7 @@ func (f *findings) examine(x corpus.Example, at place) {
 }
 
 // addCut counts what a conversation has lost.
-func (f *findings) addCut(cut corpus.Cut) {
+func (f *findings) addCut(cut truncation) {
 	f.lost += int64(cut.Lost)
 	f.needed = max(f.needed, cut.Needed)
 }
@@ -147,7 +146,7 @@ func (f *findings) warnings() []core.Warning {
 
 	f.warnOfLength(t)
 	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model has earlier rules for reading; use %s",
-		f.consequence, wording.Plural(int(f.outdated.count), "record"), corpus.UseNewestRules()))
+		f.consequence, wording.Plural(int(f.outdated.count), "record"), useNewestRules()))
 	warn(f.unapplied, "marks of the loss that are not applied, in %s (this is the first): %s; only answers are trained, each whole or not at all, so remove the marks, or mask such answers with %s",
 		wording.Plural(int(f.unapplied.count), "conversation"), strings.Join(f.marks, ", "), mask)
 	warn(f.contradicted, "marks of the loss contradict each other, in %s (this is the first): %s; such an answer is masked, so remove the mark that is wrong or means something else",

@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -79,8 +78,8 @@ func Format() core.Format {
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
 			core.CheckEncoding(a.Text("encoding"), bad)
-			if t := a.Text("template"); t != "" && t != NoTemplate && t != corpus.ChatML && !strings.Contains(t, "messages") {
-				bad("template", "does not use messages; give the text of a Jinja chat template, %s or %s", corpus.ChatML, NoTemplate)
+			if t := a.Text("template"); t != "" && t != NoTemplate && t != chatMLName && !strings.Contains(t, "messages") {
+				bad("template", "does not use messages; give the text of a Jinja chat template, %s or %s", chatMLName, NoTemplate)
 			}
 			if column := a.Text("answer"); column != "" && column == cmp.Or(a.Text("prompt"), "prompt") {
 				bad("answer", "%q is the column of the prompts too; name another", column)
@@ -92,7 +91,7 @@ func Format() core.Format {
 	}
 }
 
-func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
+func (o *Language) encoder(m *shard.Manifest) (c exampleEncoder, err error) {
 	t := m.Fit.TokenizerOf(LanguageInput)
 	if t == nil || t.Loaded == nil {
 		return c, &core.Error{Path: "data.format", Msg: "language needs a pretrained language model, as in " + remedy.Set("model", "hf://distilbert/distilgpt2") + "; a new network trains with " + remedy.Set("data.format", "text")}
@@ -108,7 +107,7 @@ func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 }
 
 // markup recognizes the examples that are formatted already.
-func (o *Language) markup(c corpus.Encoder) (m corpus.Markup) {
+func (o *Language) markup(c exampleEncoder) (m chatMarkup) {
 	if rules.Version(o.Rules).ChatsAsInGeneration() {
 		m = c.Markup()
 	}
@@ -143,14 +142,14 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 		return nil, err
 	}
 	markup := o.markup(c)
-	return nil, o.examples(ctx, e, s, markup, func(x *example) error {
+	return nil, o.examples(ctx, e, s, markup, func(x *parsedRecord) error {
 		if x.Messages == nil && !x.formatted || x.Unanswered {
 			return nil
 		}
 		system := x.System()
 		if x.formatted {
-			m.Fit.Formatted, system = true, markup.System(x.Example)
-			m.Fit.Omitted = cmp.Or(m.Fit.Omitted, markup.Omitted(x.Example))
+			m.Fit.Formatted, system = true, markup.System(x.example)
+			m.Fit.Omitted = cmp.Or(m.Fit.Omitted, markup.Omitted(x.example))
 		}
 		if !m.Fit.Chat {
 			m.Fit.Chat, m.Fit.System, m.Fit.TemplateArguments = true, system, string(x.Arguments)

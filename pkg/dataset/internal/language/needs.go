@@ -12,7 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
@@ -36,10 +35,10 @@ func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, 
 	needs := Needs{cmp.Or(o.Rules, int(rules.Default)), o.Tokenizers[0].Length}
 	load = sync.OnceValues(load)
 	var markupErr error
-	markup := sync.OnceValue(func() corpus.Markup {
-		var encoder corpus.Encoder
+	markup := sync.OnceValue(func() chatMarkup {
+		var encoder exampleEncoder
 		if encoder, markupErr = o.loadEncoder(load); markupErr != nil {
-			return corpus.Markup{}
+			return chatMarkup{}
 		}
 		return o.markup(encoder)
 	})
@@ -65,17 +64,17 @@ func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, 
 	return needs, cmp.Or(markupErr, err, ctx.Err())
 }
 
-func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (corpus.Encoder, error) {
+func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (exampleEncoder, error) {
 	loaded, err := load()
 	if err != nil {
-		return corpus.Encoder{}, err
+		return exampleEncoder{}, err
 	}
 	return o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
 }
 
 // survey reads a split up to its first error under any rules, and offers the records to a sample unless that is nil. With search, it
 // parses them until one needs the newest rules, and reports whether one does.
-func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() corpus.Markup, into *sample) (found bool) {
+func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() chatMarkup, into *sample) (found bool) {
 	queue := offload.NewQueue(ctx, e.Threads)
 	defer queue.Close()
 	n, keys := int64(-1), o.keys(s)
@@ -95,7 +94,7 @@ func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search
 			return nil
 		}
 
-		var x corpus.Example
+		var x example
 		var err, underOwnRules error
 		own := bytes.Clone(record)
 		work := &offload.Local{TextBytes: len(own), Run: func() {
@@ -132,7 +131,7 @@ func (s *sample) offer(number int64, record []byte) {
 }
 
 // conversations returns the records that are conversations with an answer.
-func (s sample) conversations(keys corpus.Keys) (all []corpus.Example) {
+func (s sample) conversations(keys fieldKeys) (all []example) {
 	for _, drawn := range s {
 		if x, err := keys.Parse(drawn.record); err == nil && x.Messages != nil && !x.Unanswered {
 			all = append(all, x)
@@ -142,11 +141,11 @@ func (s sample) conversations(keys corpus.Keys) (all []corpus.Example) {
 }
 
 // neededLength returns the length of the options' tokenizer, doubled as often as the answers of some conversations need it, up to limit.
-func (o *Language) neededLength(ctx context.Context, chats []corpus.Example, limit int, load func() ([]shard.Tokenizer, error)) (int, error) {
+func (o *Language) neededLength(ctx context.Context, chats []example, limit int, load func() ([]shard.Tokenizer, error)) (int, error) {
 	const markupBytes = 16 // for the tokens around a message
 
 	length := o.Tokenizers[0].Length
-	mayBeCut := func(x corpus.Example) bool { return textBytes(x)+markupBytes*len(x.Messages) > length } // a token has at least one byte
+	mayBeCut := func(x example) bool { return textBytes(x)+markupBytes*len(x.Messages) > length } // a token has at least one byte
 	if !slices.ContainsFunc(chats, mayBeCut) {
 		return length, nil
 	}
@@ -165,8 +164,8 @@ func (o *Language) neededLength(ctx context.Context, chats []corpus.Example, lim
 		}
 		for _, c := range recordsOf(encoder, markup, x) {
 			start := 0
-			for _, end := range corpus.AnswerEnds(c) {
-				n := corpus.Learned(c.Answer[start:end])
+			for _, end := range answerEnds(c) {
+				n := countLearned(c.Answer[start:end])
 				needing[end-1] += n
 				all, start = all+n, end
 			}
@@ -192,7 +191,7 @@ func (o *Language) neededLength(ctx context.Context, chats []corpus.Example, lim
 }
 
 // recordsOf returns the records of a conversation, or none if it has an error.
-func recordsOf(encoder corpus.Encoder, markup corpus.Markup, x corpus.Example) (records []tokenizer.Conversation) {
+func recordsOf(encoder exampleEncoder, markup chatMarkup, x example) (records []tokenizer.Conversation) {
 	encoder, err := encoder.With(x.Tools, x.Arguments)
 	switch {
 	case err != nil:
@@ -207,7 +206,7 @@ func recordsOf(encoder corpus.Encoder, markup corpus.Markup, x corpus.Example) (
 	return records
 }
 
-func textBytes(x corpus.Example) int {
+func textBytes(x example) int {
 	n := len(x.Text) + len(x.Tools)
 	for _, m := range x.Messages {
 		n += len(m.Content) + len(m.Reasoning) + len(m.ToolCalls)

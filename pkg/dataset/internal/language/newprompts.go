@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -61,7 +60,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		if err == nil && x.Outdated != "" && !outdated && !slices.Equal(r.Prompt, p.newestPrompt(keys, record, markup, m.Fit.Chat)) {
 			outdated = true
 			r.Warnings = append(r.Warnings, core.Warning{Field: "data.rules", File: at.file, Line: at.line,
-				Message: x.Outdated + " (this is the first), because the model has earlier rules for reading; use " + corpus.UseNewestRules()})
+				Message: x.Outdated + " (this is the first), because the model has earlier rules for reading; use " + useNewestRules()})
 		}
 		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
@@ -72,7 +71,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 }
 
 // newestPrompt returns the prompt of a record under the newest rules, or nil if it has an error.
-func (p *Prompter) newestPrompt(keys corpus.Keys, record []byte, markup corpus.Markup, chats bool) (prompt []int32) {
+func (p *Prompter) newestPrompt(keys fieldKeys, record []byte, markup chatMarkup, chats bool) (prompt []int32) {
 	keys.Rules = rules.Newest
 	if x, err := keys.Parse(record); err == nil {
 		prompt, _ = p.prompt(x, markup, chats)

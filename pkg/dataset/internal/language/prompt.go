@@ -5,14 +5,13 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // Prompter encodes prompts for generation as it encodes the training data. It is safe for concurrent use.
 type Prompter struct {
-	encoder corpus.Encoder
+	encoder exampleEncoder
 	input   *shard.Tokenizer
 	// What all training conversations had, and what others get by default:
 	system    string
@@ -59,7 +58,7 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 
 // records encodes a conversation for its loss. Each answer follows the tokens that prompt returns for it.
 // unreasoned is the result of tokenizer.Chat.DropsReasoning.
-func (p *Prompter) records(x corpus.Example) (records []tokenizer.Conversation, cut corpus.Cut, unreasoned bool, err error) {
+func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut truncation, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
 		return nil, cut, false, err
 	}
@@ -69,7 +68,7 @@ func (p *Prompter) records(x corpus.Example) (records []tokenizer.Conversation, 
 }
 
 // prompt returns the tokens before the last answer of an example, which may lack it. chats makes a text a user's message.
-func (p *Prompter) prompt(x corpus.Example, markup corpus.Markup, chats bool) ([]int32, error) {
+func (p *Prompter) prompt(x example, markup chatMarkup, chats bool) ([]int32, error) {
 	messages := x.Messages
 	switch isText := messages == nil && x.Text != ""; {
 	case markup.Has(x):

@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -55,22 +54,22 @@ func (p place) errorf(field, format string, args ...any) *core.Error {
 	return e
 }
 
-func (o *Language) keys(s core.Split) corpus.Keys {
-	return corpus.Keys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: s.Unlabelled, Rules: rules.Version(o.Rules)}
+func (o *Language) keys(s core.Split) fieldKeys {
+	return fieldKeys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: s.Unlabelled, Rules: rules.Version(o.Rules)}
 }
 
-// example is a parsed record.
-type example struct {
-	corpus.Example
+// parsedRecord is an example with its place in a file.
+type parsedRecord struct {
+	example
 	at        place
-	formatted bool // the result of corpus.Markup.Has
+	formatted bool // the result of chatMarkup.Has
 }
 
 // examples calls f with the examples of a split, which is a file or a glob pattern, in order. It parses them on all threads.
-func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, markup corpus.Markup, f func(*example) error) error {
+func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, markup chatMarkup, f func(*parsedRecord) error) error {
 	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
 		n := all.Part.Skip
-		return o.examples(ctx, e, all, corpus.Markup{}, func(*example) error {
+		return o.examples(ctx, e, all, chatMarkup{}, func(*parsedRecord) error {
 			plan.Add(n, "")
 			n++
 			return nil
@@ -92,12 +91,12 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 			return err
 		}
 
-		x, own := &example{at: at}, bytes.Clone(record)
+		x, own := &parsedRecord{at: at}, bytes.Clone(record)
 		work := &offload.Local{TextBytes: len(own), Run: func() {
-			x.Example, err = parse(src.Field, keys, own, x.at)
+			x.example, err = parse(src.Field, keys, own, x.at)
 			if err == nil {
-				markup.Revise(&x.Example)
-				x.formatted = markup.Has(x.Example)
+				markup.Revise(&x.example)
+				x.formatted = markup.Has(x.example)
 			}
 		}}
 		return queue.Add(func([]offload.Result) error {
@@ -141,9 +140,9 @@ func checkRecord(src *datafile.File, record []byte, at place) error {
 	return at.bad
 }
 
-func parse(field string, keys corpus.Keys, record []byte, at place) (corpus.Example, error) {
+func parse(field string, keys fieldKeys, record []byte, at place) (example, error) {
 	switch x, err := keys.Parse(record); {
-	case errors.Is(err, corpus.ErrSyntax) && !at.numbered:
+	case errors.Is(err, errSyntax) && !at.numbered:
 		return x, at.errorf(field, "%v; write one whole object per line, or one array of all objects", err)
 	case err != nil:
 		return x, at.errorf(field, "%v", err)

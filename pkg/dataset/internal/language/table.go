@@ -11,7 +11,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -30,7 +29,7 @@ func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split,
 // forSplit returns the options for a split. New records in CSV are a table whatever the training data were, if they
 // are prompts or have the columns of texts or conversations.
 func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Language {
-	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && o.firstRow(ctx, e, s, corpus.Keys{PromptsOnly: true}) == nil {
+	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && o.firstRow(ctx, e, s, fieldKeys{PromptsOnly: true}) == nil {
 		return o
 	}
 	table := *o
@@ -40,13 +39,13 @@ func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Lan
 
 // holdsChats reports whether a file is CSV, and its first row is a prompt with its answer or a conversation.
 func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) bool {
-	x := o.firstRow(ctx, e, s, corpus.Keys{})
+	x := o.firstRow(ctx, e, s, fieldKeys{})
 	return x != nil && (x.Messages != nil || x.Unanswered)
 }
 
 // firstRow returns the first row of a CSV file, or nil if that is not an example. Under earlier rules, a file
 // stays the plain text that their releases took it for.
-func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys corpus.Keys) (first *corpus.Example) {
+func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys fieldKeys) (first *example) {
 	keys.Rules = rules.Version(o.Rules)
 	if isCSV(s.Files.Path) {
 		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error { // what is not a table is plain text

@@ -11,7 +11,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -42,7 +41,7 @@ func chatMLFor(t *tokenizer.Tokenizer) string {
 func (o *Language) FittedChat(t *tokenizer.Tokenizer, fit shard.Fit) (*tokenizer.Chat, error) {
 	chat, err := o.Chat(t)
 	if chat != nil && fit.Omitted != "" {
-		chat = cmp.Or(corpus.Without(t, chat, fit.Omitted), chat)
+		chat = cmp.Or(chatWithout(t, chat, fit.Omitted), chat)
 	}
 	return chat, err
 }
@@ -54,7 +53,7 @@ func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error
 	case NoTemplate:
 	case "":
 		chat, err = t.Chat()
-	case corpus.ChatML:
+	case chatMLName:
 		chat, err = t.NewChat(chatMLFor(t))
 	default:
 		chat, err = t.NewChat(o.Template)

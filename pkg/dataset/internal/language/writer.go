@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
@@ -29,7 +28,7 @@ type sequenceWriter struct {
 	split core.Split
 	doing string
 	*Prompter
-	markup    corpus.Markup
+	markup    chatMarkup
 	queue     *offload.Queue
 	put       func(planes ...[]byte) error
 	size      int // bytes per token
@@ -94,8 +93,8 @@ func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.
 }
 
 // example queues the records of an example.
-func (w *sequenceWriter) example(parsed *example) error {
-	x, at := parsed.Example, parsed.at
+func (w *sequenceWriter) example(parsed *parsedRecord) error {
+	x, at := parsed.example, parsed.at
 	w.table = at.table
 	w.noteUnread(append(x.Unread, w.unusedKeys(x)...), at)
 	w.found.examine(x, at)
@@ -123,12 +122,12 @@ func (w *sequenceWriter) countMasks(keys []string) {
 	}
 }
 
-func (w *sequenceWriter) document(at place) *corpus.Document {
+func (w *sequenceWriter) document(at place) *document {
 	return w.encoder.NewDocument(w.queue, func(c tokenizer.Conversation) error { return w.sequence(c, at) })
 }
 
 // unusedKeys names what an example has, but the template has no place for.
-func (w *sequenceWriter) unusedKeys(x corpus.Example) (keys []string) {
+func (w *sequenceWriter) unusedKeys(x example) (keys []string) {
 	template := ""
 	if w.encoder.Chat != nil {
 		template = w.encoder.Chat.Source()
@@ -151,9 +150,9 @@ func (w *sequenceWriter) unusedKeys(x corpus.Example) (keys []string) {
 }
 
 // conversation queues a conversation. Its template is the user's program, so no other machine runs it.
-func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
+func (w *sequenceWriter) conversation(x example, at place) error {
 	var records []tokenizer.Conversation
-	var cut corpus.Cut
+	var cut truncation
 	var unreasoned, closed, mismatched bool
 	var err error
 	work := &offload.Local{TextBytes: textBytes(x), Run: func() {
@@ -170,7 +169,7 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 	return w.queue.Add(func([]offload.Result) error {
 		w.found.addCut(cut)
 		switch {
-		case errors.Is(err, corpus.ErrTooLong):
+		case errors.Is(err, errTooLong):
 			w.found.tooLong.add(at)
 			return nil
 		case err != nil:
@@ -182,7 +181,7 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 		w.closed.addIf(closed, at)
 		w.mismatched.addIf(mismatched && x.Outdated == "", at) // the warning of the rules has the remedy
 		for _, c := range records {
-			w.found.kept += int64(corpus.Learned(c.Answer))
+			w.found.kept += int64(countLearned(c.Answer))
 			if err := w.sequence(c, at); err != nil {
 				return err
 			}

@@ -1,0 +1,224 @@
+package importer
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// With dynamo=True, the metadata of the graph has a line for each tensor of the module, and that of a node
+// has the call of PyTorch's graph that the node is part of:
+//
+//	p_fc_weight: PARAMETER target='fc.weight'
+//	%linear : [num_users=1] = call_function[target=torch.ops.aten.linear.default](args = (%x, %p_fc_weight), kwargs = {})
+//
+// The names of initializers prove nothing: the optimizer gives all equal tensors the name of the first.
+const (
+	signatureKey = "pkg.torch.export.ExportedProgram.graph_signature"
+	callKey      = "pkg.torch.onnx.fx_node"
+)
+
+// noneArgument is the argument for a weight or bias that a module does not have.
+const noneArgument = "None"
+
+func property(metadata []*pb.StringStringEntryProto, key string) string {
+	for _, p := range metadata {
+		if p.GetKey() == key {
+			return p.GetValue()
+		}
+	}
+	return ""
+}
+
+// readSignature adds the entries that the graph lists. It returns their names by their placeholders in calls.
+func (m *torchModule) readSignature(g *pb.GraphProto) map[string]string {
+	names := map[string]string{}
+	line := regexp.MustCompile(`(?m)^(\w+): (PARAMETER|BUFFER|CONSTANT_TENSOR) target='(.+)'( persistent=False)?`)
+	for _, match := range line.FindAllStringSubmatch(property(g.GetMetadataProps(), signatureKey), -1) {
+		kind := constantEntry
+		if match[2] == "PARAMETER" {
+			kind = parameterEntry
+		} else if match[2] == "BUFFER" && match[4] == "" {
+			kind = bufferEntry
+		}
+		names["%"+match[1]], m.Entries[match[3]] = match[3], moduleEntry{Kind: kind}
+	}
+	return names
+}
+
+// call is a call of an ATen operator.
+type call struct {
+	result, op string
+	args       []string // the name of an entry, noneArgument, or "" for anything else
+	entries    []string // all that the arguments name, also in lists
+}
+
+// parseCall returns the call that n is part of. It has no op if the node does not say, or if keyword
+// arguments, such as the alpha of add, may change what the others mean.
+func parseCall(n *pb.NodeProto, placeholders map[string]string) (c call) {
+	result, rest, _ := strings.Cut(property(n.GetMetadataProps(), callKey), " : ")
+	_, rest, _ = strings.Cut(rest, "target=torch.ops.aten.")
+	target, rest, _ := strings.Cut(rest, "](args = (")
+	args, plain := strings.CutSuffix(rest, "), kwargs = {})")
+	if c.result = result; plain {
+		c.op, _, _ = strings.Cut(target, ".")
+	}
+	depth := 0
+	for word := range strings.SplitSeq(args, ", ") {
+		name := placeholders[strings.Trim(word, "[](),")]
+		if name != "" {
+			c.entries = append(c.entries, name)
+		}
+		if depth == 0 && word == noneArgument {
+			name = noneArgument
+		}
+		if depth == 0 {
+			c.args = append(c.args, name)
+		}
+		depth += strings.Count(word, "[") - strings.Count(word, "]")
+	}
+	return c
+}
+
+// Values of positions that are not the index of an argument.
+const (
+	notAWeight   = -1      // the input is not a weight
+	absentWeight = 1 << 30 // the module has no such weight
+)
+
+// positions returns the argument that each input of a node of the operator op stands for, or nil if that is not known.
+func (c call) positions(op string) []int {
+	if strings.HasPrefix(c.op, "conv") && is(op, "Conv", "ConvTranspose") {
+		return []int{notAWeight, 1, 2}
+	}
+	if strings.Contains(c.op, "batch_norm") && op == "BatchNormalization" {
+		return []int{notAWeight, 1, 2, 3, 4}
+	}
+	switch strings.TrimPrefix(c.op, "native_") + " " + op {
+	case "linear Gemm", "instance_norm InstanceNormalization":
+		return []int{notAWeight, 1, 2}
+	case "linear Transpose":
+		return []int{1}
+	case "linear MatMul":
+		return []int{notAWeight, 1}
+	case "linear Add":
+		return []int{notAWeight, 2}
+	case "addmm Gemm":
+		return []int{notAWeight, 2, 0}
+	case "layer_norm LayerNormalization":
+		return []int{notAWeight, 2, 3}
+	case "group_norm InstanceNormalization":
+		return []int{notAWeight, absentWeight, absentWeight}
+	case "group_norm Mul":
+		return []int{notAWeight, 2}
+	case "group_norm Add":
+		return []int{notAWeight, 3}
+	case "embedding Gather", "mul Mul", "add Add", "sub Sub", "div Div", "matmul MatMul", "mm MatMul":
+		return []int{0, 1}
+	}
+	return nil
+}
+
+// restoreCalls names the constants of each node after the arguments of its call.
+func (m *torchModule) restoreCalls(nodes []*pb.NodeProto, placeholders map[string]string) {
+	calls, claimed, layers := make([]call, len(nodes)), map[string]bool{}, map[string]int{}
+	for i, n := range nodes {
+		calls[i] = parseCall(n, placeholders)
+		for _, name := range calls[i].entries {
+			claimed[name] = true
+		}
+	}
+	for i, n := range nodes {
+		c := calls[i]
+		if strings.Contains(c.op, "batch_norm") {
+			m.Training = m.Training || strings.HasSuffix(c.op, "_functional")
+			m.FoldedBatchNorm = m.FoldedBatchNorm || is(n.GetOpType(), "Conv", "ConvTranspose", "Gemm")
+		}
+		for _, name := range c.entries {
+			if p, first := strings.CutSuffix(name, "weight_ih_l0"); first && is(n.GetOpType(), "RNN", "LSTM", "GRU") {
+				m.Cells[n] = recurrentCell{Prefix: p, Layer: layers[c.result]}
+				layers[c.result]++
+			}
+		}
+		m.checkNames(n, c, claimed)
+		m.bindArguments(n, c)
+	}
+}
+
+// checkNames takes its name from each constant of n that only equals the entry of that name. An entry that
+// no call names, as after a fusion, belongs to its first reader.
+func (m *torchModule) checkNames(n *pb.NodeProto, c call, claimed map[string]bool) {
+	for i := range n.GetInput() {
+		t, ok := m.floats(n, i)
+		if _, listed := m.Entries[t.Name]; !ok || !listed {
+			continue
+		}
+		if claimed[t.Name] && !slices.Contains(c.entries, t.Name) {
+			m.bind(n, i, t, "")
+			continue
+		}
+		claimed[t.Name] = true
+		m.setValue(t.Name, t)
+	}
+}
+
+func (m *torchModule) setValue(name string, t onnx.Tensor) {
+	m.Entries[name] = moduleEntry{Kind: m.Entries[name].Kind, Value: t}
+}
+
+// bindArguments makes n read exactly the weights of its call.
+func (m *torchModule) bindArguments(n *pb.NodeProto, c call) {
+	op := n.GetOpType()
+	for i, at := range c.positions(op) {
+		if at == notAWeight {
+			continue
+		}
+		name := noneArgument
+		if at < len(c.args) {
+			name = c.args[at]
+		}
+		t, constant := m.floats(n, i)
+		switch {
+		case name == "":
+		case i >= len(n.GetInput()):
+			m.restoreBias(n, i, name)
+		case name == noneArgument && i == 0: // damaged metadata
+		case name == noneArgument:
+			m.fillers[n] = append(m.fillers[n], i)
+		case !constant: // other nodes of the call compute it
+		case c.op == "linear" && i == 1 && op != "Add" && intAttribute(n, "transB", 0) == 0:
+			m.bind(n, i, t, transposedName(name))
+		case strings.HasSuffix(c.op, "group_norm"): // with more axes
+			m.bind(n, i, t, name)
+		default:
+			m.bind(n, i, t, name)
+			m.setValue(name, t)
+		}
+	}
+}
+
+// restoreBias adds input i to a convolution or Gemm. The optimizer drops a bias only if it is all zeros.
+func (m *torchModule) restoreBias(n *pb.NodeProto, i int, name string) {
+	w, _ := m.floats(n, 1)
+	if name == noneArgument || i != 2 || len(w.Shape) < 2 {
+		return
+	}
+	var units int
+	switch n.GetOpType() {
+	case "Conv":
+		units = w.Shape[0]
+	case "ConvTranspose":
+		units = w.Shape[1] * intAttribute(n, "group", 1)
+	case "Gemm":
+		if units = w.Shape[0]; intAttribute(n, "transB", 0) == 0 {
+			units = w.Shape[1]
+		}
+	}
+	if units > 0 && units <= len(w.F32) {
+		n.Input = append(n.Input, "")
+		m.bind(n, i, onnx.Tensor{Shape: []int{units}, F32: make([]float32, units)}, name)
+	}
+}

@@ -1,0 +1,74 @@
+package language
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// document cuts a text of any size, followed by the end token, into sequences. Neighbors overlap by
+// one token, so every token but the first is predicted exactly once.
+type document struct {
+	encoder exampleEncoder
+	queue   *offload.Queue
+	emit    func(tokenizer.Conversation) error
+	text    []string // not yet tokenized
+	ids     []int32  // not yet emitted
+	begun   bool
+}
+
+// NewDocument starts a document. The queue, whose first tokenizer is that of e, tokenizes it and calls
+// emit. A sequence is valid until emit returns.
+func (e exampleEncoder) NewDocument(queue *offload.Queue, emit func(tokenizer.Conversation) error) *document {
+	return &document{encoder: e, queue: queue, emit: emit}
+}
+
+// Write appends text. It tokenizes up to the last space that follows a word, which no token spans.
+func (d *document) Write(text string) error {
+	at := strings.LastIndexByte(text, ' ')
+	if at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n")); at > 0 && text[at] == ' ' {
+		d.text = append(d.text, text[:at])
+		if err := d.tokenize(false); err != nil {
+			return err
+		}
+		text = text[at:]
+	}
+	d.text = append(d.text, text)
+	return nil
+}
+
+// End appends the last text and the end token.
+func (d *document) End(text string) error {
+	d.text = append(d.text, text)
+	return d.tokenize(true)
+}
+
+func (d *document) tokenize(last bool) error {
+	text := &offload.Text{Kind: offload.OpeningText, First: strings.Join(d.text, "")}
+	if d.begun {
+		text.Kind = offload.ContinuedText
+	}
+	d.begun, d.text = true, nil
+	return d.queue.Add(func(r []offload.Result) error {
+		if d.ids = append(d.ids, r[0].IDs...); !last {
+			return d.flush(d.encoder.Length + 1)
+		}
+		d.ids = d.encoder.ended(d.ids)
+		return d.flush(2)
+	}, offload.Item{Text: text})
+}
+
+// flush emits sequences while at least a number of tokens are left.
+func (d *document) flush(minTokens int) error {
+	loss := slices.Repeat([]bool{true}, min(len(d.ids), d.encoder.Length+1))
+	for len(d.ids) >= minTokens {
+		n := min(len(d.ids), d.encoder.Length+1)
+		if err := d.emit(tokenizer.Conversation{IDs: d.ids[:n], Answer: loss[:n]}); err != nil {
+			return err
+		}
+		d.ids = d.ids[n-1:]
+	}
+	return nil
+}

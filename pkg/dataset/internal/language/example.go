@@ -1,0 +1,300 @@
+package language
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// example is a record of a file: a document, or else a conversation.
+type example struct {
+	Text     string
+	Messages []tokenizer.Message
+	// Tools and Arguments are those of tokenizer.Chat.With.
+	Tools, Arguments tokenizer.JSON
+	// Unanswered marks a conversation without an answer, as exports of real chats and spreadsheets have them.
+	Unanswered bool
+	// Unread lists the keys of the record that were not read, and may change its meaning.
+	Unread []string
+	// Unapplied describes the marks of the loss that cannot be honored, such as a weight of 0.5.
+	Unapplied []string
+	// Masks has, for each answer that a mark has taken the loss from, the key of that mark.
+	Masks []string
+	// Contradictions names the pairs of marks of which one masks an answer, and the other asks for its loss.
+	Contradictions []string
+	// Guessed means that a string was read as the messages of a prompt, although its completion is plain text.
+	Guessed bool
+	// HidesChat means that the document has a conversation beside it, which it does not repeat, and which is not read.
+	HidesChat bool
+	// Outdated says what goes wrong because the rules are not the newest, or is "" if those read the record alike.
+	Outdated string
+	// Revised means that the newest rules read the record differently from earlier ones.
+	Revised bool
+	// Novel means that the releases before the newest rules refuse the record.
+	Novel bool
+
+	rules  rules.Version
+	listed bool // the prompt was given as a list of messages
+}
+
+const forms = `"messages", "prompt" and "completion", "text", "conversations" (ShareGPT), or "instruction" and "output" (Alpaca)`
+
+// errSyntax means that a record is not valid JSON. Say how the file should be written.
+var errSyntax = errors.New("is not valid JSON")
+
+// Parse reads a record, which is a JSON object or a list of messages. Its keys tell its form; the first form that fits is taken.
+func (k fieldKeys) Parse(record []byte) (e example, err error) {
+	var object fields
+	err = json.Unmarshal(record, &object)
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return e, fmt.Errorf("%w (%w)", errSyntax, err)
+	} else if isConversation(record) {
+		e, err = k.read(fields{"messages": record})
+		e.Novel = true
+		return e, err
+	} else if object == nil {
+		return e, errors.New("is not a JSON object; expected one with " + forms)
+	}
+	return k.read(object)
+}
+
+// isConversation reports whether a value is a list that begins with a message.
+func isConversation(v value) bool {
+	if !bytes.HasPrefix(v, []byte("[")) {
+		return false
+	}
+	list, _ := listOf(v)
+	return len(list) > 0 && (objectOf(list[0]).has("role") || objectOf(list[0]).has("from"))
+}
+
+func (k fieldKeys) read(object fields) (e example, err error) {
+	e.rules = k.Rules
+	named, err := k.rename(object)
+	switch has := object.has; {
+	case err != nil:
+	case named:
+		err = e.readCompletion(object, k.PromptsOnly)
+	case has("messages"):
+		err = e.addMessages(object, "messages", "")
+		if k.Rules.FunctionsAreTools() {
+			functionsAsTools(object)
+		}
+	case has("completion"):
+		err = e.readCompletion(object, k.PromptsOnly)
+	case has("text"):
+		return k.readText(object)
+	case isPreference(object):
+		err = errors.New(`has a chosen and a rejected answer; preference tuning (DPO, ORPO) is not supported. To train on the chosen answers, write them as "completion" or "messages"`)
+	case has("conversations"):
+		err = e.readShareGPT(object)
+	case has("instruction"):
+		err = e.readAlpaca(object, k.PromptsOnly)
+	case has("prompt"):
+		err = e.readCompletion(object, k.PromptsOnly)
+	case object["text"] != nil: // an empty cell
+		return e, nil
+	default:
+		err = fmt.Errorf("has the keys %s; expected %s; %s", object.keys(), forms, nameKeys)
+	}
+	if err == nil {
+		err = cmp.Or(readRating(object), e.checkMedia(object), e.readSystem(object), e.readSettings(object))
+	}
+	if e.Masks != nil && err == nil && !slices.ContainsFunc(e.Messages[1:], isLearned) {
+		e.Unanswered = true
+	}
+	e.unapplyMarksOfRecord(object)
+	e.noteUnread("", object)
+	return e, err
+}
+
+// isPreference reports whether a record has keys such as "chosen" and "rejected", or "chosen_response" and "rejected_response".
+func isPreference(object fields) bool {
+	for key := range object {
+		if object.has(key) && strings.Contains(key, "chosen") && object.has(strings.Replace(key, "chosen", "rejected", 1)) {
+			return true
+		}
+	}
+	return false
+}
+
+// readCompletion reads a prompt and its completion, each a string or messages. Answers in the prompt have no loss.
+func (e *example) readCompletion(object fields, optional bool) error {
+	quoted := bytes.HasPrefix(object["prompt"], []byte(`"`))
+	promptIsText, err := e.addTextOrMessages(object, "prompt", "user")
+	for i, m := range e.Messages {
+		e.Messages[i].NoLoss = m.Role == "assistant"
+	}
+	if e.Unanswered = !object.has("completion") && (optional || object["completion"] != nil); e.Unanswered {
+		return err
+	}
+	if err == nil && !object.has("completion") {
+		return errors.New(`"completion" is missing, or is not a string; add the answer, or name it with --answer-column, in a job file data.answer; lockstep predict takes prompts alone`)
+	}
+
+	answerIsText, answerErr := e.addTextOrMessages(object, "completion", "assistant")
+	e.Guessed = quoted && !promptIsText && answerIsText
+	return cmp.Or(err, answerErr)
+}
+
+// readShareGPT also gives the tools the form of OpenAI's API, in which a served model gets them.
+func (e *example) readShareGPT(object fields) error {
+	if object.lacks("conversations") {
+		e.Unanswered = true
+		return nil
+	}
+	if err := e.addMessages(object, "conversations", ""); err != nil {
+		return err
+	}
+	e.Unanswered = !slices.ContainsFunc(e.Messages[1:], func(m tokenizer.Message) bool { return m.Role == "assistant" })
+	if tools, ok := listOf(e.fromPython(object["tools"])); ok {
+		object["tools"] = asFunctions(tools)
+	}
+	return nil
+}
+
+// functionsAsTools renames the "functions" of OpenAI's earlier API, which go with "function_call", if they are schemas.
+func functionsAsTools(object fields) {
+	functions, _ := listOf(object["functions"])
+	if len(functions) > 0 && object.lacks("tools") && !slices.ContainsFunc(functions, func(f value) bool { return !objectOf(f).has("name") }) {
+		object.take("functions")
+		object["tools"] = asFunctions(functions)
+	}
+}
+
+// asFunctions wraps the bare schemas of a list of tools.
+func asFunctions(tools []value) value {
+	texts := make([]string, len(tools))
+	for i, tool := range tools {
+		if texts[i] = string(tool); objectOf(tool).has("name") {
+			texts[i] = `{"type": "function", "function": ` + texts[i] + "}"
+		}
+	}
+	return value("[" + strings.Join(texts, ", ") + "]")
+}
+
+// readAlpaca reads an instruction, its input and the output, as LLaMA-Factory does: a line break is
+// between the first two, and "history" has earlier pairs. Dolly calls the last two context and response.
+func (e *example) readAlpaca(object fields, optional bool) error {
+	history, ok := historyOf(e.fromPython(object.take("history")))
+	if !ok {
+		return errors.New(`"history" must be a list like [["question", "answer"]]`)
+	}
+	outputKey := object.first("output", "response")
+	if e.Unanswered = !object.has(outputKey); e.Unanswered && !optional && object[outputKey] == nil {
+		return errors.New(`has "instruction", but no "output"; add the answer to learn`)
+	}
+	instruction, err1 := object.content("instruction")
+	input, err2 := object.content(object.first("input", "context"))
+	output, err3 := object.content(outputKey)
+	if instruction != "" && input != "" {
+		instruction += "\n"
+	}
+	for _, pair := range append(history, []string{instruction + input, output}) {
+		e.Messages = append(e.Messages, tokenizer.Message{Role: "user", Content: pair[0]}, tokenizer.Message{Role: "assistant", Content: pair[1]})
+	}
+	if e.Unanswered {
+		e.Messages = e.Messages[:len(e.Messages)-1]
+	}
+	return cmp.Or(err1, err2, err3)
+}
+
+// historyOf returns the pairs of a list, which may be in a string, or absent.
+func historyOf(v value) (history [][]string, ok bool) {
+	var pairs [][]value
+	if v = unquoted(v); len(v) > 0 && json.Unmarshal(v, &pairs) != nil {
+		return nil, false
+	}
+	for _, pair := range pairs {
+		if len(pair) != 2 {
+			return nil, false
+		}
+		texts := make([]string, 2)
+		for i, v := range pair {
+			if texts[i], ok = contentOf(v); !ok && string(v) != "null" {
+				return nil, false
+			}
+		}
+		history = append(history, texts)
+	}
+	return history, true
+}
+
+// readRating refuses an answer that is rated as bad, as in data for KTO.
+func readRating(object fields) error {
+	switch label := object.scalar("label"); label {
+	case false, 0.0:
+		return fmt.Errorf(`has "label": %v, which marks a bad answer; preference tuning is not supported, so remove such lines, or the key if it means something else`, label)
+	case true, 1.0:
+		object.take("label")
+	}
+	return nil
+}
+
+// checkMedia refuses a conversation with a placeholder for a file that stands beside it, as in LLaVA's data.
+func (e *example) checkMedia(object fields) error {
+	for _, kind := range []string{"image", "audio", "video"} {
+		placed := func(m tokenizer.Message) bool { return strings.Contains(m.Content, "<"+kind+">") }
+		if key := object.first(kind, kind+"s"); !object.lacks(key) && slices.ContainsFunc(e.Messages, placed) {
+			return fmt.Errorf("has %q; %s", key, textOnly)
+		}
+	}
+	return nil
+}
+
+const textOnly = "images, audio and video in conversations are not supported, so remove such records"
+
+func (e *example) readSystem(object fields) error {
+	switch system, err := object.text("system"); {
+	case system == "" || system == e.System():
+		return err
+	case len(e.Messages) > 0 && e.Messages[0].Role == "system":
+		return errors.New(`has "system" and another system message; keep one of them`)
+	default:
+		e.Messages = slices.Insert(e.Messages, 0, tokenizer.Message{Role: "system", Content: system})
+		return nil
+	}
+}
+
+// readSettings reads the tools and the arguments of the template. tokenizer.Chat.With checks their content.
+func (e *example) readSettings(object fields) error {
+	if arguments := unquoted(object.take("chat_template_kwargs")); !isEmpty(arguments) && string(arguments) != "{}" {
+		e.Arguments = tokenizer.JSON(arguments)
+	}
+	given := e.fromPython(object.take("tools"))
+	tools, ok := listOf(given)
+	if !ok && !isEmpty(unquoted(given)) {
+		return errors.New(`"tools" must be a list of JSON schemas, or a string that holds one`)
+	}
+	e.Tools = joined(tools)
+	return nil
+}
+
+// System returns the system message that opens the conversation, or "".
+func (e example) System() string {
+	if len(e.Messages) == 0 || e.Messages[0].Role != "system" {
+		return ""
+	}
+	return e.Messages[0].Content
+}
+
+// noteUnread adds the keys that are left of an object to Unread.
+func (e *example) noteUnread(prefix string, object fields) {
+	for _, key := range slices.Sorted(maps.Keys(object)) {
+		if !object.lacks(key) && !describesOrigin(key) {
+			e.Unread = append(e.Unread, prefix+key)
+		}
+	}
+}
+
+// describesOrigin reports whether a key says which record this is or where it is from, and so changes nothing.
+func describesOrigin(key string) bool {
+	return strings.HasSuffix(key, "_id") || slices.Contains([]string{"id", "idx", "index", "uuid", "source", "url", "timestamp", "meta", "metadata", "__index_level_0__"}, key)
+}

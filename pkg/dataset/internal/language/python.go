@@ -1,0 +1,128 @@
+package language
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// maxPythonDepth bounds the lists and dicts within each other.
+const maxPythonDepth = 64
+
+var pythonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?`)
+
+// fromPython returns the list that a string spells as Python prints it, which is how pandas writes lists to CSV and
+// Excel. Other values stay as they are.
+func fromPython(v value) value {
+	if len(v) == 0 || v[0] != '"' {
+		return v
+	}
+	text, _ := textOf(v)
+	if text = strings.TrimSpace(text); !strings.HasPrefix(text, "[") || json.Valid([]byte(text)) {
+		return v
+	}
+
+	p := &pythonParser{rest: text}
+	if !p.value(0) || p.rest != "" {
+		return v
+	}
+	return p.out.Bytes()
+}
+
+// pythonParser writes a Python literal as JSON. Its methods report whether the text is valid.
+type pythonParser struct {
+	rest string
+	out  bytes.Buffer
+}
+
+// accept passes white space, and then a word if that follows.
+func (p *pythonParser) accept(word string) (found bool) {
+	p.rest, found = strings.CutPrefix(strings.TrimLeft(p.rest, " \t\r\n"), word)
+	return found
+}
+
+func (p *pythonParser) value(depth int) bool {
+	switch {
+	case depth > maxPythonDepth:
+		return false
+	case p.accept("["):
+		return p.list("]", depth)
+	case p.accept("("):
+		return p.list(")", depth)
+	case p.accept("{"):
+		return p.dict(depth)
+	case p.accept("array("): // of NumPy, as Arrow gives nested lists to pandas
+		return p.value(depth+1) && (!p.accept(",") || p.accept("dtype=object")) && p.accept(")")
+	}
+
+	for _, word := range [...][2]string{{"True", "true"}, {"False", "false"}, {"None", "null"}, {"nan", "null"}} {
+		if p.accept(word[0]) {
+			p.out.WriteString(word[1])
+			return true
+		}
+	}
+	if number := pythonNumber.FindString(p.rest); number != "" {
+		p.out.WriteString(number)
+		return p.accept(number)
+	}
+	return p.text()
+}
+
+func (p *pythonParser) list(end string, depth int) bool {
+	p.out.WriteByte('[')
+	defer p.out.WriteByte(']')
+	return p.items(end, func() bool { return p.value(depth + 1) })
+}
+
+func (p *pythonParser) dict(depth int) bool {
+	p.out.WriteByte('{')
+	defer p.out.WriteByte('}')
+	return p.items("}", func() bool {
+		if !p.text() || !p.accept(":") {
+			return false
+		}
+		p.out.WriteString(": ")
+		return p.value(depth + 1)
+	})
+}
+
+// items reads up to end. Commas are optional, because NumPy prints an array without them.
+func (p *pythonParser) items(end string, item func() bool) bool {
+	for separator := ""; !p.accept(end); separator = ", " {
+		p.out.WriteString(separator)
+		if !item() {
+			return false
+		}
+		p.accept(",")
+	}
+	return true
+}
+
+// text reads a string.
+func (p *pythonParser) text() bool {
+	quote := "'"
+	if !p.accept(quote) {
+		if quote = `"`; !p.accept(quote) {
+			return false
+		}
+	}
+
+	var text strings.Builder
+	for !strings.HasPrefix(p.rest, quote) {
+		r, _, rest, err := strconv.UnquoteChar(p.rest, quote[0])
+		if err != nil {
+			return false
+		}
+		text.WriteRune(r) // \xe9 is a character, not a byte
+		p.rest = rest
+	}
+	p.rest = p.rest[1:]
+
+	encoder := json.NewEncoder(&p.out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(text.String()) // a string always has a JSON form
+	p.out.Truncate(p.out.Len() - len("\n"))
+	return true
+}

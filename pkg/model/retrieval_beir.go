@@ -1,0 +1,134 @@
+package model
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// maxLine bounds the bytes of a line.
+const maxLine = 64 << 20
+
+// openBEIR reads the queries of a folder in the format of BEIR that have a relevant document: corpus.jsonl,
+// queries.jsonl, and qrels/test.tsv unless qrels names another file. The corpus is read when it is searched.
+func openBEIR(dir, qrels string) ([]query, documentSource, error) {
+	qrels = cmp.Or(qrels, filepath.Join(dir, "qrels", "test.tsv"))
+	corpus := textsOf(filepath.Join(dir, "corpus.jsonl"))
+	if err := corpus(func(document) error { return fs.SkipAll }); !errors.Is(err, fs.SkipAll) {
+		return nil, nil, cmp.Or(err, fmt.Errorf("corpus.jsonl of %s has no documents", dir))
+	}
+	relevant, err := readQrels(qrels)
+	if err != nil {
+		return nil, nil, err
+	}
+	var queries []query
+	err = textsOf(filepath.Join(dir, "queries.jsonl"))(func(q document) error {
+		if relevant[q.ID] != nil {
+			queries = append(queries, query{Text: q.Text, Relevant: relevant[q.ID]})
+			delete(relevant, q.ID)
+		}
+		return nil
+	})
+	if err == nil && len(relevant) > 0 {
+		err = fmt.Errorf("queries.jsonl of %s lacks %d of the queries of %s; use the files of one dataset", dir, len(relevant), qrels)
+	}
+	return queries, corpus, err
+}
+
+// readQrels returns the documents with a positive score, by query.
+func readQrels(path string) (map[string]map[string]bool, error) {
+	relevant, first := map[string]map[string]bool{}, true
+	err := eachLine(path, func(line string) error {
+		query, document, score, err := parseJudgment(line)
+		if header := first && err != nil && strings.HasSuffix(line, "score"); header {
+			err = nil
+		}
+		if first = false; score > 0 {
+			if relevant[query] == nil {
+				relevant[query] = map[string]bool{}
+			}
+			relevant[query][document] = true
+		}
+		return err
+	})
+	if err == nil && len(relevant) == 0 {
+		err = fmt.Errorf("%s names no relevant document; give those a score above 0", path)
+	}
+	return relevant, err
+}
+
+// parseJudgment reads a line of qrels, as BEIR or TREC write it.
+func parseJudgment(line string) (query, document string, score float64, err error) {
+	fields := strings.Split(line, "\t")
+	if len(fields) == 1 {
+		fields = strings.Fields(line)
+	}
+	if n := len(fields); n == 3 || n == 4 {
+		if score, err = strconv.ParseFloat(fields[n-1], 64); err == nil {
+			return fields[0], fields[n-2], score, nil
+		}
+	}
+	return "", "", 0, errors.New("expected the id of a query, the id of a document and a score, separated by tabs")
+}
+
+// textsOf returns the documents or queries of a JSON Lines file.
+func textsOf(path string) documentSource {
+	return func(f func(document) error) error {
+		var stopped error // it is not about the line
+		err := eachLine(path, func(line string) error {
+			d, err := parseDocument(line)
+			if err == nil {
+				stopped = f(d)
+			}
+			return cmp.Or(err, stopped)
+		})
+		return cmp.Or(stopped, err)
+	}
+}
+
+// parseDocument reads a line of the corpus or the queries. A title precedes the text.
+func parseDocument(line string) (d document, err error) {
+	var object struct {
+		ID    json.RawMessage `json:"_id"`
+		Title string          `json:"title"`
+		Text  *string         `json:"text"`
+	}
+	if json.Unmarshal([]byte(line), &object) == nil && object.Text != nil && json.Unmarshal(object.ID, &d.ID) != nil {
+		var number json.Number
+		_ = json.Unmarshal(object.ID, &number) // anything else leaves no id
+		d.ID = number.String()
+	}
+	if d.ID == "" {
+		return d, errors.New(`expected a JSON object with "_id", "text" and optionally "title"`)
+	}
+	d.Text = strings.TrimSpace(object.Title + " " + *object.Text)
+	return d, nil
+}
+
+// eachLine calls f with the lines of a file that are not blank.
+func eachLine(path string, f func(string) error) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return fmt.Errorf("%w; a corpus is a folder with corpus.jsonl, queries.jsonl and qrels/test.tsv, as in BEIR", err)
+	}
+	defer file.Close() // read only: nothing can be lost
+	lines, n := bufio.NewScanner(file), 1
+	for lines.Buffer(nil, maxLine); lines.Scan(); n++ {
+		if line := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff")); line != "" {
+			if err = f(line); err != nil {
+				break
+			}
+		}
+	}
+	if err = cmp.Or(err, lines.Err()); err != nil {
+		return fmt.Errorf("%s, line %d: %w", path, n, err)
+	}
+	return nil
+}
