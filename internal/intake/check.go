@@ -90,6 +90,9 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 
 	ctx, written := datacache.WithChecksums(ctx)
 	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
+		if r.Job.DataRoot == "" {
+			err = fmt.Errorf("%w\nthe request has neither data_root nor upload; set data_root to the directory of the files on the cluster's machines, or upload them", err)
+		}
 		err = Missing(err)
 	}
 	c.Shards = written()

@@ -1,12 +1,12 @@
 package coordinator
 
 import (
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -158,7 +158,7 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		SubmittedAt: toTime(j.SubmittedAt), StartedAt: toTime(j.StartedAt), EndedAt: toTime(j.EndedAt),
 		SpecYaml: j.Spec, Settings: j.Settings, Cursor: toCursor(j.Reached), Epochs: int32(j.Epochs), StepsPerEpoch: j.StepsPerEpoch,
 		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Baseline: j.Baseline, Generation: j.Generation, Members: toMembers(j.Members),
-		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Warnings: warnings(j), Rollbacks: j.Provenance.Rollbacks,
+		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Rollbacks: j.Provenance.Rollbacks,
 		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers), Labels: labels.List(j.Labels), Archived: j.Archived,
 	}
 	if j.Phase != cluster.Running {
@@ -179,31 +179,26 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 	for i := range j.Checkpoints {
 		out.Checkpoints = append(out.Checkpoints, toCheckpoint(&j.Checkpoints[i]))
 	}
-	if p == nil || p.generation != j.Generation || j.Phase != cluster.Running {
-		return out
+	if p != nil && p.generation == j.Generation && j.Phase == cluster.Running {
+		out.RecordsPerSecond, out.Cursor, out.StepFraction = p.rate, toCursor(p.cursor), p.fraction
+		if cluster.Epochs(p.history) > cluster.Epochs(j.History) {
+			out.History = toHistory(p.history)
+		}
 	}
-	out.RecordsPerSecond, out.Cursor, out.StepFraction = p.rate, toCursor(p.cursor), p.fraction
-	if cluster.Epochs(p.history) > cluster.Epochs(j.History) {
-		out.History = toHistory(p.history)
-	}
+	out.Result = runs.Result(out)
+	out.Warnings = warnings(j, out.Result)
 	return out
 }
 
-// deliversStart reports whether a job has succeeded with its start parameters as the model.
-func deliversStart(j *cluster.Job) bool {
-	return j.Phase == cluster.Succeeded && slices.ContainsFunc(j.History, func(e cluster.EpochResult) bool { return e.Start != nil && e.Start.Kept }) &&
-		!slices.ContainsFunc(j.History, func(e cluster.EpochResult) bool { return e.Kept })
-}
-
 // warnings lists what needs the attention of a job's owner.
-func warnings(j *cluster.Job) (all []string) {
+func warnings(j *cluster.Job, result *pb.EpochResult) (all []string) {
 	for _, w := range j.Warnings {
 		all = append(all, "worker "+w.Worker+": "+w.Message)
 	}
 	if w := j.CrashWarning(); w != "" {
 		all = append(all, w)
 	}
-	if deliversStart(j) {
+	if j.Phase == cluster.Succeeded && result.GetEpoch() < 0 {
 		all = append(all, "no epoch was better than the start, so the model has the start parameters; try a lower learning rate. "+
 			"Clients of edition 5 or older show the results of the last epoch, which are not the model's")
 	}

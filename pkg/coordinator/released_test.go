@@ -48,6 +48,9 @@ func testReleasedDirectoryOpens(t *testing.T) {
 		if !strings.HasPrefix(done.WeightsSha256, "fddd710c") || len(done.History) != 3 || done.History[2].TrainLoss > 0.005 || len(done.Checkpoints) != 3 {
 			t.Errorf("the job that succeeded: %v", done)
 		}
+		if done.Result.GetEpoch() != 2 || done.Result.GetTrainLoss() != done.History[2].TrainLoss {
+			t.Errorf("its result: %v", done.Result)
+		}
 		next, err := g.nodes["c1"].c.fsm.job("next-3")
 		if err != nil || next.Events[len(next.Events)-1].Message != "after the snapshot" {
 			t.Errorf("the entry after the snapshot: %v, %v", next, err)

@@ -20,6 +20,11 @@ def test_metrics_are_those_of_the_model(start_is_best: bool) -> None:
     assert [row["epoch"] for row in status.history] == [1, 2]
 
 
+def test_metrics_are_the_result_that_the_leader_sends() -> None:
+    job = jobs_pb2.Job(state=types_pb2.JOB_STATE_SUCCEEDED, result=types_pb2.EpochResult(train_loss=1), history=[types_pb2.EpochResult(train_loss=2)])
+    assert status_of(job).metrics == {"train_loss": 1}
+
+
 def test_steps_include_a_refit_after_an_early_stop() -> None:
     last = types_pb2.EpochResult(epoch=2, global_step=30, refit_steps=30)
     job = jobs_pb2.Job(state=types_pb2.JOB_STATE_RUNNING, epochs=9, steps_per_epoch=10, cursor=types_pb2.Cursor(epoch=2, step=25), history=[last])

@@ -118,7 +118,7 @@ func thresholdLines(t *heldout.Threshold) []string {
 // Shortfalls returns a warning for each baseline that the model of a job does not beat on held-out records,
 // and one if its intervals cover too little. learned is from the model, and may be nil.
 func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
-	e := runs.OfModel(j.GetHistory())
+	e := runs.Result(j)
 	split, measured := "test", e.GetTestMetrics()
 	if measured == nil && specOf(j).Data.Test.IsZero() {
 		split, measured = "validation", e.GetValidationMetrics()

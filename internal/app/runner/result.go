@@ -81,7 +81,7 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 	if start := runs.Start(j.GetHistory()); start != nil {
 		r.Start = new(jobjson.EpochOf(start))
 	}
-	epoch := runs.OfModel(j.GetHistory())
+	epoch := runs.Result(j)
 	r.TrainLoss, r.TrainMetrics = jobjson.Number(epoch.GetTrainLoss()), jobjson.MetricsOf(epoch.GetTrainMetrics())
 	r.Split, r.Loss, r.Metrics = "training", r.TrainLoss, r.TrainMetrics
 	if epoch.ValidationLoss != nil {

@@ -53,16 +53,26 @@ func ThisMachine() Machine {
 // Ended reports whether the training is over, whatever its outcome.
 func (r *Run) Ended() bool { return r.Job.EndedAt != nil }
 
-// OfModel returns the epoch after which the parameters were those of the model: the last, or
-// the best if the job restores that, which may be its Start. It is nil if no epoch has ended.
-func OfModel(history []*pb.EpochResult) (of *pb.EpochResult) {
-	of = Start(history)
+// Result returns the results of a job's model: those of the last epoch, or of the best if the job restores that, which
+// may be its Start. It is nil if no epoch has ended. Where Job.result is not set, as by a leader of release 0.9, it
+// derives them from the history. That is also how the leader fills in the field.
+func Result(j *pb.Job) *pb.EpochResult {
+	history := j.GetHistory()
+	if j.GetResult() != nil || len(history) == 0 {
+		return j.GetResult()
+	}
+
+	result := Start(history)
 	for _, e := range history {
-		if of == nil || e.GetKept() || !of.GetKept() {
-			of = e
+		if e.GetKept() || !result.GetKept() {
+			result = e
 		}
 	}
-	return of
+	if steps := history[len(history)-1].GetRefitSteps(); steps != result.GetRefitSteps() {
+		result = proto.CloneOf(result)
+		result.RefitSteps = steps
+	}
+	return result
 }
 
 // Start returns the evaluation of a job's start weights, or nil.
@@ -103,7 +113,7 @@ func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
 // take fills in what the cluster says of the job.
 func (r *Run) take(j *pb.Job) {
 	r.Job = jobjson.JobOf(j)
-	if e := OfModel(j.GetHistory()); e != nil {
+	if e := Result(j); e != nil {
 		result := jobjson.EpochOf(e)
 		r.Result = &result
 	}

@@ -59,7 +59,7 @@ func (o Objective) Follow(epoch func(float64)) func(*pb.Job) {
 
 // Outcome returns the result and the model hash of a succeeded job.
 func (o Objective) Outcome(j *pb.Job) Outcome {
-	return Outcome{Job: j.GetId(), Result: o.of(runs.OfModel(j.GetHistory())), WeightsSHA256: j.GetWeightsSha256()}
+	return Outcome{Job: j.GetId(), Result: o.of(runs.Result(j)), WeightsSHA256: j.GetWeightsSha256()}
 }
 
 // Label returns the search metadata that is stored with the run of a trial.

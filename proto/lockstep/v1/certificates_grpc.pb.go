@@ -30,6 +30,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Certificates is served by every coordinator, to administrators.
+// Audience: users.
 type CertificatesClient interface {
 	// Revoke revokes all certificates that have been issued to a name so far, and the tokens that its owner has had.
 	Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error)
@@ -70,6 +71,7 @@ func (c *certificatesClient) ListRevocations(ctx context.Context, in *ListRevoca
 // for forward compatibility.
 //
 // Certificates is served by every coordinator, to administrators.
+// Audience: users.
 type CertificatesServer interface {
 	// Revoke revokes all certificates that have been issued to a name so far, and the tokens that its owner has had.
 	Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error)
@@ -178,10 +180,12 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Identities is served by every coordinator, to administrators.
+// Audience: users.
 type IdentitiesClient interface {
 	// ListIdentities lists the users and workers that have joined, in the order of their names.
 	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
 	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	// Audience: internal.
 	RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error)
 }
 
@@ -218,10 +222,12 @@ func (c *identitiesClient) RecordIdentity(ctx context.Context, in *RecordIdentit
 // for forward compatibility.
 //
 // Identities is served by every coordinator, to administrators.
+// Audience: users.
 type IdentitiesServer interface {
 	// ListIdentities lists the users and workers that have joined, in the order of their names.
 	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
 	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	// Audience: internal.
 	RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error)
 	mustEmbedUnimplementedIdentitiesServer()
 }

@@ -32,6 +32,7 @@ const (
 //
 // DataSets manages named datasets, which jobs refer to by "data: {name: …}". Any coordinator
 // answers: followers forward calls to the leader.
+// Audience: users.
 type DataSetsClient interface {
 	// Add makes files that were sent with Files.Send the newest version of a dataset. If they are
 	// the newest version already, nothing changes. The status detail DataMissing says that the
@@ -89,6 +90,7 @@ func (c *dataSetsClient) Remove(ctx context.Context, in *RemoveDataRequest, opts
 //
 // DataSets manages named datasets, which jobs refer to by "data: {name: …}". Any coordinator
 // answers: followers forward calls to the leader.
+// Audience: users.
 type DataSetsServer interface {
 	// Add makes files that were sent with Files.Send the newest version of a dataset. If they are
 	// the newest version already, nothing changes. The status detail DataMissing says that the

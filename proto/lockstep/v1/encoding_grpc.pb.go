@@ -29,6 +29,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Encoding is served by every worker.
+// Audience: internal.
 type EncodingClient interface {
 	// Encode decodes images and tokenizes texts in a child process, which lasts as long as the call.
 	// Every request gets one response, in any order.
@@ -61,6 +62,7 @@ type Encoding_EncodeClient = grpc.BidiStreamingClient[EncodeRequest, EncodeRespo
 // for forward compatibility.
 //
 // Encoding is served by every worker.
+// Audience: internal.
 type EncodingServer interface {
 	// Encode decodes images and tokenizes texts in a child process, which lasts as long as the call.
 	// Every request gets one response, in any order.

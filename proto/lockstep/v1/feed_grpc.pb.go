@@ -31,6 +31,7 @@ const (
 //
 // Feed carries the batches of a job with the field feed from its owner to its workers. The leader
 // answers. Steps count from 0, across epochs. internal/storage/batchfile describes the bytes.
+// Audience: users.
 type FeedClient interface {
 	// Poll tells the owner which batches to send. It waits a moment if there are none. Repeat it at
 	// least every ten seconds, or the owner counts as not connected.
@@ -39,8 +40,10 @@ type FeedClient interface {
 	// answer while the blob stores are full; Job.wait then says so. Shards are committed in the order of their steps.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[AppendBatchesRequest, AppendBatchesResponse], error)
 	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
+	// Audience: internal.
 	Await(ctx context.Context, in *AwaitBatchesRequest, opts ...grpc.CallOption) (*AwaitBatchesResponse, error)
 	// Read sends a worker the header of a batch, and the records of some lanes.
+	// Audience: internal.
 	Read(ctx context.Context, in *ReadBatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadBatchResponse], error)
 }
 
@@ -110,6 +113,7 @@ type Feed_ReadClient = grpc.ServerStreamingClient[ReadBatchResponse]
 //
 // Feed carries the batches of a job with the field feed from its owner to its workers. The leader
 // answers. Steps count from 0, across epochs. internal/storage/batchfile describes the bytes.
+// Audience: users.
 type FeedServer interface {
 	// Poll tells the owner which batches to send. It waits a moment if there are none. Repeat it at
 	// least every ten seconds, or the owner counts as not connected.
@@ -118,8 +122,10 @@ type FeedServer interface {
 	// answer while the blob stores are full; Job.wait then says so. Shards are committed in the order of their steps.
 	Append(grpc.ClientStreamingServer[AppendBatchesRequest, AppendBatchesResponse]) error
 	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
+	// Audience: internal.
 	Await(context.Context, *AwaitBatchesRequest) (*AwaitBatchesResponse, error)
 	// Read sends a worker the header of a batch, and the records of some lanes.
+	// Audience: internal.
 	Read(*ReadBatchRequest, grpc.ServerStreamingServer[ReadBatchResponse]) error
 	mustEmbedUnimplementedFeedServer()
 }

@@ -33,6 +33,7 @@ const (
 // Files exchanges uploads, checkpoints and models. Files are named by the SHA-256
 // of their content. Coordinators and workers serve it from their own disks; calls are not
 // forwarded to the leader.
+// Audience: users.
 type FilesClient interface {
 	// Missing makes room for files and returns those that are not here yet. It returns
 	// RESOURCE_EXHAUSTED if they do not fit. With the role submit, a file that only others have sent
@@ -43,6 +44,7 @@ type FilesClient interface {
 	// Workers do not implement it.
 	Send(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[FileChunk, SendResponse], error)
 	// Fetch sends those of the requested files that are here.
+	// Audience: internal.
 	Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FileChunk], error)
 }
 
@@ -103,6 +105,7 @@ type Files_FetchClient = grpc.ServerStreamingClient[FileChunk]
 // Files exchanges uploads, checkpoints and models. Files are named by the SHA-256
 // of their content. Coordinators and workers serve it from their own disks; calls are not
 // forwarded to the leader.
+// Audience: users.
 type FilesServer interface {
 	// Missing makes room for files and returns those that are not here yet. It returns
 	// RESOURCE_EXHAUSTED if they do not fit. With the role submit, a file that only others have sent
@@ -113,6 +116,7 @@ type FilesServer interface {
 	// Workers do not implement it.
 	Send(grpc.ClientStreamingServer[FileChunk, SendResponse]) error
 	// Fetch sends those of the requested files that are here.
+	// Audience: internal.
 	Fetch(*FetchRequest, grpc.ServerStreamingServer[FileChunk]) error
 	mustEmbedUnimplementedFilesServer()
 }

@@ -35,6 +35,7 @@ const (
 //
 // Group changes the coordinators of a running cluster and saves their state. Any coordinator
 // answers: followers forward calls to the leader, except State.
+// Audience: users.
 type GroupClient interface {
 	// Add makes a coordinator a member. It must run and wait to join (--join). The call returns
 	// once the new member has the whole state.
@@ -49,6 +50,7 @@ type GroupClient interface {
 	// Limit returns what the jobs of each user may take together. Administrators may change it.
 	Limit(ctx context.Context, in *LimitRequest, opts ...grpc.CallOption) (*LimitResponse, error)
 	// State describes the coordinator that is called.
+	// Audience: internal.
 	State(ctx context.Context, in *StateRequest, opts ...grpc.CallOption) (*StateResponse, error)
 }
 
@@ -138,6 +140,7 @@ func (c *groupClient) State(ctx context.Context, in *StateRequest, opts ...grpc.
 //
 // Group changes the coordinators of a running cluster and saves their state. Any coordinator
 // answers: followers forward calls to the leader, except State.
+// Audience: users.
 type GroupServer interface {
 	// Add makes a coordinator a member. It must run and wait to join (--join). The call returns
 	// once the new member has the whole state.
@@ -152,6 +155,7 @@ type GroupServer interface {
 	// Limit returns what the jobs of each user may take together. Administrators may change it.
 	Limit(context.Context, *LimitRequest) (*LimitResponse, error)
 	// State describes the coordinator that is called.
+	// Audience: internal.
 	State(context.Context, *StateRequest) (*StateResponse, error)
 	mustEmbedUnimplementedGroupServer()
 }
@@ -340,6 +344,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Maintenance takes workers out of service. Any coordinator answers.
+// Audience: users.
 type MaintenanceClient interface {
 	// Drain moves the jobs of workers elsewhere, and gives them no others until they are returned.
 	// Jobs.Nodes says when they are empty.
@@ -369,6 +374,7 @@ func (c *maintenanceClient) Drain(ctx context.Context, in *DrainRequest, opts ..
 // for forward compatibility.
 //
 // Maintenance takes workers out of service. Any coordinator answers.
+// Audience: users.
 type MaintenanceServer interface {
 	// Drain moves the jobs of workers elsewhere, and gives them no others until they are returned.
 	// Jobs.Nodes says when they are empty.

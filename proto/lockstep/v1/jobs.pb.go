@@ -1752,7 +1752,9 @@ func (x *DownloadRequest) GetOptimizer() bool {
 
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// The next part of the file. From release 0.10 on, the length of each part but the last is a multiple of 3, so that
+	// their base64 texts in JSON can be joined.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// The length of the whole file in bytes; set only in the first message with data. Empty
 	// messages may precede it while the model is verified.
 	TotalBytes int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
@@ -2081,8 +2083,13 @@ type Job struct {
 	OptimizerSha256 string `protobuf:"bytes,41,opt,name=optimizer_sha256,json=optimizerSha256,proto3" json:"optimizer_sha256,omitempty"`
 	// The workers that have reported the first warnings, one for each.
 	WarningWorkers []string `protobuf:"bytes,42,rep,name=warning_workers,json=warningWorkers,proto3" json:"warning_workers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The losses and metrics of the model, once the job has succeeded: those of the last epoch, or of the best if the job
+	// restores that. Its epoch is -1 if the model has the start parameters. Before, it is the epoch that would give the
+	// model if the job ended now, and it is not set until one has finished. Unlike an entry of history, it always has the
+	// job's refit_steps. Leaders of release 0.9 or older do not set it.
+	Result        *EpochResult `protobuf:"bytes,43,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -2405,6 +2412,13 @@ func (x *Job) GetOptimizerSha256() string {
 func (x *Job) GetWarningWorkers() []string {
 	if x != nil {
 		return x.WarningWorkers
+	}
+	return nil
+}
+
+func (x *Job) GetResult() *EpochResult {
+	if x != nil {
+		return x.Result
 	}
 	return nil
 }
@@ -2885,7 +2899,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"KIND_BATCH\x10\x02\x12\x0e\n" +
 	"\n" +
 	"KIND_STORE\x10\x03\x12\x0f\n" +
-	"\vKIND_MEMORY\x10\x04\"\xe7\f\n" +
+	"\vKIND_MEMORY\x10\x04\"\x99\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -2937,7 +2951,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x04wait\x18' \x01(\v2\x11.lockstep.v1.WaitR\x04wait\x12\x1a\n" +
 	"\breplaced\x18( \x01(\bR\breplaced\x12)\n" +
 	"\x10optimizer_sha256\x18) \x01(\tR\x0foptimizerSha256\x12'\n" +
-	"\x0fwarning_workers\x18* \x03(\tR\x0ewarningWorkers\x1a8\n" +
+	"\x0fwarning_workers\x18* \x03(\tR\x0ewarningWorkers\x120\n" +
+	"\x06result\x18+ \x01(\v2\x18.lockstep.v1.EpochResultR\x06result\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3094,45 +3109,46 @@ var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	36, // 24: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
 	37, // 25: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
 	31, // 26: lockstep.v1.Job.wait:type_name -> lockstep.v1.Wait
-	43, // 27: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	48, // 28: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
-	49, // 29: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
-	43, // 30: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	50, // 31: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	43, // 32: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	7,  // 33: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	11, // 34: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	13, // 35: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	15, // 36: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	17, // 37: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	21, // 38: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	23, // 39: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	25, // 40: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	27, // 41: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	29, // 42: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	51, // 43: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	19, // 44: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	5,  // 45: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	2,  // 46: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
-	10, // 47: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	12, // 48: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	14, // 49: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	16, // 50: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	18, // 51: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	22, // 52: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	24, // 53: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	26, // 54: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	28, // 55: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	30, // 56: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	52, // 57: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	20, // 58: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	6,  // 59: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	3,  // 60: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
-	47, // [47:61] is the sub-list for method output_type
-	33, // [33:47] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	46, // 27: lockstep.v1.Job.result:type_name -> lockstep.v1.EpochResult
+	43, // 28: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	48, // 29: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
+	49, // 30: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
+	43, // 31: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	50, // 32: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	43, // 33: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	7,  // 34: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	11, // 35: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	13, // 36: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	15, // 37: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	17, // 38: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	21, // 39: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	23, // 40: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	25, // 41: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	27, // 42: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	29, // 43: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	51, // 44: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	19, // 45: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	5,  // 46: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	2,  // 47: lockstep.v1.Calls.Collect:input_type -> lockstep.v1.CollectRequest
+	10, // 48: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	12, // 49: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	14, // 50: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	16, // 51: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	18, // 52: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	22, // 53: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	24, // 54: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	26, // 55: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	28, // 56: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	30, // 57: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	52, // 58: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	20, // 59: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	6,  // 60: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	3,  // 61: lockstep.v1.Calls.Collect:output_type -> lockstep.v1.CollectResponse
+	48, // [48:62] is the sub-list for method output_type
+	34, // [34:48] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }

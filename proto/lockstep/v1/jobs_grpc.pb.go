@@ -38,6 +38,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Jobs submits, watches and controls training jobs.
+// Audience: users.
 type JobsClient interface {
 	// Submit checks a job file and its data, and queues the job if they are valid.
 	// Otherwise it returns INVALID_ARGUMENT with a message that lists every problem with
@@ -193,6 +194,7 @@ type Jobs_DownloadClient = grpc.ServerStreamingClient[DownloadResponse]
 // for forward compatibility.
 //
 // Jobs submits, watches and controls training jobs.
+// Audience: users.
 type JobsServer interface {
 	// Submit checks a job file and its data, and queues the job if they are valid.
 	// Otherwise it returns INVALID_ARGUMENT with a message that lists every problem with
@@ -478,6 +480,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // History is about what jobs did, and about what they have left. Any coordinator answers.
+// Audience: users.
 type HistoryClient interface {
 	// Describe returns the network and the data of a job and, once it has succeeded, how its
 	// model behaves on the test data. The first such call takes a few seconds, and at most a
@@ -534,6 +537,7 @@ func (c *historyClient) Delete(ctx context.Context, in *DeleteRequest, opts ...g
 // for forward compatibility.
 //
 // History is about what jobs did, and about what they have left. Any coordinator answers.
+// Audience: users.
 type HistoryServer interface {
 	// Describe returns the network and the data of a job and, once it has succeeded, how its
 	// model behaves on the test data. The first such call takes a few seconds, and at most a
@@ -672,6 +676,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Submissions is about calls of Jobs.Submit that have not returned yet. Any coordinator answers.
+// Audience: users.
 type SubmissionsClient interface {
 	// Progress returns how far the check of a job's data has come. The response is empty if the
 	// caller has no such request, or if there is no count to show.
@@ -701,6 +706,7 @@ func (c *submissionsClient) Progress(ctx context.Context, in *SubmissionProgress
 // for forward compatibility.
 //
 // Submissions is about calls of Jobs.Submit that have not returned yet. Any coordinator answers.
+// Audience: users.
 type SubmissionsServer interface {
 	// Progress returns how far the check of a job's data has come. The response is empty if the
 	// caller has no such request, or if there is no count to show.
@@ -782,6 +788,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Calls is about the programs that wait for their jobs. Any coordinator answers, from release 0.9 on.
+// Audience: users.
 type CallsClient interface {
 	// Collect says that the caller has saved the result of a job that has succeeded, so that a repeated request
 	// queues a new job. It deletes the optimizer's state.
@@ -811,6 +818,7 @@ func (c *callsClient) Collect(ctx context.Context, in *CollectRequest, opts ...g
 // for forward compatibility.
 //
 // Calls is about the programs that wait for their jobs. Any coordinator answers, from release 0.9 on.
+// Audience: users.
 type CallsServer interface {
 	// Collect says that the caller has saved the result of a job that has succeeded, so that a repeated request
 	// queues a new job. It deletes the optimizer's state.

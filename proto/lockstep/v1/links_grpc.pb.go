@@ -29,6 +29,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Links is served by every worker.
+// Audience: internal.
 type LinksClient interface {
 	// Probe answers once the whole request has arrived.
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error)
@@ -57,6 +58,7 @@ func (c *linksClient) Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.
 // for forward compatibility.
 //
 // Links is served by every worker.
+// Audience: internal.
 type LinksServer interface {
 	// Probe answers once the whole request has arrived.
 	Probe(context.Context, *ProbeRequest) (*ProbeResponse, error)

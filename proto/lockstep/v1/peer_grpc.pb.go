@@ -31,6 +31,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Peer is served by every worker.
+// Audience: internal.
 type PeerClient interface {
 	// Ring connects two neighbours of a ring while a generation lasts. The left neighbour
 	// calls the right one, with the metadata lockstep-job, lockstep-generation and
@@ -108,6 +109,7 @@ type Peer_FetchModelClient = grpc.ServerStreamingClient[StateChunk]
 // for forward compatibility.
 //
 // Peer is served by every worker.
+// Audience: internal.
 type PeerServer interface {
 	// Ring connects two neighbours of a ring while a generation lasts. The left neighbour
 	// calls the right one, with the metadata lockstep-job, lockstep-generation and
@@ -226,6 +228,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Inspection tells the coordinators about the models and the time of a worker.
+// Audience: internal.
 type InspectionClient interface {
 	// Examine applies the model of a finished job to its test data.
 	Examine(ctx context.Context, in *ExamineRequest, opts ...grpc.CallOption) (*ExamineResponse, error)
@@ -266,6 +269,7 @@ func (c *inspectionClient) Trace(ctx context.Context, in *TraceRequest, opts ...
 // for forward compatibility.
 //
 // Inspection tells the coordinators about the models and the time of a worker.
+// Audience: internal.
 type InspectionServer interface {
 	// Examine applies the model of a finished job to its test data.
 	Examine(context.Context, *ExamineRequest) (*ExamineResponse, error)

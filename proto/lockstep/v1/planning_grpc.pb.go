@@ -27,6 +27,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Planning describes a cluster for the field scale. The leader answers, from release 0.9 on.
+// Audience: users.
 type PlanningClient interface {
 	// Survey describes the workers that a job of the caller may use, busy or not. It fails with
 	// FAILED_PRECONDITION if there are none.
@@ -56,6 +57,7 @@ func (c *planningClient) Survey(ctx context.Context, in *SurveyRequest, opts ...
 // for forward compatibility.
 //
 // Planning describes a cluster for the field scale. The leader answers, from release 0.9 on.
+// Audience: users.
 type PlanningServer interface {
 	// Survey describes the workers that a job of the caller may use, busy or not. It fails with
 	// FAILED_PRECONDITION if there are none.
@@ -137,6 +139,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // LinkMeter is served by workers, from release 0.9 on.
+// Audience: internal.
 type LinkMeterClient interface {
 	// Measure times calls of Links.Probe to another worker.
 	Measure(ctx context.Context, in *MeasureLinkRequest, opts ...grpc.CallOption) (*MeasureLinkResponse, error)
@@ -165,6 +168,7 @@ func (c *linkMeterClient) Measure(ctx context.Context, in *MeasureLinkRequest, o
 // for forward compatibility.
 //
 // LinkMeter is served by workers, from release 0.9 on.
+// Audience: internal.
 type LinkMeterServer interface {
 	// Measure times calls of Links.Probe to another worker.
 	Measure(context.Context, *MeasureLinkRequest) (*MeasureLinkResponse, error)

@@ -30,6 +30,7 @@ const (
 //
 // Recovery describes a cluster after a restore, a start from a copy of its data, or --forget-others.
 // Any coordinator answers.
+// Audience: users.
 type RecoveryClient interface {
 	// Report says what came back, what was found since, and what is lost.
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
@@ -59,6 +60,7 @@ func (c *recoveryClient) Report(ctx context.Context, in *ReportRequest, opts ...
 //
 // Recovery describes a cluster after a restore, a start from a copy of its data, or --forget-others.
 // Any coordinator answers.
+// Audience: users.
 type RecoveryServer interface {
 	// Report says what came back, what was found since, and what is lost.
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)

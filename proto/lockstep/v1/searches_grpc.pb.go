@@ -35,6 +35,7 @@ const (
 // Searches runs hyperparameter searches, whose trials are ordinary jobs. Any coordinator answers:
 // followers forward calls to the leader. Jobs.Download and History.Delete also take the id of a
 // search: they download the model of its winner, and delete it with its trials.
+// Audience: users.
 type SearchesClient interface {
 	// Submit checks a job and its search section as Jobs.Submit checks a job, and starts the search.
 	Submit(ctx context.Context, in *SubmitSearchRequest, opts ...grpc.CallOption) (*SubmitSearchResponse, error)
@@ -122,6 +123,7 @@ func (c *searchesClient) Cancel(ctx context.Context, in *CancelSearchRequest, op
 // Searches runs hyperparameter searches, whose trials are ordinary jobs. Any coordinator answers:
 // followers forward calls to the leader. Jobs.Download and History.Delete also take the id of a
 // search: they download the model of its winner, and delete it with its trials.
+// Audience: users.
 type SearchesServer interface {
 	// Submit checks a job and its search section as Jobs.Submit checks a job, and starts the search.
 	Submit(context.Context, *SubmitSearchRequest) (*SubmitSearchResponse, error)

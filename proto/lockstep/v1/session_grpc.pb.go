@@ -30,6 +30,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Sessions connects every worker with the leader by one stream.
+// Audience: internal.
 type SessionsClient interface {
 	// Connect opens a worker's session. The worker's first message is Hello, and the
 	// coordinator answers with Welcome and then with orders. The session ends with the
@@ -66,6 +67,7 @@ type Sessions_ConnectClient = grpc.BidiStreamingClient[ConnectRequest, ConnectRe
 // for forward compatibility.
 //
 // Sessions connects every worker with the leader by one stream.
+// Audience: internal.
 type SessionsServer interface {
 	// Connect opens a worker's session. The worker's first message is Hello, and the
 	// coordinator answers with Welcome and then with orders. The session ends with the

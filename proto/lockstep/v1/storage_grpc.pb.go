@@ -31,11 +31,13 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Storage replicates files between the blob stores of the coordinators.
+// Audience: internal.
 type StorageClient interface {
 	// Commit makes a checkpoint or model durable after Files.Send has brought it to one
 	// coordinator. It returns when a quorum has synced the file and the job refers to it.
 	// NOT_FOUND and FAILED_PRECONDITION mean that the job does not need the file. Followers
-	// forward the call to the leader.
+	// forward the call to the leader. Administrators call it to restore the models of a backup.
+	// Audience: users.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 	// MakeRoom deletes older checkpoints of a job if that lets the file fit: those kept for
 	// rollbacks and, for a model, also the newest. Followers forward the call to the leader.
@@ -88,11 +90,13 @@ func (c *storageClient) Replicate(ctx context.Context, in *ReplicateRequest, opt
 // for forward compatibility.
 //
 // Storage replicates files between the blob stores of the coordinators.
+// Audience: internal.
 type StorageServer interface {
 	// Commit makes a checkpoint or model durable after Files.Send has brought it to one
 	// coordinator. It returns when a quorum has synced the file and the job refers to it.
 	// NOT_FOUND and FAILED_PRECONDITION mean that the job does not need the file. Followers
-	// forward the call to the leader.
+	// forward the call to the leader. Administrators call it to restore the models of a backup.
+	// Audience: users.
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
 	// MakeRoom deletes older checkpoints of a job if that lets the file fit: those kept for
 	// rollbacks and, for a model, also the newest. Followers forward the call to the leader.
@@ -227,6 +231,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // StoredModels serves a leader whose blob store has no room for a model.
+// Audience: internal.
 type StoredModelsClient interface {
 	// Download is Jobs.Download from the blob store of the coordinator that is called.
 	Download(ctx context.Context, in *DownloadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
@@ -264,6 +269,7 @@ type StoredModels_DownloadClient = grpc.ServerStreamingClient[DownloadResponse]
 // for forward compatibility.
 //
 // StoredModels serves a leader whose blob store has no room for a model.
+// Audience: internal.
 type StoredModelsServer interface {
 	// Download is Jobs.Download from the blob store of the coordinator that is called.
 	Download(*DownloadRequest, grpc.ServerStreamingServer[DownloadResponse]) error
@@ -338,6 +344,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Senders tells other coordinators who has sent which files.
+// Audience: internal.
 type SendersClient interface {
 	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
 	NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error)
@@ -366,6 +373,7 @@ func (c *sendersClient) NotSentBy(ctx context.Context, in *NotSentByRequest, opt
 // for forward compatibility.
 //
 // Senders tells other coordinators who has sent which files.
+// Audience: internal.
 type SendersServer interface {
 	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
 	NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error)
@@ -446,6 +454,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Mirror copies the files of an upload while it arrives.
+// Audience: internal.
 type MirrorClient interface {
 	// Copy makes the coordinator that is called fetch files from the others, and note who has sent them.
 	Copy(ctx context.Context, in *MirrorRequest, opts ...grpc.CallOption) (*MirrorResponse, error)
@@ -474,6 +483,7 @@ func (c *mirrorClient) Copy(ctx context.Context, in *MirrorRequest, opts ...grpc
 // for forward compatibility.
 //
 // Mirror copies the files of an upload while it arrives.
+// Audience: internal.
 type MirrorServer interface {
 	// Copy makes the coordinator that is called fetch files from the others, and note who has sent them.
 	Copy(context.Context, *MirrorRequest) (*MirrorResponse, error)

@@ -29,6 +29,7 @@ const (
 //
 // Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and the steps of its
 // StepCallbacks, and decide whether the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
+// Audience: users.
 type SupervisionClient interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
 	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
@@ -82,6 +83,7 @@ type Supervision_WeightsClient = grpc.ServerStreamingClient[StateChunk]
 //
 // Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and the steps of its
 // StepCallbacks, and decide whether the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
+// Audience: users.
 type SupervisionServer interface {
 	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
 	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and

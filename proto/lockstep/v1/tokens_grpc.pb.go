@@ -31,6 +31,7 @@ const (
 // Admission is the only service for callers without a certificate. They offer the protocol
 // "lockstep-join" besides "h2" in the TLS handshake, and the coordinator then shows the certificate of its
 // authority after its own. Followers forward the call to the leader.
+// Audience: users.
 type AdmissionClient interface {
 	// Join exchanges a token for a certificate. Repeating it with the same key gives the same name.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*Credentials, error)
@@ -61,6 +62,7 @@ func (c *admissionClient) Join(ctx context.Context, in *JoinRequest, opts ...grp
 // Admission is the only service for callers without a certificate. They offer the protocol
 // "lockstep-join" besides "h2" in the TLS handshake, and the coordinator then shows the certificate of its
 // authority after its own. Followers forward the call to the leader.
+// Audience: users.
 type AdmissionServer interface {
 	// Join exchanges a token for a certificate. Repeating it with the same key gives the same name.
 	Join(context.Context, *JoinRequest) (*Credentials, error)
@@ -141,6 +143,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Renewal is served by every coordinator, to those who have joined.
+// Audience: users.
 type RenewalClient interface {
 	// Renew names the coordinators, and renews the caller's certificate if that is due.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*Credentials, error)
@@ -169,6 +172,7 @@ func (c *renewalClient) Renew(ctx context.Context, in *RenewRequest, opts ...grp
 // for forward compatibility.
 //
 // Renewal is served by every coordinator, to those who have joined.
+// Audience: users.
 type RenewalServer interface {
 	// Renew names the coordinators, and renews the caller's certificate if that is due.
 	Renew(context.Context, *RenewRequest) (*Credentials, error)
@@ -251,6 +255,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Tokens is served by every coordinator, to administrators.
+// Audience: users.
 type TokensClient interface {
 	// Create makes the cluster accept a token. The caller chooses its id and its secret.
 	Create(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenResponse, error)
@@ -303,6 +308,7 @@ func (c *tokensClient) Revoke(ctx context.Context, in *RevokeTokenRequest, opts 
 // for forward compatibility.
 //
 // Tokens is served by every coordinator, to administrators.
+// Audience: users.
 type TokensServer interface {
 	// Create makes the cluster accept a token. The caller chooses its id and its secret.
 	Create(context.Context, *CreateTokenRequest) (*CreateTokenResponse, error)

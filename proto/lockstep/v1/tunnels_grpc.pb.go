@@ -32,6 +32,7 @@ const (
 //
 // Tunnels carries the bytes of a connection to a worker, TLS included, in streams that the worker opens itself.
 // In Open and Answer, the server's first message is empty, and says that the tunnel is connected.
+// Audience: internal.
 type TunnelsClient interface {
 	// Identify succeeds only on the worker that the request names. Workers serve it.
 	Identify(ctx context.Context, in *IdentifyRequest, opts ...grpc.CallOption) (*IdentifyResponse, error)
@@ -94,6 +95,7 @@ type Tunnels_AnswerClient = grpc.BidiStreamingClient[TunnelData, TunnelData]
 //
 // Tunnels carries the bytes of a connection to a worker, TLS included, in streams that the worker opens itself.
 // In Open and Answer, the server's first message is empty, and says that the tunnel is connected.
+// Audience: internal.
 type TunnelsServer interface {
 	// Identify succeeds only on the worker that the request names. Workers serve it.
 	Identify(context.Context, *IdentifyRequest) (*IdentifyResponse, error)

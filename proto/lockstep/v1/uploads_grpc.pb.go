@@ -30,6 +30,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Uploads examines uploads. Any coordinator answers; releases before 0.9 return UNIMPLEMENTED.
+// Audience: users.
 type UploadsClient interface {
 	// CheckRoom returns RESOURCE_EXHAUSTED, with the room that is needed, unless the files of a request and the
 	// shards of its job fit on a quorum. The files need not have been sent, and job_yaml may be empty.
@@ -71,6 +72,7 @@ func (c *uploadsClient) Describe(ctx context.Context, in *DescribeUploadRequest,
 // for forward compatibility.
 //
 // Uploads examines uploads. Any coordinator answers; releases before 0.9 return UNIMPLEMENTED.
+// Audience: users.
 type UploadsServer interface {
 	// CheckRoom returns RESOURCE_EXHAUSTED, with the room that is needed, unless the files of a request and the
 	// shards of its job fit on a quorum. The files need not have been sent, and job_yaml may be empty.

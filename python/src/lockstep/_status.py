@@ -74,8 +74,6 @@ class Event:
 
 
 def status_of(job: jobs_pb2.Job) -> Status:
-    starts = [epoch.start for epoch in job.history if epoch.HasField("start")]
-    delivered = [epoch for epoch in [*starts, *job.history] if epoch.kept] or job.history
     return Status(
         id=job.id,
         name=job.name,
@@ -89,13 +87,22 @@ def status_of(job: jobs_pb2.Job) -> Status:
         owner=job.owner,
         weights_sha256=job.weights_sha256,
         warnings=tuple(map(spell, job.warnings)),
-        metrics=_results(delivered[-1]) if delivered else {},
+        metrics=_metrics(job),
         history=[{"epoch": e.epoch + 1, "step": e.global_step, "seconds": e.seconds, **_results(e)} for e in job.history],
         spec=job.spec_yaml.decode(),
         step_fraction=job.step_fraction,
         repeated_steps=job.repeated_steps,
         steps=_known_steps(job) if job.history and job.history[-1].refit_steps else job.epochs * job.steps_per_epoch,
     )
+
+
+def _metrics(job: jobs_pb2.Job) -> dict[str, float]:
+    """Return the results of the model. A leader of release 0.9 or older sends only the history."""
+    if job.HasField("result"):
+        return _results(job.result)
+    starts = [epoch.start for epoch in job.history if epoch.HasField("start")]
+    delivered = [epoch for epoch in [*starts, *job.history] if epoch.kept] or job.history
+    return _results(delivered[-1]) if delivered else {}
 
 
 def _known_steps(job: jobs_pb2.Job) -> int:

@@ -96,7 +96,7 @@ func listJobs(out io.Writer, jobs []*pb.Job, asJSON bool) error {
 	}
 	for _, j := range jobs {
 		var result []string
-		if e := runs.OfModel(j.GetHistory()); e != nil {
+		if e := runs.Result(j); e != nil {
 			of := jobjson.EpochOf(e)
 			result = runscmd.ResultTexts(&of)
 		}

@@ -95,7 +95,7 @@ func (p *progress) lastEpoch(j *pb.Job) {
 	case j.GetState() == pb.JobState_JOB_STATE_FAILED, j.GetState() == pb.JobState_JOB_STATE_CANCELLED:
 		p.epoch(history[len(history)-1], j.GetEpochs())
 	case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED:
-		if e := runs.OfModel(history); e.GetEpoch() >= 0 { // the start has its line, and the result has the held-out metrics
+		if e := runs.Result(j); e.GetEpoch() >= 0 { // the start has its line, and the result has the held-out metrics
 			p.epoch(&pb.EpochResult{Epoch: e.Epoch, TrainLoss: e.TrainLoss, TrainMetrics: e.TrainMetrics, Kept: e.Kept}, j.GetEpochs())
 		}
 	}

@@ -70,7 +70,7 @@ func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline
 	if n := j.GetRepeatedSteps(); n >= minRepeats && float64(n) >= minRepeatedFraction*float64(runner.FinishedSteps(j)) {
 		lines = append(lines, "repeated steps "+display.Thousands(n)+": gradients grew suddenly, which cost time; the learning rate may be too high")
 	}
-	e := runs.OfModel(j.GetHistory())
+	e := runs.Result(j)
 	if text := compareWithStart(runs.Start(j.GetHistory()), e); text != "" {
 		lines = append(lines, text)
 	}

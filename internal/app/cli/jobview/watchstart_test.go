@@ -25,7 +25,7 @@ func TestModelIsComparedWithItsStart(t *testing.T) {
 	} {
 		c.last.Start = c.start
 		history := []*pb.EpochResult{c.last}
-		if got := compareWithStart(runs.Start(history), runs.OfModel(history)); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := compareWithStart(runs.Start(history), runs.Result(&pb.Job{History: history})); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%v: %q, want %q", c.last, got, c.want)
 		}
 	}

@@ -23,7 +23,9 @@ import (
 )
 
 const (
-	downloadPart = 64 << 10 // bytes in a message; clients give up if one takes 30 s
+	// downloadPart is the number of bytes in a message. Clients give up if one takes 30 s. It is a multiple of 3,
+	// so that its base64 text has no padding.
+	downloadPart = 63 << 10
 	// downloadKeepalive is the time between the empty messages that keep a download alive while the model is
 	// verified or repaired.
 	downloadKeepalive = 5 * time.Second
