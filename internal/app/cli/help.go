@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -50,17 +51,18 @@ func firstScreen(root *cobra.Command) string {
 	var text strings.Builder
 	list := func(title string, names ...string) {
 		fmt.Fprintf(&text, "\n%s:\n", title)
+		width := len(slices.MaxFunc(names, func(a, b string) int { return len(a) - len(b) }))
 		for _, name := range names {
 			cmd, _, _ := root.Find([]string{name})
-			fmt.Fprintf(&text, "  %-10s%s\n", name, cmd.Short)
+			fmt.Fprintf(&text, "  %-*s  %s\n", width, name, cmd.Short)
 		}
 	}
 
 	text.WriteString("Train and fine-tune neural networks on CPUs, with bit-identical results.\n" +
-		"New here? Run `lockstep demo`, then `lockstep train table.csv --target COLUMN`.\n\n" +
+		"New here? Run `lockstep demo`, then `lockstep train table.csv --target COLUMN`.\n" +
 		"Usage: lockstep COMMAND [flags]\n")
 	list("On this machine", "demo", "train", "predict", "serve", "bench")
-	list("On a cluster", "up", "join", "token", "submit", "watch", "download")
+	list("On a cluster", "up", "join", "token", "coordinator", "worker", "submit", "watch", "download")
 	text.WriteString("\n`lockstep help` lists all commands, and `lockstep help COMMAND` explains one.\n")
 	return text.String()
 }

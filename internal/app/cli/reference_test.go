@@ -59,12 +59,12 @@ func reference() string {
 	root := Program{}.root()
 	common := commonFlags(root)
 	var index, sections strings.Builder
-	for _, group := range append(root.Groups(), &cobra.Group{Title: "Single daemons:"}) {
+	for _, group := range append(root.Groups(), &cobra.Group{Title: "For other programs:"}) {
 		title := strings.TrimSuffix(group.Title, ":")
 		fmt.Fprintf(&index, "\n| %s | |\n| --- | --- |\n", title)
 		fmt.Fprintf(&sections, "\n## %s\n", title)
 		for _, cmd := range root.Commands() {
-			if cmd.GroupID == group.ID && cmd.Name() != "fit-info" { // that is only for the Python package
+			if cmd.GroupID == group.ID && !strings.HasPrefix(cmd.Name(), "fit-") { // those are only for the Python package
 				fmt.Fprintf(&index, "| [`%s`](#lockstep-%[1]s) | %s |\n", cmd.Name(), markdown(cmd.Short))
 				describe(&sections, cmd, common)
 			}

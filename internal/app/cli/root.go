@@ -86,14 +86,13 @@ func (p Program) root() *cobra.Command {
 	}
 	add(groupStart, traincmd.NewDemo(p.reader()), traincmd.NewExample(), traincmd.NewTrain(p.reader()), traincmd.NewCV(p.reader()), traincmd.NewTune(p.reader()), runscmd.NewRuns(), runscmd.NewUI())
 	add(groupCluster, clustercmd.NewUp(p.reader()), daemon.Join(p.Kinds), clustercmd.NewToken(), clustercmd.NewWhoami(), clustercmd.NewLeave(), clustercmd.NewNodes(), clustercmd.NewWorkers(), clustercmd.NewCluster(), clustercmd.NewCerts())
+	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)))
 	add(groupJobs, traincmd.NewSubmit(p.reader()), clustercmd.NewJobs(), clustercmd.NewSearches(), clustercmd.NewWatch(p.reader()), clustercmd.NewLogs(), clustercmd.NewCancel(), clustercmd.NewResume(), clustercmd.NewDelete(), clustercmd.NewDownload(), clustercmd.NewTrace())
 	add(groupModels, datacmd.NewInit(p.reader()), datacmd.NewValidate(p.reader()), datacmd.NewData(p.reader()), modelcmd.NewEval(p.reader()), modelcmd.NewPredict(p.reader()), modelcmd.NewExplain(p.reader()), modelcmd.NewSample(p.reader()), modelcmd.NewGenerate(p.reader()), modelcmd.NewServe(p.reader()), traincmd.NewVerify(p.reader()), modelcmd.NewExport(p.reader()), modelcmd.NewImport(), datacmd.NewLayers(p.reader()), datacmd.NewSchema(p.reader()))
 	add(groupMachine, benchcmd.NewBench(p.reader()), newVersion(selftest.Run))
 	root.SetCompletionCommandGroupID(groupMachine)
 	root.SetHelpCommandGroupID(groupMachine)
-	// A cluster on this machine runs this binary again, with these commands.
-	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)), clustercmd.NewHealth())
-	root.AddCommand(traincmd.NewFitInfo(p.reader()), traincmd.NewFitJobs(p.reader()))
+	root.AddCommand(clustercmd.NewHealth(), traincmd.NewFitInfo(p.reader()), traincmd.NewFitJobs(p.reader()))
 	config.Bind(root, os.LookupEnv)
 	setHelp(root)
 	bound := root.PersistentPreRunE
@@ -109,9 +108,9 @@ func (p Program) root() *cobra.Command {
 	return root
 }
 
-// node makes the command of a daemon a hidden subcommand.
+// node makes the command of a daemon a subcommand. `up` and `train` start their clusters with these.
 func node(cmd *cobra.Command) *cobra.Command {
-	cmd.Hidden = true
+	cmd.GroupID = groupCluster
 	return daemon.CompleteAddresses(cmd)
 }
 

@@ -29,12 +29,23 @@ func Coordinator(kinds nn.Kinds) *cobra.Command {
 
 Coordinators schedule jobs, and store uploads, checkpoints and models. One is
 enough for a cluster; a group of three keeps its quorum after the loss of any
-one. Start every coordinator of a group with the same --peers.`,
-		Example: "  coordinator --id c1 --data-dir /var/lib/lockstep\n" +
+one. Start every coordinator of a group with the same --peers.
+
+Without flags it serves this machine only, at the address where workers and
+commands look for it, and keeps its data below ~/.lockstep/nodes.`,
+		Example: "  coordinator\n" +
 			"  coordinator --id c1 --listen 10.0.0.1:7400 --peers c1=10.0.0.1:7400,c2=10.0.0.2:7400,c3=10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert c1.pem --tls-key c1-key.pem",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("data-dir") {
+				dir, err := namedDir("coordinator", conf.ID)
+				if err != nil {
+					return err
+				}
+				conf.DataDir, c.defaultDir = dir, dir
+			}
+
 			if forgetOthers {
 				left, err := coordinator.ForgetOthers(conf)
 				if err != nil {
@@ -63,7 +74,7 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.StringToStringVar(&conf.Peers, "peers", nil, "all coordinators, including this one, the same on each of them: c1=host:port,c2=host:port,… (default: only this one)")
 	f.BoolVar(&conf.Join, "join", false, "join the running group in --peers, when 'lockstep cluster add' names this coordinator, instead of bootstrapping one")
 	f.BoolVar(&forgetOthers, "forget-others", false, "after the quorum of a group was lost for good, make this coordinator its only member, and exit")
-	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models")
+	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models (default: one for each --id below ~/.lockstep/nodes)")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, shards, checkpoints and models, in GiB; the default grows up to the whole disk for files in use; 0 keeps the default but refuses uploads")
 	addDataCacheFlag(f, &conf.ImageCache)

@@ -44,6 +44,7 @@ func knowsItsAddress(cmd *cobra.Command) bool {
 	if cmd.Name() == "coordinator" {
 		return cmd.Flag("peers").Changed
 	}
-	id, _ := join.Load(join.NodeDir(cmd.Flag("data-dir").Value.String())) // the worker reports a damaged one
-	return id != nil || cmd.Flag("token").Value.String() != "" || cmd.Name() == "join"
+	dir := cmd.Flag("data-dir").Value.String()
+	id, _ := join.Load(join.NodeDir(dir)) // the worker reports a damaged one
+	return dir != "" && id != nil || cmd.Flag("token").Value.String() != "" || cmd.Name() == "join"
 }

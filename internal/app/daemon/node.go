@@ -1,5 +1,5 @@
 // Package daemon provides the commands that run a coordinator or a worker. They are the
-// programs cmd/coordinator and cmd/worker, and hidden subcommands of cmd/lockstep, so
+// programs cmd/coordinator and cmd/worker, and subcommands of cmd/lockstep, so
 // that one binary can start a whole cluster.
 //
 // A node runs until it gets SIGINT or SIGTERM, or, with --until-eof, until its
@@ -38,6 +38,8 @@ type common struct {
 	logLevel  string
 	logFormat string
 	untilEOF  bool
+	// defaultDir is the node's data directory if no flag has named it.
+	defaultDir string
 	// before, if not nil, runs before the node and may change its certificate.
 	before func(context.Context, *zap.Logger) error
 }
@@ -83,6 +85,10 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 	if err != nil {
 		return err
 	}
+	if c.defaultDir != "" {
+		log.Info("keeping data in the default directory; --data-dir names another", zap.String("dir", c.defaultDir))
+	}
+
 	ctx := cmd.Context()
 	if c.untilEOF {
 		var cancel context.CancelFunc

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -31,10 +32,17 @@ func TestLogEntriesStayText(t *testing.T) {
 
 // A node that stops when asked to returns no error.
 func TestStoppedNodes(t *testing.T) {
-	for _, cmd := range []*cobra.Command{Coordinator(nn.Kinds{}), Worker(nn.Kinds{})} {
+	t.Setenv("LOCKSTEP_HOME", t.TempDir())
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // the default address may be that of a real cluster
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+
+	for cmd, args := range map[*cobra.Command][]string{Coordinator(nn.Kinds{}): nil, Worker(nn.Kinds{}): {"--coordinators", silent.Addr().String()}} {
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(200*time.Millisecond, stop)
-		cmd.SetArgs([]string{"--id", "n1", "--listen", "127.0.0.1:0", "--data-dir", t.TempDir(), "--log-level", "error"})
+		cmd.SetArgs(append(args, "--id", "n1", "--listen", "127.0.0.1:0", "--log-level", "error"))
 		if err := cmd.ExecuteContext(ctx); err != nil {
 			t.Errorf("%s: %v", cmd.Name(), err)
 		}

@@ -32,9 +32,14 @@ that its lanes read from the cluster. --data-dir is only a cache: the
 coordinators store checkpoints and models. On SIGTERM the worker drains: it
 finishes its step, if that takes at most 15 s, and hands its state to them.
 
-With --token it gets its certificate from the cluster, keeps it in --data-dir
-and renews it. It then finds its own address, unless --listen names one.`,
-		Example: "  worker --data-dir /var/lib/lockstep\n" +
+Without --data-dir, any number of workers can run on one machine: each takes a
+directory below ~/.lockstep/nodes, a numbered id and a free port, unless flags
+name them. After a restart they take the same directories and ids.
+
+With --token it gets its certificate from the cluster, keeps it in --data-dir,
+which is then required, and renews it. It finds its own address, unless --listen
+names one.`,
+		Example: "  worker\n" +
 			"  worker --data-dir /var/lib/lockstep --coordinators 10.0.0.1:7400 --token /etc/lockstep/token\n" +
 			"  worker --id w1 --listen 10.0.1.1:7500 --coordinators 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
@@ -43,6 +48,12 @@ and renews it. It then finds its own address, unless --listen names one.`,
 			if err := w.guardAudit(cmd); err != nil {
 				return err
 			}
+			release, err := w.useDefaultDir(cmd.Flags())
+			if err != nil {
+				return err
+			}
+			defer release()
+
 			w.conf.Private = tokenFiles(cmd.Flags())
 			return w.run(cmd)
 		},
@@ -112,7 +123,7 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this worker (default: --listen)")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which Prometheus may reach --metrics-listen: NAME,NAME,…")
 	f.StringVar(&conf.Metrics, "metrics-listen", "", "address at which to serve metrics for Prometheus, host:port (default: none)")
-	f.StringVar(&conf.DataDir, "data-dir", "", "cache directory for shards, uploads, checkpoints and models; each worker needs its own")
+	f.StringVar(&conf.DataDir, "data-dir", "", "cache directory for shards, uploads, checkpoints and models; each worker needs its own (default: one below ~/.lockstep/nodes, with a numbered --id and a free port)")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
 	f.Var(gibibytes{&conf.CacheSize}, "cache-size", "size limit of all caches together, in GiB: checkpoints, models, shards, uploads and --data-cache; the default shrinks to half of the disk space")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")

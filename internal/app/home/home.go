@@ -3,8 +3,9 @@
 //	user/            the user's identity, for all machines
 //	worker/          belongs to the machine that used it first, whose name is in its file "machine"
 //	worker@lab2/     that of any other machine
+//	nodes/lab2/      the data of a machine's coordinators and workers that run without --data-dir
 //
-// The same holds for cluster/. A machine is known by its host name, because cloned disks share a machine ID.
+// cluster/ has the rules of worker/. A machine is known by its host name, because cloned disks share a machine ID.
 // One that was renamed can Reclaim its folder, whose file "machine" then has the new name.
 // Folders of release 0.4 name no machine; their certificates tell whose they are.
 package home
@@ -85,6 +86,10 @@ func (h Home) Suffix() string {
 	}
 	return clean
 }
+
+// Nodes returns the folder for the default data directories of this machine's daemons, which may not exist.
+// It needs no Claim, so any number of processes may start at once.
+func (h Home) Nodes() string { return filepath.Join(h.Dir, "nodes", h.Suffix()) }
 
 // Find returns this machine's folder of a kind, which may not exist. It changes nothing.
 func (h Home) Find(kind string) string {

@@ -31,7 +31,7 @@ const tokenLifetime = 24 * time.Hour
 func NewToken() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Create, list and revoke the tokens that let workers and users join",
+		Short: "Create, list and revoke tokens that let workers and users join",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:  cobra.NoArgs,
 	}
