@@ -74,6 +74,10 @@ func TestReleasedDataOpens(t *testing.T) {
 			}
 			t.Run("fed train", s.fedTrain)
 			t.Run("fed job", s.fedClusterJob)
+			if commit == "1c41e24" {
+				return
+			}
+			t.Run("calls", s.calls)
 		})
 	}
 }

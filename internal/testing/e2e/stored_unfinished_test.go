@@ -79,6 +79,23 @@ func (s stored) checkTrials(t *testing.T, list string, minTrials int) {
 	}
 }
 
+// calls repeats the call whose result has waited for its client, and finishes the job on preshuffled parts.
+func (s stored) calls(t *testing.T) {
+	c := stored{s.path("calls")}.cluster(t, "c1")
+	request := c.request(s.path("data/table.yaml"))
+	request.AttachKey = "root" // the login name of the recording
+	request.WantsLease = true
+
+	answer, err := c.client.Submit(c.context(), request)
+	noError(t, err)
+	if answer.JobId != "table-1" {
+		t.Errorf("the repeated call has got %s, instead of the finished job", answer.JobId)
+	}
+
+	c.finish("parts-2")
+	s.compare(t, "want/parts.json", lockstep(t, "jobs", "parts-2", "--json", "-c", c.addresses[0]))
+}
+
 // fedJob returns the batches of the fed job, which the release left after 15 steps, and its uninterrupted result.
 func (s stored) fedJob(t *testing.T) (batch func(step int64) []byte, want fedResult) {
 	var files [3][]byte

@@ -203,3 +203,11 @@ short bit-depth-measured 'version: 0.9' 'data: {format: images, train: cells, si
 short bit-depth-clipped 'model: [{flatten: {from: x}}, dense]' 'loss: cross_entropy' 'optimizer: adam' \
 	'data: {format: table, train: cells.csv, target: kind, columns: {file: image, kind: category}, inputs: {x: [file]}, image: {size: 4, bit_depth: 11}}'
 short marked-chats "data: {train: marks.jsonl, $held}" 'model: {pretrained: llama}'
+
+# What release 0.9 resolves differently.
+freeze regularized-texts 'data: {train: texts.csv, target: kind, columns: {reply: ignore, score: ignore}}' 'epochs: 2'
+freeze held-rate 'data: {train: photos, size: 16}' 'epochs: 3'
+freeze measured-chats "$chats" 'model: {pretrained: llama}' 'epochs: 1'
+short unread-positions-default 'version: 0.9' "data: {$words, $held}" 'loss: cross_entropy' 'optimizer: adam' 'precision: mixed' \
+	'model: [{embedding: 128}, {attention: {heads: 2}}, {dense: 128}, gelu, {sequence_pool: first}, dense]'
+gpt planned-counters 16 8 'version: 0.9' 'optimizer: {adagrad: {lr_decay: 0.01}}' 'epochs: 2' 'global_batch: 16' 'lanes: 2' 'scale: {machines: 6, network: 10Gbit}'

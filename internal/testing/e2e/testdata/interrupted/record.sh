@@ -6,6 +6,7 @@
 #   record.sh PROGRAM a4b5eab 'chats.jsonl --model gpt2' 'images.yaml --set optimizer=muon' lora.yaml
 #   record.sh PROGRAM 1c41e24 'chats.jsonl --model gpt2' 'pandas.json --target cost' 'sales.csv --target sales --time day --by shop --horizon 3' \
 #     lora.yaml outliers.yaml recommender.yaml
+#   record.sh PROGRAM adcd27d texts.yaml cells.yaml 'marked.jsonl --model gpt2' 'sales.csv --target sales --time day --by shop --horizon 3'
 set -eum
 program=$(realpath "$1") commit=$2 here=$(realpath "$(dirname "$0")") work=$(mktemp -d)
 shift 2

@@ -17,6 +17,7 @@
 #	auto/      from 1c41e24 on: automatic jobs. trainings/ of a one-line `train`; an unfinished local search; the clusters
 #	           search/ with that search, and jobs/ with an interrupted and a queued one-line job
 #	fed/       from 1c41e24 on: a fed job with its batches, interrupted in checkpoints/, and in c1/ and w1/
+#	calls/     from adcd27d on: c1/ and w1/ with a result that waits for its client, and an interrupted job on preshuffled parts
 #	want/      what the release printed about all these
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
@@ -45,6 +46,8 @@ sixth() { third && [[ ! $commit =~ 0ec33f1|3f1003a|609a4b5 ]]; }
 seventh() { sixth && [ "$commit" != a4b5eab ]; }
 # The first seven have no fed jobs.
 eighth() { seventh && [ "$commit" != 798c5c7 ]; }
+# The first eight have no leases, and do not preshuffle.
+ninth() { eighth && [ "$commit" != 1c41e24 ]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -88,7 +91,9 @@ alone() {
 }
 if third; then
 	mkdir alone data/bert
-	alone table 8 data/table.csv --target rent
+	narrow=()
+	! ninth || narrow=(--set 'model[3].dense=8' --set 'model[6].dense=8')
+	alone table 8 data/table.csv --target rent "${narrow[@]}"
 	awk 'BEGIN { print "day,shop,sales"; for (i = 0; i < 168; i++) { d = int(i/2)
 		printf "2025-%02d-%02d,%s,%d\n", 1 + (d >= 31) + (d >= 59), 1 + d - 31*(d >= 31) - 28*(d >= 59), i%2 ? "north" : "south", 50 + 20*(i%2) + 5*(d%7) + i*7%5 } }' >data/sales.csv
 	alone sales 168 data/sales.csv --target sales --time day --by shop --horizon 3
@@ -292,6 +297,24 @@ if eighth; then
 	kill -9 $client $worker $coordinator
 	wait
 	rm fed/out
+fi
+
+if ninth; then
+	mkdir calls data/parts
+	for class in 0 1; do tar -C data/images -cf "data/parts/part-$class.tar" $class; done
+	parts=(data/images.yaml --set name=parts --set 'data.train=parts/*.tar' --set preshuffle=true --set epochs=200 --set checkpoint.every=20)
+	"$lockstep" train "${parts[@]}" "${once[@]}" --json 2>/dev/null | jq '{weights_sha256}' >want/parts.json
+
+	cluster calls
+	kill -STOP $worker
+	"$lockstep" submit data/table.yaml --upload always --out calls/model.safetensors "${at[@]}" &
+	until "$lockstep" jobs table-1 "${at[@]}" >/dev/null 2>&1; do sleep 0.05; done
+	kill -9 $!
+	advance '.[0].state == "succeeded"' table-1
+	"$lockstep" submit "${parts[@]}" --upload always "${at[@]}"
+	advance '.[0].checkpoints | length > 1' parts-2
+	kill -9 $worker $coordinator
+	wait
 fi
 
 rm -f "$here/$commit.zip"

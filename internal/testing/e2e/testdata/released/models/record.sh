@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes COMMIT.zip beside this script: a tiny model of every task and column type that a release has, trained
 # by its own binary, and all that it printed with them. stored_models_test.go repeats the commands with the
-# present build. A release with a new task or column type adds a model below. Needs git, curl, jq and zip.
+# present build. A release with a new task or column type adds a model below. Needs git, curl, jq, zip and unzip.
 #
 #	record.sh COMMIT PATH-OF-lockstep
 #
@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; *) release=8 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; *) release=9 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -42,6 +42,9 @@ comparable() {
 # train NAME LINES… writes a job file and trains it.
 train() {
 	printf '%s\n' "name: $1" "${@:2}" >"$1.yaml"
+	if ((release > 8)) && grep -q '^model: auto$' "$1.yaml"; then # narrow layers keep the archive small
+		"$lockstep" validate "$1.yaml" --resolved | sed 's/{dense: 256}/{dense: 8}/' >resolved && mv resolved "$1.yaml"
+	fi
 	"$lockstep" train "$1.yaml" --workers 1 --threads 1 --out "$1.safetensors" >/dev/null
 }
 
@@ -334,6 +337,21 @@ if ((release > 7)); then
 		'groups: [{match: .*weight, lr_factor: 0}]'
 	grep -q lockstep.outlier_channels outliers.safetensors
 	use outliers flats.csv
+fi
+
+if ((release > 8)); then
+	train texts 'data: {train: words.csv, target: kind, columns: {text: text}}' 'model: auto' 'preshuffle: true' "${short[@]}"
+	use texts words.csv
+	jq -nc '[range(8)] | map({key: "id\(.)", value: {size: ., cost: (2 * .)}}) | from_entries' >keyed.json
+	with_records pandas keyed.json
+
+	unzip -q "$here/../../frozen/inputs/cells.zip"
+	layers cells 'format: images, train: cells, size: 4, bit_depth: 12' 'flatten, dense' 'loss: cross_entropy'
+	use cells cells
+
+	jq -c '.messages |= [.[0], .[1] + {train: false}] + .' chats.jsonl >marked.jsonl
+	train marked "data: {train: marked.jsonl, $held}" 'model: {pretrained: gpt2}' "${short[@]}"
+	record marked-eval.json eval marked.safetensors --records marked.jsonl --json
 fi
 
 rm -f "$here/$commit.zip"
