@@ -24,8 +24,8 @@ type node struct {
 	// value is a scalar: nil, bool, int64, uint64 (above the range of int64),
 	// float64 or string.
 	value any
-	// asText is the spelling of a number that YAML 1.1 takes for text; otherwise it is "".
-	asText string
+	// spelling is the text of a scalar without quotes, unless that is null; otherwise it is "".
+	spelling string
 
 	entries []entry // of a mapping, in the order of the file
 	items   []*node // of a list

@@ -33,6 +33,10 @@ func (s *source) readVersion(ps *problems) bool {
 	}
 
 	release, known := fmt.Sprint(field.value), defaults.Releases()
+	if _, isNumber := field.value.(float64); isNumber && !slices.Contains(known, release) {
+		release = field.spelling // 0.10 is not 0.1
+	}
+
 	switch i := slices.Index(known, release); {
 	case i >= 0:
 		field.value = release // also if it lacks quotes
@@ -42,6 +46,8 @@ func (s *source) readVersion(ps *problems) bool {
 		return true
 	case buildinfo.CompareReleases(release, defaults.Newest.Release()) > 0:
 		ps.add(field.at, "version: the job needs lockstep %.20s, and this is %s; install a newer release", release, buildinfo.Number)
+	case release == "0.1": // as other programs write the number 0.10
+		ps.add(field.at, `version: 0.1 is not a version; for release 0.10, write "0.10" in quotes`)
 	default:
 		ps.add(field.at, `version: expected a release of lockstep in quotes, one of "%s", got %s`, strings.Join(known, `", "`), field.describe())
 	}

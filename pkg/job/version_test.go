@@ -2,6 +2,7 @@ package job
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,9 +21,12 @@ func TestEveryReleaseIsAVersion(t *testing.T) {
 
 func TestVersion(t *testing.T) {
 	for lines, want := range map[string]defaults.Mark{
-		``:               {},
-		`version: "0.9"`: {Version: defaults.Release09},
-		`version: 0.7`:   {Version: defaults.Release07},
+		``:                {},
+		`version: "0.9"`:  {Version: defaults.Release09},
+		`version: 0.7`:    {Version: defaults.Release07},
+		`version: 0.90`:   {Version: defaults.Release09},
+		`version: 0.10`:   {Version: defaults.Release010},
+		`version: "0.10"`: {Version: defaults.Release010},
 		"version: 0.9\n# lockstep: resolved with defaults 3": {Version: defaults.Release09},
 		"version: 0.8\n# lockstep: resolved with defaults 3": {Version: defaults.Release08, Resolved: true},
 	} {
@@ -36,8 +40,32 @@ func TestVersion(t *testing.T) {
 	}
 }
 
+func TestVersionsAreInTheOrderOfTheirReleases(t *testing.T) {
+	if releases := defaults.Releases(); !slices.IsSortedFunc(releases, buildinfo.CompareReleases) || slices.IsSorted(releases) {
+		t.Errorf("want the order of numbers, in which 0.10 follows 0.9: %q", releases)
+	}
+}
+
+func TestAnOverrideKeepsTheLastZeroOfAVersion(t *testing.T) {
+	spec, err := Decode("job.yaml", []byte(automatic+"version: 0.9"), []string{"version=0.10"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err = spec.With(Setting{Path: "epochs", Value: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	again, err := Decode("job.yaml", spec.Canonical(), nil)
+	if err != nil || defaults.Of(again).Version != defaults.Release010 {
+		t.Errorf("%v\n%s", err, spec.Canonical())
+	}
+}
+
 func TestAWrongVersionIsTheOnlyProblem(t *testing.T) {
-	for value, want := range map[string]string{`"0.99"`: "install a newer release", "0.10": "in quotes", "3": `"0.9"`, "[]": "a list", "": "nothing"} {
+	for value, want := range map[string]string{
+		`"0.99"`: "install a newer release", "0.20": "needs lockstep 0.20", "0.1": `"0.10" in quotes`, "3": `"0.9"`, "[]": "a list", "": "nothing",
+	} {
 		_, err := Decode("job.yaml", []byte("novelty: true\nversion: "+value), nil)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "novelty") {
 			t.Errorf("version %s: got %v, want %q", value, err, want)

@@ -13,8 +13,8 @@ var textIn11 = regexp.MustCompile(`^([-+]?0\d*[89]\d*|0o[0-7]+|[-+]?\d+[eE][-+]?
 // plainScalar returns the node of a scalar without quotes.
 func plainScalar(at place, text string) *node {
 	n := &node{at: at, value: resolve(text)}
-	if textIn11.MatchString(text) {
-		n.asText = text
+	if n.value != nil {
+		n.spelling = text
 	}
 	return n
 }
@@ -31,14 +31,14 @@ func (r Reader) restoreTexts(root *node) {
 			continue
 		}
 		for _, n := range ambiguous {
-			n.value = n.asText
+			n.value = n.spelling
 		}
 	}
 }
 
 // ambiguous returns the scalars of a tree that are text in YAML 1.1 only.
 func (n *node) ambiguous() (all []*node) {
-	if n.asText != "" {
+	if textIn11.MatchString(n.spelling) {
 		return []*node{n}
 	}
 	for _, e := range n.entries {

@@ -81,7 +81,7 @@ func TestNewModelsNameTheirReader(t *testing.T) {
 func TestAFileForANewerReleaseIsRefused(t *testing.T) {
 	enterModelsOf(t, "609a4b5")
 	tensors, metadata := loadModelFile(t, "classes.safetensors")
-	for reader, refused := range map[string]bool{"0.5": false, buildinfo.Number: false, buildinfo.Number + "0": true, "0.100": true, "7.0": true, "next": true} {
+	for reader, refused := range map[string]bool{"0.5": false, buildinfo.Number: false, "0.9": false, buildinfo.Number + "0": true, "0.99": true, "7.0": true, "next": true} {
 		metadata[startmodel.MetaReader] = reader
 		if _, err := checkpoint.SaveModel("new.safetensors", tensors, metadata); err != nil {
 			t.Fatal(err)

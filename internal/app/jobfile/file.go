@@ -173,7 +173,7 @@ func (f *File) Repeats(w profile.Warning) bool {
 }
 
 // Redacted returns a request for the job file without the credentials in its URLs. spec is what the file decodes to.
-// A mark replaces the field version, which coordinators of release 0.8 refuse.
+// A mark replaces the field version, because an older coordinator refuses a version that it does not know.
 func (f *File) Redacted(spec *job.Spec, text []byte) *pb.SubmitRequest {
 	r := &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
 	if spec.Has("version") {

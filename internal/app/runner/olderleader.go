@@ -10,9 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -47,25 +44,8 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 		return usererr.Usage(err)
 	}
 
-	if j.Spec.FeedSteps > 0 && j.Spec.Scale != nil {
-		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which cannot plan a job that a loader feeds; "+
-			"upgrade the cluster, or write the epochs ahead with draws=", leader.GetId(), leader.GetVersion()))
-	}
-	if j.Spec.Data.Rules() > int(rules.NewestOfTables) {
-		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which lacks the data.rules of this job, and would misread or refuse its chats; "+
-			`upgrade the cluster, or write them as JSON Lines of "messages", with "weight": 0 on the answers to mask`, leader.GetId(), leader.GetVersion()))
-	}
-	if j.Spec.Edition > defaults.Release08.Table().Edition {
-		return usererr.Usage(fmt.Errorf("the leader %s runs lockstep %s, which lacks settings of this job, such as preshuffle for data above 64 MiB; "+
-			"upgrade the cluster, or for another hash use %s without those settings", leader.GetId(), leader.GetVersion(), remedy.Set("version", defaults.Release08.Release())))
-	}
-
 	printChoices(c.on.Log, spec, j)
-	resolved := j.Spec
-	if resolved.Has("edition") && resolved.Edition == edition.First { // the leader drops that field, and keeps the mark
-		resolved = resolve.WithVersion(resolved, defaults.Release08)
-	}
-	request.JobYaml, request.Overrides = resolve.Text(resolved), nil
+	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
 	return nil
 }
 

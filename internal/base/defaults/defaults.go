@@ -27,12 +27,13 @@ const (
 	Release07
 	Release08
 	Release09
+	Release010
 
-	Newest = Release09
+	Newest = Release010
 )
 
 // Releases returns the names of the versions, from Release06 on.
-func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9"} }
+func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10"} }
 
 // Release returns the name of a version. One that this program does not know counts as Newest.
 func (v Version) Release() string { return Releases()[min(cmp.Or(v, Newest), Newest)-Release06] }

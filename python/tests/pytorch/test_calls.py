@@ -196,9 +196,9 @@ def test_upgrade_of_one_side_of_packed_batches(old: str, tmp_path: Path, monkeyp
 @previous
 def test_upgrade_of_the_package_without_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOCKSTEP_PROGRAM", PREVIOUS)
-    for call in (noisy, lambda: lockstep.train("job.yaml")):
-        with pytest.raises(lockstep.Error, match="older than this package.*LOCKSTEP_PROGRAM"):
-            call()
+    script = Script()
+    script.fit(4, **LOCAL)
+    script.assert_equals(Script().loop(4))
 
 
 @previous
