@@ -34,6 +34,8 @@
 // A window mixes only neighbors. So that the order of the files does not matter, a large training split is
 // preshuffled: its records are permuted once, before they are cut into shards. Every window is then a random sample.
 //
+// ForRecords needs only the number of records, for a program that reads them itself.
+//
 // SetEpochs can make position p record p, and omit a short last step. With several draws, the N records
 // of an epoch are one of several consecutive parts of the manifest, its draw.
 //

@@ -10,7 +10,7 @@ import (
 )
 
 // Dealer answers which records lane v uses in step s of epoch e. The answers depend only
-// on the arguments of NewDealer or Sequential; the Dealer just caches the latest
+// on the arguments of NewDealer, Sequential or ForRecords; the Dealer just caches the latest
 // permutations. It is safe for concurrent use.
 type Dealer struct {
 	shards           []Shard
@@ -73,11 +73,14 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
+	return newDealer(m.Shards, m.Records, min(m.Window, WindowFor(m.RecordBytes())), lanes, globalBatch)
+}
+
+func newDealer(shards []Shard, records, window int64, lanes, globalBatch int) (*Dealer, error) {
 	if lanes < 1 || globalBatch < lanes {
 		return nil, fmt.Errorf("global batch %d with %d lanes: a step needs at least one record per lane", globalBatch, lanes)
 	}
-	window := min(m.Window, WindowFor(m.RecordBytes()))
-	d := &Dealer{shards: m.Shards, records: m.Records, draws: 1, window: window, unshuffledWindow: window, lanes: lanes, batch: globalBatch}
+	d := &Dealer{shards: shards, records: records, draws: 1, window: window, unshuffledWindow: window, lanes: lanes, batch: globalBatch}
 	d.perm = make([]laneWindow, lanes)
 	for i := range d.perm {
 		d.perm[i].number = -1

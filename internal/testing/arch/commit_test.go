@@ -10,7 +10,7 @@ import (
 // trainers have a method Commit without arguments, and outside the datasets a method Settle.
 func TestOnlyTheLoopCommits(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") {
+		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") || s.pkg == "examples/data-parallel" { // which shows users a loop of their own
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {

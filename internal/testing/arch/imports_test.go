@@ -59,7 +59,7 @@ func resolve(rows []rule, name string) string {
 // libraries says which packages a library may appear in.
 var libraries = map[string][]string{
 	"google.golang.org/grpc": {"proto", "internal/app/backup", "internal/app/cli", "internal/app/connect", "internal/transport/secure", "internal/app/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "internal/transport/tunnel", "internal/transport/join", "pkg/allreduce",
-		"pkg/coordinator", "pkg/worker", "pkg/client"},
+		"pkg/coordinator", "pkg/worker", "pkg/client", "examples/data-parallel"},
 	"github.com/klauspost/cpuid":    {"pkg/tensor"},
 	"github.com/hashicorp/raft":     {"pkg/coordinator"},
 	"go.etcd.io/bbolt":              {"pkg/coordinator", "internal/tracking/runs"},
