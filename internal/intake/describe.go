@@ -3,7 +3,6 @@ package intake
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/input/autojob"
 	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -27,10 +27,10 @@ func describeStep() step[*pb.DescribeUploadResponse] {
 	return step[*pb.DescribeUploadResponse]{"describe", describeUpload}
 }
 
-// uploaded is the file or folder of an upload.
+// uploaded is the one-line command for an upload.
 type uploaded struct {
-	layout.Contents
-	path   string // as the job names it
+	autojob.Command
+	tree   string
 	reader job.Reader
 }
 
@@ -39,112 +39,135 @@ func describeUpload(ctx context.Context, reader job.Reader, r Request) (_ *pb.De
 	if reader.Scope, err = r.Files.scope(); err != nil {
 		return nil, err
 	}
-	u := &uploaded{reader: reader}
-	if err := u.findSplits(ctx, r.Files.Tree, r.Target); err != nil {
+	u := &uploaded{Command: commandOf(r.Describe), tree: r.Files.Tree, reader: reader}
+	if err := u.findSplits(ctx); err != nil {
 		return nil, err
 	}
 
-	found := &pb.DescribeUploadResponse{Target: r.Target}
-	err = u.count(ctx, found)
-	if warning := u.Ambiguity(u.path); warning != "" && err != nil { // it may explain the error
+	found := &pb.DescribeUploadResponse{}
+	err = u.describe(ctx, found)
+	if warning := u.Contents.Ambiguity(u.Path); warning != "" && err != nil { // it may explain the error
 		return nil, fmt.Errorf("%s\n%w", warning, err)
 	} else if warning != "" {
 		found.Notes = []string{warning}
 	}
-	found.Notes = append(found.Notes, u.Warnings(u.path)...)
-	found.JobYaml = u.job(found)
+	found.Notes = append(found.Notes, u.Contents.Warnings(u.Path)...)
 	return found, err
 }
 
-// findSplits looks into the only file or folder below tree, or else into tree itself.
-func (u *uploaded) findSplits(ctx context.Context, tree, target string) error {
-	top, err := os.ReadDir(tree)
-	if len(top) == 0 || err != nil {
+func commandOf(r *pb.DescribeUploadRequest) autojob.Command {
+	return autojob.Command{Path: r.GetPath(), Contents: new(layout.Contents), Flags: autojob.Flags{
+		Target: r.GetTarget(), Test: r.GetTest(), Group: r.GetSplitGroup(), SplitTime: r.GetSplitTime(), Quantiles: r.GetQuantiles(), Anomalies: r.GetAnomalies(),
+		Time: r.GetTime(), By: r.GetBy(), Known: r.GetKnown(), Horizon: int(r.GetHorizon()), Period: r.GetPeriod(), Combine: r.GetCombine(), Gaps: r.GetGaps(),
+		User: r.GetUser(), Item: r.GetItem(), Rating: r.GetRating(),
+		Model: r.GetModel(), TextEncoder: r.GetTextEncoder(), ImageEncoder: r.GetImageEncoder(), Prompt: r.GetPromptColumn(), Answer: r.GetAnswerColumn(),
+	}}
+}
+
+// local returns where a path of the job is on this machine, which is never outside the upload.
+func (u *uploaded) local(name string) string { return filepath.Join(u.tree, filepath.Clean("/"+name)) }
+
+// findSplits looks into Path. Its default is the only file or folder of the upload, or else all of it.
+func (u *uploaded) findSplits(ctx context.Context) error {
+	top, err := os.ReadDir(u.tree)
+	switch {
+	case len(top) == 0 || err != nil:
 		return cmp.Or(err, errors.New("the upload has no files"))
+	case u.Path != "":
+	case u.Test != "":
+		return errors.New("the training data would include the test data; name them in the field path")
+	case len(top) == 1:
+		u.Path = top[0].Name()
+	default:
+		u.Path = "."
 	}
-	u.path = "."
-	if len(top) == 1 {
-		u.path = top[0].Name()
-		if u.Tables = !top[0].IsDir() && !layout.IsArchive(u.path); u.Tables {
-			return nil
-		}
+	u.Name = layout.JobName(u.Path)
+
+	info, err := os.Stat(u.local(u.Path))
+	if u.IsFolder = err == nil && info.IsDir() || layout.NamesArchives(u.local(u.Path)); !u.IsFolder {
+		return nil
 	}
-	if folder, err := layout.Read(ctx, filepath.Join(tree, u.path)); err == nil { // otherwise the reader of the data reports it
-		u.Contents = folder.Contents(ctx, layout.Hints{Column: target != ""})
+	if err := u.FindSplits(ctx, u.local(u.Path)); err != nil {
+		return err
 	}
-	if u.Err != nil {
-		return fmt.Errorf("%s: %w", u.path, u.Err)
-	}
+	u.DropReplacedSplits(u.local)
 	return nil
 }
 
-// count adds the splits to found, and the columns of a table.
-func (u *uploaded) count(ctx context.Context, found *pb.DescribeUploadResponse) error {
+// describe adds the splits to found, the columns of a table, and the job.
+func (u *uploaded) describe(ctx context.Context, found *pb.DescribeUploadResponse) error {
+	_, err := u.JobFile()
+	needsTarget := errors.Is(err, autojob.ErrNoTarget)
+	if err != nil && !needsTarget { // before the data are read
+		return err
+	}
+
 	for _, name := range []string{splitname.Train, splitname.Validation, splitname.Test} {
-		if u.Field(u.path, name) == nil {
+		if u.Split(name) == nil {
 			continue
 		}
-		data, err := u.dataOf(name)
-		if err != nil {
-			return err
+		split := &pb.UploadSplit{Name: name, Path: layout.Within(u.Path, u.Contents.Splits[name])}
+		if name == splitname.Test && u.Test != "" {
+			split.Path = u.Test
 		}
-
-		split := &pb.UploadSplit{Name: name, Path: layout.Within(u.path, u.Splits[name])}
 		found.Splits = append(found.Splits, split)
-		if !u.Tables {
-			if split.Records, err = dataset.CountImages(ctx, data, "/"); err != nil {
-				return err
-			}
-			continue
-		}
-
-		table, err := dataset.Profile(ctx, data, "/")
-		if err != nil {
+		if split.Records, err = u.count(ctx, name, needsTarget); err != nil {
 			return err
-		}
-		split.Records = table.Rows
-		if name == splitname.Train && len(table.Columns) > 0 {
-			for _, c := range table.Columns {
-				found.Columns = append(found.Columns, c.Name)
-			}
-			found.Target = cmp.Or(found.Target, found.Columns[len(found.Columns)-1])
-			u.DropUnlabeled(ctx, u.path, data, "/", []string{found.Target})
 		}
 	}
-	return nil
+
+	text, err := u.JobFile()
+	if err == nil {
+		_, err = u.reader.Decode("job.yaml", text, nil)
+	}
+	found.JobYaml, found.Columns, found.Target = string(text), u.Columns, u.Target
+	return err
+}
+
+// count returns the number of images or rows in a split. From the training table it learns the columns, the
+// target if that is needed, and thus which held-out tables lack it.
+func (u *uploaded) count(ctx context.Context, split string, needsTarget bool) (int64, error) {
+	if dataset.IsCoNLL(u.TrainPath()) || u.NamesModel() && !u.HasLabels() {
+		return 0, nil
+	}
+	data, err := u.dataOf(split)
+	if err != nil {
+		return 0, err
+	}
+	if u.IsImages() {
+		return dataset.CountImages(ctx, data, "/")
+	}
+	table, err := dataset.Profile(ctx, data, "/")
+	if err != nil {
+		return 0, err
+	}
+	if split != splitname.Train || len(table.Columns) == 0 {
+		return table.Rows, nil
+	}
+
+	for _, c := range table.Columns {
+		u.Columns = append(u.Columns, c.Name)
+	}
+	if needsTarget {
+		u.Target = u.Columns[len(u.Columns)-1]
+	}
+	if u.Target != "" {
+		u.Contents.DropUnlabeled(ctx, u.Path, data, "/", u.ColumnsIn(u.Target))
+	}
+	return table.Rows, nil
 }
 
 // dataOf returns a dataset that has a split as its training data.
 func (u *uploaded) dataOf(split string) (dataset.Spec, error) {
 	data, model := map[string]any{"format": "images"}, "auto"
-	if u.Tables { // only the job of a pretrained model may lack a target
+	if !u.IsImages() { // only the job of a pretrained model may lack a target
 		data, model = map[string]any{"format": "table", "hf_features": true, "rules": int(rules.NewestOfTables)}, "./unused"
 	}
-	data["train"] = u.Field(u.path, split)
-	spec, err := u.reader.Decode(u.path, []byte("name: upload\n"+field("data", data)+field("model", model)), nil)
+	data["train"] = u.Split(split)
+	text := autojob.AppendField([]byte("name: upload\n"), "data", data, true)
+	spec, err := u.reader.Decode(u.Path, autojob.AppendField(text, "model", model, true), nil)
 	if err != nil {
 		return dataset.Spec{}, err
 	}
 	return spec.Data, nil
-}
-
-// job returns the job file for the splits that were found.
-func (u *uploaded) job(found *pb.DescribeUploadResponse) string {
-	text := field("name", layout.JobName(u.path)) + "data:\n"
-	if u.ImageParts {
-		text += "  format: images\n"
-	}
-	for _, s := range found.Splits {
-		text += field("  "+s.Name, u.Field(u.path, s.Name))
-	}
-	if u.Tables {
-		text += field("  target", found.Target)
-	}
-	return text + "model: auto\n"
-}
-
-// field returns a line of a job file.
-func field(key string, value any) string {
-	written, _ := json.Marshal(value) // YAML reads JSON, and texts always encode
-	return fmt.Sprintf("%s: %s\n", key, written)
 }

@@ -27,6 +27,7 @@ func TestDescribe(t *testing.T) {
 		{files{"s/jan.csv": table, "s/feb.csv": table, "s/mar.csv": table}, "", `y of ["a" "y"], train s 6`, ""},
 		{files{"jan.csv": table, "feb.csv": table}, "a", `a of ["a" "y"], train . 4`, ""},
 		{files{"My Flats.csv": "\"a; b\";Gr\xf6\xdfe\r\n1;2\r\n"}, "", `Größe of ["a; b" "Größe"], train My Flats.csv 1`, ""},
+		{files{"t.csv": "a,\"y,z\"\n1,2\n"}, "", `y,z of ["a" "y,z"], train t.csv 1`, ""},
 		{files{"d/train_1.csv": table, "d/train_2.csv": table, "d/test.csv": table, "d/other.csv": table}, "",
 			`y of ["a" "y"], train d/train_[0-9]*.csv 4, test d/test.csv 2`, "left out other.csv"},
 		{files{"train.csv": table, "test.csv": "a\n1\n"}, "", `y of ["a" "y"], train train.csv 2`, "test.csv is left out"},
@@ -40,7 +41,7 @@ func TestDescribe(t *testing.T) {
 		if err := os.CopyFS(tree, content); err != nil {
 			t.Fatal(err)
 		}
-		found, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: tree}, Target: c.target})
+		found, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: tree}, Describe: &pb.DescribeUploadRequest{Target: c.target}})
 		if err != nil {
 			t.Errorf("%s: %v", c.want, err)
 			continue
@@ -56,6 +57,28 @@ func TestDescribe(t *testing.T) {
 		spec, err := job.Reader{}.Decode("job.yaml", []byte(found.JobYaml), nil)
 		if err != nil || spec.Data.Train.Path != found.Splits[0].Path || len(spec.Data.Named()) != len(found.Splits) {
 			t.Errorf("%s: the job has other splits: %v\n%s", c.want, err, found.JobYaml)
+		} else if found.Target != "" && spec.Value("data.target") != found.Target {
+			t.Errorf("%s: the job has another target:\n%s", c.want, found.JobYaml)
+		}
+	}
+}
+
+func TestDescribeRefusesMistakes(t *testing.T) {
+	const table = "a,y\n1,2\n3,4\n"
+	parent := t.TempDir()
+	if err := os.CopyFS(parent, fstest.MapFS{"tree/a.csv": {Data: []byte(table)}, "tree/b.csv": {Data: []byte(table)}, "outside/train.csv": {Data: []byte(table)}}); err != nil {
+		t.Fatal(err)
+	}
+	for want, r := range map[string]*pb.DescribeUploadRequest{
+		"the field path":         {Test: "b.csv"},
+		"c.csv: ":                {Path: "c.csv"},
+		"../outside: ":           {Path: "../outside"},
+		"both --user and --item": {User: "a"},
+		"remove --target":        {Anomalies: true, Target: "y"},
+		"data.period":            {Time: "a", Period: "fortnight"},
+	} {
+		if _, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: parent + "/tree"}, Describe: r}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %q", r, err, want)
 		}
 	}
 }

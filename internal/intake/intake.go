@@ -40,8 +40,8 @@ type Request struct {
 	// PackedImages counts the images in their archives. With WholeArchives, it includes folders that the job may not read.
 	PackedImages  int64
 	WholeArchives bool
-	// Target is the column to predict, for Describe.
-	Target string
+	// Describe is the request of Describe, without its upload.
+	Describe *pb.DescribeUploadRequest
 
 	// Files are those that Check may read.
 	Files Files

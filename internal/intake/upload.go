@@ -56,6 +56,7 @@ func modelsOf(spec *job.Spec) map[string]string {
 	models := maps.Collect(spec.Models())
 	if a := spec.Auto; a != nil {
 		models["model.auto.text_encoder"], models["model.auto.image_encoder"] = a.TextEncoder, a.ImageEncoder
+		models["model.auto.finetune"] = a.Finetune
 		maps.DeleteFunc(models, func(_, model string) bool { return model == "" })
 	}
 	return models

@@ -5,10 +5,12 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/input/autojob"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // complete has the task of an automatic job choose its columns, splits, layers and training.
@@ -19,6 +21,9 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 	ctx, end := parsecache.With(ctx)
 	defer end()
 
+	if err := r.placeFinetuned(ctx); err != nil {
+		return nil, r.spec.Explain(fieldError{"model.auto.finetune", err})
+	}
 	spec, err := r.claim(ctx)
 	if err != nil {
 		return nil, err
@@ -39,6 +44,28 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 	}
 	attributeEncoders(&a.Draft, spec)
 	return a.Spec, checkUnfrozen(spec, a.Spec)
+}
+
+// placeFinetuned makes the model of model.auto.finetune the encoder of texts or of images, by its kind.
+func (r *resolver) placeFinetuned(ctx context.Context) error {
+	a := r.spec.Auto
+	if a.Finetune == "" || a.Finetune == a.TextEncoder || a.Finetune == a.ImageEncoder {
+		return nil
+	}
+	s, err := newPinner(r.spec, r.root, r.downloads).open(ctx, a.Finetune, "")
+	if err != nil {
+		return err
+	}
+	kind, err := pretrained.KindOf(s.Config)
+	if err != nil {
+		return err
+	}
+
+	placed := *r.spec
+	if placed.Auto, err = autojob.WithFinetuned(r.spec, a.Finetune, kind); err == nil {
+		r.spec = &placed
+	}
+	return err
 }
 
 // attributeEncoders records that the pretrained models of a completed job, and overrides such as model.mode, are the user's.

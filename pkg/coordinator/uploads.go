@@ -54,8 +54,9 @@ func (s *uploads) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*p
 	}
 	defer tree.Close() // the next start removes what is left
 
+	r.Upload = nil // it may list millions of files
 	defer s.c.files.Preparing()()
-	found, err := s.c.intake.Describe(ctx, intake.Request{Target: r.Target, Files: intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums},
+	found, err := s.c.intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums},
 		Cache: s.c.conf.preparedDir(), Threads: s.c.conf.Threads})
 	if err != nil {
 		return nil, refusal(errors.New(tree.Local(err.Error())))

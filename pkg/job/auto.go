@@ -14,11 +14,11 @@ type Auto struct {
 	// TextEncoder and ImageEncoder name the pretrained models that read texts and images. If they
 	// are empty, small networks are trained from scratch.
 	TextEncoder, ImageEncoder string
-	// OneLine means that the job comes from the one-line command or init, and not from a job file. It then also gets
-	// the defaults that would change the meaning of a job file, such as data.refit and data.smoothing.
+	// OneLine means that the job comes from the one-line command or init, or sets one_line. It then also gets
+	// the defaults that would change the meaning of other job files, such as data.refit and data.smoothing.
 	OneLine bool
-	// Finetune is "", or the one of the two encoders that is fine-tuned, as by the flag --model. The job then gets the
-	// defaults of that pretrained model.
+	// Finetune is "", or the model that is fine-tuned, as by the flag --model. Completing the job makes it one of the
+	// two encoders, unless it is one already. The job then gets the defaults of that pretrained model.
 	Finetune string
 }
 
@@ -26,6 +26,8 @@ func autoFields() []nn.Field {
 	return []nn.Field{{Name: kindAuto, Type: nn.TypeMapping, Summary: "chooses the layers and the training from the data", Fields: []nn.Field{
 		{Name: "text_encoder", Type: nn.TypeText, Summary: "the pretrained model that reads text columns"},
 		{Name: "image_encoder", Type: nn.TypeText, Summary: "the pretrained model that reads images"},
+		{Name: "finetune", Type: nn.TypeText, Summary: "the text encoder or image model to fine-tune, as with --model"},
+		{Name: "one_line", Type: nn.TypeBoolean, Summary: "also chooses what only the one-line command does, such as data.refit and data.hf_features"},
 	}}}
 }
 
@@ -91,7 +93,8 @@ func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 		}
 	}
 	options := args.Mapping(kindAuto)
-	return &Auto{TextEncoder: options.Text("text_encoder"), ImageEncoder: options.Text("image_encoder")}, wrong
+	return &Auto{TextEncoder: options.Text("text_encoder"), ImageEncoder: options.Text("image_encoder"),
+		OneLine: options.Bool("one_line"), Finetune: options.Text("finetune")}, wrong
 }
 
 func provisional(data map[string]any, field string) {

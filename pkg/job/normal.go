@@ -35,7 +35,7 @@ func (s *Spec) Normalized(keep func(path string) bool) (*Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	normal.Auto = s.Auto // not all of its options are fields
+	normal.Auto = s.Auto // the one-line command sets options that are not in the text
 	return normal, nil
 }
 

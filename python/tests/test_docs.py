@@ -51,6 +51,8 @@ def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 def test_grpcurl_walk_through(plain_cluster: Cluster) -> None:
     output = shell("\n".join(block for block in blocks("reference/api.md", "sh", plain_cluster) if "-cacert" not in block))
     assert "JOB_STATE_SUCCEEDED" in output
+    assert '"testLoss"' in output
+    assert 'target: "y"' in output
     shell("lockstep train job.yaml --out local.safetensors")
     assert same_files("model.safetensors", "local.safetensors")
 

@@ -202,3 +202,20 @@ func TestHintsNameCommandsThatWork(t *testing.T) {
 		}
 	}
 }
+
+func TestJobFileFinetunesAsTheCommandDoes(t *testing.T) {
+	inFolderWithEncoders(t, "text-label.csv")
+	const text = "name: text-label\ndata: {train: text-label.csv, target: label}\nmodel: {auto: {one_line: true, finetune: %s}}\n"
+	write(t, "job.yaml", fmt.Sprintf(text, "hf://tiny/bert"))
+	line := typedLine(t, "validate --resolved text-label.csv --target label --model hf://tiny/bert --set model.mode=lora")
+	if file := typedLine(t, "validate --resolved job.yaml --set model.mode=lora"); file != line || !strings.Contains(file, "mode: lora") {
+		t.Errorf("the command resolves to\n%s\nand the file to\n%s", line, file)
+	}
+
+	for model, want := range map[string]string{"base": "model.auto.finetune: base is a language model", "./absent": "model.auto.finetune: "} {
+		write(t, "job.yaml", fmt.Sprintf(text, model))
+		if _, err := typed(t, "validate", "job.yaml"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", model, err, want)
+		}
+	}
+}

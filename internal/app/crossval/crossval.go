@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/input/autojob"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -117,7 +118,7 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	default:
 		return nil, usererr.Usage(fmt.Errorf("cv needs a table, arrays or a folder of images, but the data has format %s; hold out a test set and use `lockstep train`", data.Format))
 	}
-	split := jobfile.SplitBy(cmp.Or(data.Test.Group, data.Validation.Group), cmp.Or(data.Test.Time, data.Validation.Time))
+	split := autojob.SplitBy(cmp.Or(data.Test.Group, data.Validation.Group), cmp.Or(data.Test.Time, data.Validation.Time))
 	if len(split) == 0 && (classes || data.Test.Stratify) {
 		split["stratify"] = true
 	}

@@ -1,7 +1,6 @@
 package jobfile
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/input/autojob"
 	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -26,31 +26,8 @@ type contents struct {
 	parts []string // all of its data, whether the job reads them or not
 }
 
-// source is the name of an automatic job and its splits, as values of a job file. A split may be nil.
-type source struct {
-	name                    string
-	train, test, validation any
-	imageParts              bool
-}
-
-// source returns the data of the one-line command.
-func (f *File) source() source {
-	field := func(split string) any { return f.folder.Field(f.Path, split) }
-	s := source{f.jobName(), field(splitname.Train), field(splitname.Test), field(splitname.Validation), f.folder.ImageParts}
-	if f.Auto.Test != "" {
-		s.test = f.Auto.Test
-	}
-	return s
-}
-
 // within returns the path of something in the folder FILE.
 func (f *File) within(name string) string { return layout.Within(f.Path, name) }
-
-// trainPath returns FILE, or its training split.
-func (f *File) trainPath() string {
-	name, _ := f.source().train.(string)
-	return cmp.Or(name, f.Path)
-}
 
 // localPath returns where FILE is on this machine, if it is data.
 func (f *File) localPath() string { return f.local(f.Path) }
@@ -62,69 +39,32 @@ func (f *File) local(name string) string {
 	return filepath.Join(f.DataRoot, name)
 }
 
-// sameFile reports whether two paths or patterns name the same first file.
-func sameFile(a, b string) bool {
-	stat := func(name string) os.FileInfo {
-		if matches, _ := filepath.Glob(name); len(matches) > 0 { // it need not be a pattern
-			name = matches[0]
-		}
-		info, _ := os.Stat(name) // nil is no file
-		return info
-	}
-	return os.SameFile(stat(a), stat(b))
-}
-
-// namesArchives reports whether FILE is an archive, or a pattern that matches only archives.
-func (f *File) namesArchives() bool {
-	matches, _ := filepath.Glob(f.localPath()) // it need not be a pattern
-	isOther := func(name string) bool { return !layout.IsArchive(name) }
-	return layout.IsArchive(f.Path) || len(matches) > 0 && !slices.ContainsFunc(matches, isOther)
-}
-
 // isFolder reports whether FILE is a folder or an archive.
 func (f *File) isFolder() bool {
-	return f.namesArchives() || slices.ContainsFunc([]string{f.Path, f.localPath()}, func(name string) bool {
+	return layout.NamesArchives(f.localPath()) || slices.ContainsFunc([]string{f.Path, f.localPath()}, func(name string) bool {
 		info, err := os.Stat(name)
 		return err == nil && info.IsDir()
 	})
 }
 
-// isImages reports whether FILE is a folder or an archive, and not known to hold tables.
-func (f *File) isImages() bool { return f.isFolder() && !f.folder.Tables }
-
 // sets reports whether an override has one of these paths.
-func (f *File) sets(paths ...string) bool {
-	return slices.ContainsFunc(f.Overrides, func(set string) bool {
-		field, _, _ := strings.Cut(set, "=")
-		return slices.Contains(paths, strings.TrimSpace(field))
-	})
-}
+func (f *File) sets(paths ...string) bool { return autojob.Sets(f.Overrides, paths...) }
 
 // findSplits looks into FILE if it is a folder or an archive, unless overrides say how to read it.
 func (f *File) findSplits(ctx context.Context) error {
 	if f.folder.known || !f.IsData() || !f.isFolder() || f.sets("data", "data.name", "data.format", "data.train", "data.train.path", "data.train.under") {
 		return nil
 	}
-	if f.Auto.Target != "" && f.namesArchives() {
-		return fmt.Errorf("%s: %w", f.Path, layout.ErrNoColumns)
+	c := f.command()
+	if err := c.FindSplits(ctx, f.localPath()); err != nil {
+		return err
 	}
 	f.folder.known = true
-	top, err := layout.Read(ctx, f.localPath())
-	if err != nil { // the reader of the data reports it
-		return ctx.Err()
-	}
-	a := f.Auto
-	f.folder.Contents = top.Contents(ctx, layout.Hints{Column: a.Target+a.User != "", SetsTarget: f.sets("data.target"), NoImages: a.Prompt+a.Answer != "" || a.Anomalies,
-		Ordered: a.Time+a.User != "" || a.Horizon != 0 || f.sets("data.time", "data.horizon")})
-	if f.folder.Err != nil {
-		f.folder.known = false // so that every call fails
-		return fmt.Errorf("%s: %w", f.Path, f.folder.Err)
-	}
 	if warning := f.folder.Ambiguity(f.Path); warning != "" { // before the data are read, because it may explain their error
 		display.Warn(f.Warnings(), "lockstep: "+display.OneLine(warning))
 	}
 	f.noteParts()
-	f.dropReplacedSplits()
+	c.DropReplacedSplits(f.local)
 	f.dropUnlabeledTables(ctx)
 	return ctx.Err()
 }
@@ -144,22 +84,6 @@ func (f *File) Folder(spec *job.Spec, root string) outfile.Input {
 		return nil
 	}
 	return outfile.Data("the folder's data", spec.Data, root, f.folder.parts...)
-}
-
-// dropReplacedSplits leaves out the splits of the folder for which the command line has others.
-func (f *File) dropReplacedSplits() {
-	c, a := &f.folder, f.Auto
-	drop := func(split string, byFlag bool) {
-		if field := "data." + split; c.Splits[split] != "" && (byFlag || f.sets(field, field+".path", field+".fraction", field+".folds")) {
-			c.Unused = append(c.Unused, c.Splits[split])
-			delete(c.Splits, split)
-		}
-	}
-	drop(splitname.Test, a.Test != "")
-	drop(splitname.Validation, a.Group+a.SplitTime != "" && f.source().test != nil)
-	if a.Test != "" && sameFile(f.local(a.Test), f.local(f.within(c.Splits[splitname.Validation]))) { // the test must not choose the model
-		delete(c.Splits, splitname.Validation)
-	}
 }
 
 // dropUnlabeledTables leaves out the held-out tables that lack a target.

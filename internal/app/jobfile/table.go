@@ -7,6 +7,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/input/autojob"
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -16,29 +19,29 @@ func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 	if err := cmp.Or(refuseHubData(f.Path), f.findSplits(ctx)); err != nil {
 		return nil, err
 	}
-	a := f.Auto
-	images := f.isImages() && (f.folder.Images || f.namesArchives() || f.sets("data.train.under"))
-	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.namesModel() || !a.hasOnly(Auto{Target: a.Target}) || f.sets("model") {
+	a := f.command()
+	images := a.IsImages() && (f.folder.Images || layout.NamesArchives(f.localPath()) || f.sets("data.train.under"))
+	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.NamesModel() || !a.HasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}
-	data := map[string]any{"format": "table", "train": f.trainPath(), "hf_features": true, "rules": int(rules.NewestOfTables)} // as train reads it
+	data := map[string]any{"format": "table", "train": a.TrainPath(), "hf_features": true, "rules": int(rules.NewestOfTables)} // as train reads it
 	model := "auto"
 	if a.Target != "" {
 		data["target"] = strings.FieldsFunc(a.Target, func(r rune) bool { return r == ',' })
-		for split, files := range map[string]any{"test": f.source().test, "validation": f.source().validation} {
-			if files != nil {
+		for _, split := range []string{splitname.Test, splitname.Validation} {
+			if files := a.Split(split); files != nil {
 				data[split] = files
 			}
 		}
 	} else if !f.sets("data.target") {
 		model = "./unused" // only the job of a pretrained model may lack a target
 	}
-	spec, err := f.Reader.Decode(f.Path, appendField(appendField([]byte("name: table\n"), "data", data, true), "model", model, true), f.Overrides)
+	spec, err := f.Reader.Decode(f.Path, autojob.AppendField(autojob.AppendField([]byte("name: table\n"), "data", data, true), "model", model, true), f.Overrides)
 	switch {
 	case err == nil:
 		f.reportSplits()
 		return spec, nil
-	case f.hasLabels(): // the overrides may be those of another format
+	case a.HasLabels(): // the overrides may be those of another format
 		return nil, nil
 	}
 	return nil, usererr.Usage(explainDataFields(err))

@@ -57,7 +57,7 @@ func Job(path string, spec *job.Spec, root string) Input {
 		all = append(all, pretrainedModel(root, name))
 	}
 	if a := spec.Auto; a != nil {
-		all = append(all, pretrainedModel(root, a.TextEncoder), pretrainedModel(root, a.ImageEncoder))
+		all = append(all, pretrainedModel(root, a.TextEncoder), pretrainedModel(root, a.ImageEncoder), pretrainedModel(root, a.Finetune))
 	}
 	return anyOf(all...)
 }

@@ -134,11 +134,11 @@ func pathFor(field string, given, recorded *job.Spec) string {
 		case readsText:
 			textModels = append(textModels, paths[p.Path+".model"], paths[p.Path+".base"])
 		case given.Auto != nil && field == p.Path+".model":
-			return given.Auto.ImageEncoder
+			return cmp.Or(given.Auto.ImageEncoder, given.Auto.Finetune)
 		}
 	}
 	if given.Auto != nil {
-		return given.Auto.TextEncoder
+		return cmp.Or(given.Auto.TextEncoder, given.Auto.Finetune)
 	}
 	textModels = slices.Compact(slices.DeleteFunc(textModels, func(path string) bool { return path == "" }))
 	if len(textModels) != 1 { // the field is that of a tokenizer, which any of them may have

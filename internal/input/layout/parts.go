@@ -21,6 +21,13 @@ var tarName = regexp.MustCompile(`(?i)` + tarExtensions)
 // IsArchive reports whether a name or a pattern is that of tar archives.
 func IsArchive(name string) bool { return tarName.MatchString(name) }
 
+// NamesArchives reports whether a path on this machine is an archive, or a pattern that matches only archives.
+func NamesArchives(name string) bool {
+	matches, _ := filepath.Glob(name) // it need not be a pattern
+	isOther := func(name string) bool { return !IsArchive(name) }
+	return IsArchive(name) || len(matches) > 0 && !slices.ContainsFunc(matches, isOther)
+}
+
 // HasParts reports whether the folder holds its images in archives, or in Parquet files with a column of classes.
 func (f *Folder) HasParts(ctx context.Context) bool {
 	if f.HasClasses() {

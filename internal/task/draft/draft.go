@@ -49,7 +49,7 @@ func (d *Draft) Apply() (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	if spec.Auto != nil && d.Auto != nil { // the options of the one-line command are not fields of the job
+	if spec.Auto != nil && d.Auto != nil { // the one-line command sets options that are not in the text
 		spec.Auto = d.Auto
 	}
 	d.Spec, d.Settings = spec, nil

@@ -27,8 +27,35 @@ type DescribeUploadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A file, a folder, or several of them, which count as one folder. Its root must be empty.
 	Upload *Upload `protobuf:"bytes,1,opt,name=upload,proto3" json:"upload,omitempty"`
-	// The column of a table to predict; by default the last.
-	Target        string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	// The column of a table to predict, or several with commas. If the task needs one, the default is the last.
+	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	// The file, folder or glob pattern of the upload that has the data; by default all of it. The field test needs it.
+	// Leaders of release 0.9 ignore this field and the following ones.
+	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// The other fields are the flags of the command that have these names: see docs/reference/commands.md.
+	Test       string    `protobuf:"bytes,4,opt,name=test,proto3" json:"test,omitempty"`
+	SplitGroup string    `protobuf:"bytes,5,opt,name=split_group,json=splitGroup,proto3" json:"split_group,omitempty"`
+	SplitTime  string    `protobuf:"bytes,6,opt,name=split_time,json=splitTime,proto3" json:"split_time,omitempty"`
+	Quantiles  []float64 `protobuf:"fixed64,7,rep,packed,name=quantiles,proto3" json:"quantiles,omitempty"`
+	Anomalies  bool      `protobuf:"varint,8,opt,name=anomalies,proto3" json:"anomalies,omitempty"`
+	// Forecasts. time also orders the rows of a recommender.
+	Time    string `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
+	By      string `protobuf:"bytes,10,opt,name=by,proto3" json:"by,omitempty"`
+	Known   string `protobuf:"bytes,11,opt,name=known,proto3" json:"known,omitempty"`
+	Horizon int32  `protobuf:"varint,12,opt,name=horizon,proto3" json:"horizon,omitempty"`
+	Period  string `protobuf:"bytes,13,opt,name=period,proto3" json:"period,omitempty"`
+	Combine string `protobuf:"bytes,14,opt,name=combine,proto3" json:"combine,omitempty"`
+	Gaps    string `protobuf:"bytes,15,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	// Recommenders.
+	User   string `protobuf:"bytes,16,opt,name=user,proto3" json:"user,omitempty"`
+	Item   string `protobuf:"bytes,17,opt,name=item,proto3" json:"item,omitempty"`
+	Rating string `protobuf:"bytes,18,opt,name=rating,proto3" json:"rating,omitempty"`
+	// Pretrained models. Only the upload of Jobs.Submit needs their files.
+	Model         string `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`
+	TextEncoder   string `protobuf:"bytes,20,opt,name=text_encoder,json=textEncoder,proto3" json:"text_encoder,omitempty"`
+	ImageEncoder  string `protobuf:"bytes,21,opt,name=image_encoder,json=imageEncoder,proto3" json:"image_encoder,omitempty"`
+	PromptColumn  string `protobuf:"bytes,22,opt,name=prompt_column,json=promptColumn,proto3" json:"prompt_column,omitempty"`
+	AnswerColumn  string `protobuf:"bytes,23,opt,name=answer_column,json=answerColumn,proto3" json:"answer_column,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -77,11 +104,158 @@ func (x *DescribeUploadRequest) GetTarget() string {
 	return ""
 }
 
+func (x *DescribeUploadRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetTest() string {
+	if x != nil {
+		return x.Test
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetSplitGroup() string {
+	if x != nil {
+		return x.SplitGroup
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetSplitTime() string {
+	if x != nil {
+		return x.SplitTime
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetQuantiles() []float64 {
+	if x != nil {
+		return x.Quantiles
+	}
+	return nil
+}
+
+func (x *DescribeUploadRequest) GetAnomalies() bool {
+	if x != nil {
+		return x.Anomalies
+	}
+	return false
+}
+
+func (x *DescribeUploadRequest) GetTime() string {
+	if x != nil {
+		return x.Time
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetKnown() string {
+	if x != nil {
+		return x.Known
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetHorizon() int32 {
+	if x != nil {
+		return x.Horizon
+	}
+	return 0
+}
+
+func (x *DescribeUploadRequest) GetPeriod() string {
+	if x != nil {
+		return x.Period
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetCombine() string {
+	if x != nil {
+		return x.Combine
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetGaps() string {
+	if x != nil {
+		return x.Gaps
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetItem() string {
+	if x != nil {
+		return x.Item
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetRating() string {
+	if x != nil {
+		return x.Rating
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetTextEncoder() string {
+	if x != nil {
+		return x.TextEncoder
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetImageEncoder() string {
+	if x != nil {
+		return x.ImageEncoder
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetPromptColumn() string {
+	if x != nil {
+		return x.PromptColumn
+	}
+	return ""
+}
+
+func (x *DescribeUploadRequest) GetAnswerColumn() string {
+	if x != nil {
+		return x.AnswerColumn
+	}
+	return ""
+}
+
 type DescribeUploadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The automatic job for the files.
+	// The automatic job for the files. With them it trains the model of the command, bit for bit.
 	JobYaml string `protobuf:"bytes,1,opt,name=job_yaml,json=jobYaml,proto3" json:"job_yaml,omitempty"`
-	// The columns of the training table, and the one that the job predicts; empty for images.
+	// The columns of the training table, and the one that the job predicts; empty for other data.
 	Columns []string       `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty"`
 	Target  string         `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	Splits  []*UploadSplit `protobuf:"bytes,4,rep,name=splits,proto3" json:"splits,omitempty"`
@@ -163,7 +337,7 @@ type UploadSplit struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// A file, folder or glob pattern.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// The number of rows or images, before any are held out or skipped.
+	// The number of rows or images, before any are held out or skipped; 0 for tagged words and the data of a language model.
 	Records       int64 `protobuf:"varint,3,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -224,10 +398,34 @@ var File_lockstep_v1_uploads_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_uploads_proto_rawDesc = "" +
 	"\n" +
-	"\x19lockstep/v1/uploads.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x16lockstep/v1/jobs.proto\"\\\n" +
+	"\x19lockstep/v1/uploads.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x16lockstep/v1/jobs.proto\"\x82\x05\n" +
 	"\x15DescribeUploadRequest\x12+\n" +
 	"\x06upload\x18\x01 \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x12\x16\n" +
-	"\x06target\x18\x02 \x01(\tR\x06target\"\xad\x01\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x12\n" +
+	"\x04test\x18\x04 \x01(\tR\x04test\x12\x1f\n" +
+	"\vsplit_group\x18\x05 \x01(\tR\n" +
+	"splitGroup\x12\x1d\n" +
+	"\n" +
+	"split_time\x18\x06 \x01(\tR\tsplitTime\x12\x1c\n" +
+	"\tquantiles\x18\a \x03(\x01R\tquantiles\x12\x1c\n" +
+	"\tanomalies\x18\b \x01(\bR\tanomalies\x12\x12\n" +
+	"\x04time\x18\t \x01(\tR\x04time\x12\x0e\n" +
+	"\x02by\x18\n" +
+	" \x01(\tR\x02by\x12\x14\n" +
+	"\x05known\x18\v \x01(\tR\x05known\x12\x18\n" +
+	"\ahorizon\x18\f \x01(\x05R\ahorizon\x12\x16\n" +
+	"\x06period\x18\r \x01(\tR\x06period\x12\x18\n" +
+	"\acombine\x18\x0e \x01(\tR\acombine\x12\x12\n" +
+	"\x04gaps\x18\x0f \x01(\tR\x04gaps\x12\x12\n" +
+	"\x04user\x18\x10 \x01(\tR\x04user\x12\x12\n" +
+	"\x04item\x18\x11 \x01(\tR\x04item\x12\x16\n" +
+	"\x06rating\x18\x12 \x01(\tR\x06rating\x12\x14\n" +
+	"\x05model\x18\x13 \x01(\tR\x05model\x12!\n" +
+	"\ftext_encoder\x18\x14 \x01(\tR\vtextEncoder\x12#\n" +
+	"\rimage_encoder\x18\x15 \x01(\tR\fimageEncoder\x12#\n" +
+	"\rprompt_column\x18\x16 \x01(\tR\fpromptColumn\x12#\n" +
+	"\ranswer_column\x18\x17 \x01(\tR\fanswerColumn\"\xad\x01\n" +
 	"\x16DescribeUploadResponse\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\tR\ajobYaml\x12\x18\n" +
 	"\acolumns\x18\x02 \x03(\tR\acolumns\x12\x16\n" +

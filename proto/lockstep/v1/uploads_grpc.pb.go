@@ -35,7 +35,7 @@ type UploadsClient interface {
 	// CheckRoom returns RESOURCE_EXHAUSTED, with the room that is needed, unless the files of a request and the
 	// shards of its job fit on a quorum. The files need not have been sent, and job_yaml may be empty.
 	CheckRoom(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*CheckRoomResponse, error)
-	// Describe finds the splits among files that were sent, as `lockstep submit FOLDER` does.
+	// Describe finds the splits among files that were sent, and writes the job of `lockstep submit PATH FLAGS` for them.
 	Describe(ctx context.Context, in *DescribeUploadRequest, opts ...grpc.CallOption) (*DescribeUploadResponse, error)
 }
 
@@ -77,7 +77,7 @@ type UploadsServer interface {
 	// CheckRoom returns RESOURCE_EXHAUSTED, with the room that is needed, unless the files of a request and the
 	// shards of its job fit on a quorum. The files need not have been sent, and job_yaml may be empty.
 	CheckRoom(context.Context, *SubmitRequest) (*CheckRoomResponse, error)
-	// Describe finds the splits among files that were sent, as `lockstep submit FOLDER` does.
+	// Describe finds the splits among files that were sent, and writes the job of `lockstep submit PATH FLAGS` for them.
 	Describe(context.Context, *DescribeUploadRequest) (*DescribeUploadResponse, error)
 	mustEmbedUnimplementedUploadsServer()
 }

@@ -26,7 +26,7 @@ from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
 # The flags that name a file or a folder, and the last parts of such fields of a job.
-_PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "image_encoder", "weights", "vocabulary"}
+_PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "image_encoder", "finetune", "weights", "vocabulary"}
 
 # Gets the number of an epoch, its last step so far, its metrics, the file of its weights and whether it has ended. It returns whether to stop.
 Supervisor = Callable[[int, int, dict[str, float], Path, bool], bool]

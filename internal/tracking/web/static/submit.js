@@ -62,7 +62,7 @@ function countdown() {
 function splitsOf({ splits, notes = [] }) {
   const line = (name) => {
     const split = splits.find((s) => s.name === name);
-    return h('div', {}, h('b', {}, `${name}: `), split ? `${count(split.records ?? 0)} records in ${split.path}` : 'no files; the job may hold out training records');
+    return h('div', {}, h('b', {}, `${name}: `), split ? `${split.records ? `${count(split.records)} records in ` : ''}${split.path}` : 'no files; the job may hold out training records');
   };
   return [...['train', 'validation', 'test'].map(line), ...notes.map((note) => h('div', {}, note))];
 }

@@ -1,0 +1,130 @@
+// Package autojob writes the job of the one-line command, such as `lockstep train sales.csv --target units --time day`.
+// The commands, the Python and Go functions that run them, Uploads.Describe and the web UI all get their job from here.
+// The job leaves the model and the training open; package resolve completes it from the data.
+package autojob
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// Flags describe the task for a table, a folder of images, or the data of a language model. Several columns are separated by commas.
+type Flags struct {
+	Target, Test, Time, By    string
+	Known, Group, SplitTime   string
+	Period, Combine, Gaps     string
+	User, Item, Rating        string
+	Quantiles                 []float64
+	Horizon                   int
+	TextEncoder, ImageEncoder string
+	Anomalies                 bool
+	Model, Prompt, Answer     string // the model to fine-tune, and the columns that a language model reads
+}
+
+// Command is a one-line command, with what is known of its data.
+type Command struct {
+	Flags
+	Path      string // the data, as the job names them
+	Name      string // of the job
+	Overrides []string
+	// IsFolder says that Path is a folder or an archive. Contents then has its splits; it is never nil.
+	IsFolder bool
+	Contents *layout.Contents
+	// Columns are those of the table, if they are known. A flag that names one of them is not split at commas.
+	Columns []string
+}
+
+// Error is a mistake in a command, with a line that says what to do.
+type Error struct{ Message, Hint string }
+
+func (e Error) Error() string { return e.Message + "; " + e.Hint }
+
+// Sets reports whether an override has one of these paths.
+func Sets(overrides []string, paths ...string) bool {
+	return slices.ContainsFunc(overrides, func(set string) bool {
+		field, _, _ := strings.Cut(set, "=")
+		return slices.Contains(paths, strings.TrimSpace(field))
+	})
+}
+
+// FindSplits fills in Contents from the folder, which is at local on this machine.
+func (c *Command) FindSplits(ctx context.Context, local string) error {
+	if c.Target != "" && layout.NamesArchives(local) {
+		return fmt.Errorf("%s: %w", c.Path, layout.ErrNoColumns)
+	}
+	top, err := layout.Read(ctx, local)
+	if err != nil { // the reader of the data reports it
+		return ctx.Err()
+	}
+
+	*c.Contents = top.Contents(ctx, layout.Hints{
+		Column:     c.Target+c.User != "",
+		SetsTarget: Sets(c.Overrides, "data.target"),
+		NoImages:   c.Prompt+c.Answer != "" || c.Anomalies,
+		Ordered:    c.Time+c.User != "" || c.Horizon != 0 || Sets(c.Overrides, "data.time", "data.horizon"),
+	})
+	if err := c.Contents.Err; err != nil {
+		return fmt.Errorf("%s: %w", c.Path, err)
+	}
+	return nil
+}
+
+// Split returns the files of a split as a value of a job file, or nil if it has none.
+func (c *Command) Split(name string) any {
+	if name == splitname.Test && c.Test != "" {
+		return c.Test
+	}
+	return c.Contents.Field(c.Path, name)
+}
+
+// TrainPath returns Path, or its training split.
+func (c *Command) TrainPath() string {
+	if name, ok := c.Split(splitname.Train).(string); ok {
+		return name
+	}
+	return c.Path
+}
+
+// IsImages reports whether Path is a folder or an archive, and not known to hold tables.
+func (c *Command) IsImages() bool { return c.IsFolder && !c.Contents.Tables }
+
+// HasLabels reports whether the data have something to predict: a column, tags, or the classes of images.
+func (c *Command) HasLabels() bool {
+	return c.Target != "" || Sets(c.Overrides, "data.target") || c.IsImages() || dataset.IsCoNLL(c.TrainPath())
+}
+
+// DropReplacedSplits leaves out the splits of the folder for which the command has others. local returns where a path of the job is.
+func (c *Command) DropReplacedSplits(local func(string) string) {
+	splits := c.Contents.Splits
+	drop := func(split string, byFlag bool) {
+		if field := "data." + split; splits[split] != "" && (byFlag || Sets(c.Overrides, field, field+".path", field+".fraction", field+".folds")) {
+			c.Contents.Unused = append(c.Contents.Unused, splits[split])
+			delete(splits, split)
+		}
+	}
+	drop(splitname.Test, c.Test != "")
+	drop(splitname.Validation, c.Group+c.SplitTime != "" && c.Split(splitname.Test) != nil)
+	if c.Test != "" && sameFile(local(c.Test), local(layout.Within(c.Path, splits[splitname.Validation]))) { // the test must not choose the model
+		delete(splits, splitname.Validation)
+	}
+}
+
+// sameFile reports whether two paths or patterns name the same first file.
+func sameFile(a, b string) bool {
+	stat := func(name string) os.FileInfo {
+		if matches, _ := filepath.Glob(name); len(matches) > 0 { // it need not be a pattern
+			name = matches[0]
+		}
+		info, _ := os.Stat(name) // nil is no file
+		return info
+	}
+	return os.SameFile(stat(a), stat(b))
+}

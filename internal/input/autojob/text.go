@@ -1,0 +1,218 @@
+package autojob
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/input/layout"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// ErrNoTarget means that the command has nothing to predict: ask for a column, or choose one.
+var ErrNoTarget = errors.New("--target must name the column to predict")
+
+// scoredAnswers is score_answers of the job of --model: as many as eval scores.
+const scoredAnswers = 100
+
+// JobFile returns a job file that trains the model of the command.
+func (c *Command) JobFile() ([]byte, error) {
+	options := map[string]any{"one_line": true}
+	if c.Finetunes() {
+		options["finetune"] = c.Model
+	}
+	return c.text(options)
+}
+
+// Text is JobFile without model.auto.one_line and model.auto.finetune, which the caller must set in the decoded job. The
+// commands use it, because release 0.9 refuses those fields, and identifies an interrupted training by this text.
+func (c *Command) Text() ([]byte, error) { return c.text(map[string]any{}) }
+
+// text checks the command, and returns its job with these options of "model: auto".
+func (c *Command) text(options map[string]any) ([]byte, error) {
+	if c.NamesModel() && !c.HasLabels() {
+		return c.languageJob()
+	}
+	if err := c.checkModel(); err != nil {
+		return nil, err
+	}
+	if c.Anomalies {
+		return c.job(options), c.checkAnomalies()
+	}
+	if err := c.checkRecommender(); err != nil {
+		return nil, err
+	}
+	namesModelFile := func(set string) bool { return strings.HasPrefix(set, "model=") && isModelFile(set) }
+	if c.User == "" && !c.HasLabels() && !slices.ContainsFunc(c.Overrides, namesModelFile) {
+		return nil, ErrNoTarget
+	}
+	return c.job(options), nil
+}
+
+// checkAnomalies refuses what does not go with --anomalies.
+func (c *Command) checkAnomalies() error {
+	switch {
+	case c.IsImages():
+		return fmt.Errorf("--anomalies needs a table, but %s is a folder or an archive", c.Path)
+	case c.Target != "":
+		return Error{"--anomalies trains without a target", "remove --target; " + remedy.Column(c.Target, "ignore") + " leaves that column out"}
+	case !c.HasOnly(Flags{Anomalies: true, Test: c.Test, Group: c.Group, SplitTime: c.SplitTime}):
+		return errors.New("--anomalies scores single rows; remove the flags for forecasts, quantiles, recommendations and encoders")
+	}
+	return nil
+}
+
+// checkRecommender refuses flags that do not go with those for recommendations.
+func (a *Flags) checkRecommender() error {
+	switch {
+	case a.User+a.Item+a.Rating == "":
+	case a.User == "" || a.Item == "":
+		return errors.New("recommendations need both --user and --item; name the two columns")
+	case a.Target+a.By+a.Known+a.Period+a.Combine+a.Gaps+a.Group+a.SplitTime != "" || a.Horizon != 0 || len(a.Quantiles) > 0:
+		return errors.New("--user and --item train a recommender, which holds out the last items of each user; " +
+			"leave out --target, --quantiles, --split-group, --split-time and the flags of forecasts but --time")
+	}
+	return nil
+}
+
+// HasOnly reports whether the flags equal allowed. It ignores those that NamesModel checks.
+func (a *Flags) HasOnly(allowed Flags) bool {
+	allowed.Model = a.Model
+	job := func(flags Flags) []byte {
+		return (&Command{Flags: flags, Contents: new(layout.Contents)}).job(map[string]any{})
+	}
+	return a.Test == allowed.Test && a.TextEncoder == allowed.TextEncoder && a.ImageEncoder == allowed.ImageEncoder && slices.Equal(job(*a), job(allowed))
+}
+
+// job returns the job for all tasks but language models. It adds the encoders to the options of "model: auto".
+func (c *Command) job(options map[string]any) []byte {
+	var text []byte
+	field := func(key string, value any, given bool) { text = AppendField(text, key, value, given) }
+	columns := func(key, names string) {
+		if list := c.ColumnsIn(names); len(list) > 1 {
+			field(key, list, true)
+		} else {
+			field(key, names, names != "")
+		}
+	}
+	field("name", c.Name, true)
+	text = append(text, "data:\n"...)
+	field("  format", "table", c.Anomalies)
+	field("  format", "images", c.Contents.ImageParts)
+	text = c.appendSplits(text, c.Split(splitname.Test))
+	columns("  target", c.Target)
+	field("  user", c.User, c.User != "")
+	field("  item", c.Item, c.Item != "")
+	field("  rating", c.Rating, c.Rating != "")
+	columns("  time", c.Time)
+	columns("  by", c.By)
+	columns("  known", c.Known)
+	field("  horizon", c.Horizon, c.Horizon != 0)
+	field("  period", c.Period, c.Period != "")
+	field("  combine", c.combine(), c.Combine != "")
+	field("  gaps", c.Gaps, c.Gaps != "")
+	for key, model := range map[string]string{"text_encoder": c.TextEncoder, "image_encoder": c.ImageEncoder} {
+		if model != "" {
+			options[key] = model
+		}
+	}
+	field("model", map[string]any{"auto": options}, !c.ContinuesModel())
+	field("model", c.Model, c.ContinuesModel())
+	field("recipe", "denoising_autoencoder", c.Anomalies)
+	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(c.Quantiles))}}, len(c.Quantiles) > 0)
+	return text
+}
+
+// languageJob returns the job of --model for data without labels. Its settings of training are the defaults of a pretrained language model.
+func (c *Command) languageJob() ([]byte, error) {
+	switch {
+	case c.Model == "":
+		return nil, errors.New("--prompt-column and --answer-column need a language model; name it with --model hf://owner/name")
+	case c.IsFolder && filepath.Ext(c.Contents.Splits[splitname.Train]) == "":
+		return nil, Error{fmt.Sprintf("without --target, --model fine-tunes a language model, but %s is a folder without files such as train.jsonl and test.jsonl", c.Path),
+			"name several files with a pattern, such as 'chats/*.jsonl', or the column to predict with --target"}
+	case !c.HasOnly(Flags{Test: c.Test}):
+		return nil, errors.New("without --target, --model fine-tunes a language model; remove the flags for forecasts, quantiles, recommendations, anomalies, splits and encoders")
+	}
+	text := []byte(nil)
+	field := func(key string, value any, given bool) { text = AppendField(text, key, value, given) }
+	train, heldOut := c.TrainPath(), c.Split(splitname.Test)
+	test, _ := heldOut.(string)
+	if test == "" {
+		heldOut = map[string]any{"fraction": 0.1}
+	}
+	field("name", c.Name, true)
+	text = c.appendSplits(append(text, "data:\n  format: language\n"...), heldOut)
+	field("  prompt", c.Prompt, c.Prompt != "")
+	field("  answer", c.Answer, c.Answer != "")
+	hasRecords := (&dataset.Language{Table: true}).HasExamples
+	needsTable := func(name string) bool { return hasRecords(name) && !dataset.HasExamples(name) }
+	field("  table", true, needsTable(train) || needsTable(test))
+	field("model", c.Model, true)
+	field("score_answers", scoredAnswers, hasRecords(train))
+	return text, nil
+}
+
+// appendSplits appends the fields that name the splits. A split by group or time is the first that the data lack.
+func (c *Command) appendSplits(text []byte, test any) []byte {
+	validation := c.Split(splitname.Validation)
+	switch split := SplitBy(c.Group, c.SplitTime); {
+	case len(split) == 0:
+	case test == nil:
+		split["fraction"], test = defaults.Newest.Table().TestFraction, split
+	default:
+		split["fraction"], validation = defaults.Newest.Table().ValidationFraction, split
+	}
+	text = AppendField(text, "  train", c.Split(splitname.Train), true)
+	text = AppendField(text, "  test", test, test != nil)
+	return AppendField(text, "  validation", validation, validation != nil)
+}
+
+// ColumnsIn returns the columns that a flag names.
+func (c *Command) ColumnsIn(flag string) []string {
+	if slices.Contains(c.Columns, flag) {
+		return []string{flag}
+	}
+	return strings.Split(flag, ",")
+}
+
+// combine returns data.combine for a list such as "mean" or "max,price=last". A word alone is for the targets.
+func (c *Command) combine() map[string]string {
+	byColumn := map[string]string{}
+	for item := range strings.SplitSeq(c.Combine, ",") {
+		if i := strings.LastIndex(item, "="); i >= 0 {
+			byColumn[item[:i]] = item[i+1:]
+			continue
+		}
+		for _, target := range c.ColumnsIn(c.Target) {
+			byColumn[target] = cmp.Or(byColumn[target], item)
+		}
+	}
+	return byColumn
+}
+
+// SplitBy returns the fields of a split by the columns that are not "".
+func SplitBy(group, time string) map[string]any {
+	split := map[string]any{}
+	for key, column := range map[string]string{"group": group, "time": time} {
+		if column != "" {
+			split[key] = column
+		}
+	}
+	return split
+}
+
+// AppendField appends a line of a job file if it is given.
+func AppendField(text []byte, key string, value any, given bool) []byte {
+	if written, _ := json.Marshal(value); given { // YAML reads JSON; the job refuses a null
+		return fmt.Appendf(text, "%s: %s\n", key, written)
+	}
+	return text
+}
