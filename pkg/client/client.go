@@ -62,7 +62,7 @@ type Config struct {
 	// value connects without encryption.
 	Security Security
 	// Patience is how long a call is retried while no coordinator answers; 0 means
-	// 10s. It should be longer than an election, which takes about a second.
+	// 10s. It should be longer than an election, which takes about two seconds.
 	Patience time.Duration
 	// ReconnectTimeout replaces Patience in Watch, WatchSearch, Logs with follow and downloads, once the cluster has
 	// answered any call. A negative value means no limit. So does 0, unless Patience is set, which then applies.

@@ -98,8 +98,8 @@ type Config struct {
 	Log *zap.Logger
 
 	// ElectionTimeout is how long followers wait for a silent leader before they
-	// elect another. Failover takes this time and that of the election. It is longer if the
-	// disk of DataDir is slow, or the leader is distant. Default 400ms.
+	// elect another. Failover takes about twice this time. It is longer if the disk of DataDir is slow,
+	// and must be at least twice the round trip between the coordinators. Default 1s.
 	ElectionTimeout time.Duration
 	// HeartbeatInterval is the time between the heartbeats of a worker. With many workers it grows, up to
 	// a third of WorkerTTL. Default 500ms.
@@ -142,7 +142,7 @@ func (c Config) withDefaults() Config {
 			*d = v
 		}
 	}
-	def(&c.ElectionTimeout, 400*time.Millisecond)
+	def(&c.ElectionTimeout, time.Second)
 	def(&c.HeartbeatInterval, 500*time.Millisecond)
 	def(&c.WorkerTTL, 3*time.Second)
 	def(&c.ReconnectGrace, 500*time.Millisecond)

@@ -191,7 +191,7 @@ func (c *Coordinator) startRaft() error {
 	listener = new(congestion.Tuner).Listener(listener) // for the rings that it relays
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked,
-		MembersAt: c.membersAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed, LogVersion: c.fsm.logVersion}
+		MembersAt: c.membersAt, ClusterAt: c.clusterAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed, LogVersion: c.fsm.logVersion}
 	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
 		c.conns.close()
@@ -286,7 +286,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		tracking.Wait()
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.logHangs, c.reportHealth, c.records.run, c.files.Run} {
+	for _, loop := range []func(context.Context){c.raft.RunTimeouts, c.logHangs, c.reportHealth, c.records.run, c.files.Run} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

@@ -85,20 +85,7 @@ func TestDistantCoordinatorJoinsAndReturns(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			s.startFar()
 			s.staysStable("after a restart")
-
-			s.network.Slow(nearHost, farHost, 0)
-			time.Sleep(5 * time.Second)
-			s.wantDefaultTimeout("c1", "far")
 		})
-	}
-}
-
-func (s *twoSites) wantDefaultTimeout(ids ...string) {
-	s.t.Helper()
-	for _, id := range ids {
-		if c := s.nodes[id].c; c.raft.ReloadableConfig().HeartbeatTimeout > c.conf.ElectionTimeout {
-			s.t.Errorf("%s waits %s for a near leader", id, c.raft.ReloadableConfig().HeartbeatTimeout)
-		}
 	}
 }
 
@@ -109,17 +96,13 @@ func TestDistantCoordinatorVotes(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.staysStable("after joining")
-		s.wantDefaultTimeout("c1", "c2")
 
-		began := time.Now()
 		s.crash(s.leader())
-		s.leader()
-		t.Logf("failover took %s", time.Since(began))
 		s.staysStable("after a failover")
 	})
 }
 
-// Heartbeats that are only assumed to succeed neither confirm a leader nor keep it for long.
+// A leader that is cut off confirms no read, and steps down when its lease ends.
 func TestDistantQuorumIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := newTwoSites(t, 1, 400*time.Millisecond)
@@ -136,7 +119,7 @@ func TestDistantQuorumIsLost(t *testing.T) {
 			t.Error("a leader without a quorum is confirmed")
 		}
 		s.eventually("end of the leadership", func() bool { return leader.leading.Load() == nil })
-		if took := time.Since(began); took > 3*time.Second {
+		if took := time.Since(began); took > 1500*time.Millisecond {
 			t.Errorf("it stepped down after %s", took)
 		}
 	})

@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	// leaderTimeout is how long a call waits for a leader to be elected.
-	leaderTimeout = 5 * time.Second
+	// leaderTimeout is how long a call waits for a leader to be elected. With the default ElectionTimeout, a follower
+	// notices the loss within 3 s, and tries again within 4 s if the others had not noticed it yet.
+	leaderTimeout = 7 * time.Second
 	pollEvery     = 20 * time.Millisecond
 	// forwardedKey marks forwarded calls, so that they are not forwarded again.
 	forwardedKey = "lockstep-forwarded"

@@ -171,6 +171,18 @@ func (c *Coordinator) membersAt(ctx context.Context, id, address string) raftnod
 	return nil
 }
 
+// clusterAt is raftnode.Network.ClusterAt. It does not wait for a node that is down.
+func (c *Coordinator) clusterAt(ctx context.Context, id, address string) string {
+	conn, err := c.conns.get(address)
+	if err != nil {
+		return ""
+	}
+	if state, err := pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}); err == nil && state.Id == id {
+		return state.ClusterId
+	}
+	return ""
+}
+
 // caughtUp waits until the coordinator at the address has applied what is committed now.
 func (a *admin) caughtUp(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)

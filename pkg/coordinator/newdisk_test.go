@@ -63,3 +63,19 @@ func TestNewDiskReturns(t *testing.T) {
 		})
 	}
 }
+
+// Two coordinators with empty disks are a quorum, but must not begin a new log while the third has the old one.
+func TestTwoNewDisksFollowTheThirdMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3, func(c *Config) { c.ElectionTimeout = 0 })
+		id := g.submit("c1", "first")
+		time.Sleep(time.Second)
+		g.stop("c1")
+		g.stop("c2")
+		time.Sleep(10 * time.Second)
+
+		g.wipe("c1")
+		g.wipe("c2")
+		g.get(g.leader(), id)
+	})
+}

@@ -16,13 +16,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
-	pingTimeout = 500 * time.Millisecond
-	pingTrips   = 6 // further round trips for a distant coordinator: to connect, and to ask a few times
-	logTrouble  = "it cannot write its log: "
+	// pingTimeout bounds a call to another coordinator, which may have to connect first.
+	pingTimeout = raftnode.RPCTimeout + raftnode.MaxRoundTrip
+	// A coordinator lags if it is still behind after lagTimeout, and after lagCalls calls: a distant one needs as many round trips.
+	lagTimeout = 500 * time.Millisecond
+	lagCalls   = 3
+
+	logTrouble = "it cannot write its log: "
 )
 
 // Nodes lists the coordinators and workers.
@@ -82,17 +87,19 @@ func (c *Coordinator) describeSelf(node *pb.Coordinator) {
 }
 
 // ask finds out whether another coordinator answers and takes part in the decisions of the group:
-// whether it applies within pingTimeout what this one has applied now.
+// whether it soon applies what this one has applied now.
 func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout+pingTrips*c.raft.Distance(node.Id))
-	defer cancel()
 	conn, err := c.conns.get(node.Address)
 	if err != nil {
 		return
 	}
-	target := c.raft.AppliedIndex()
-	for {
-		state, err := pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{})
+
+	target, began := c.raft.AppliedIndex(), time.Now()
+	for calls := 0; calls < lagCalls || time.Since(began) < lagTimeout; calls++ {
+		ping, cancel := context.WithTimeout(ctx, pingTimeout)
+		state, err := pb.NewGroupClient(conn).State(ping, &pb.StateRequest{})
+		cancel()
+
 		switch {
 		case status.Code(err) == codes.Unimplemented:
 			node.Alive, node.Trouble = true, "it runs an older release"

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// callTimeout bounds one call, in which a coordinator may wait five seconds for a leader.
+	// callTimeout bounds one call, in which a coordinator may wait seven seconds for a leader.
 	callTimeout = 10 * time.Second
 	// stagger is the time after which the next coordinator is called, too.
 	stagger = 250 * time.Millisecond

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -29,7 +28,7 @@ func (n *Node) VerifyLeader() raft.Future {
 	if n.Alone() && n.State() != raft.Shutdown {
 		return confirmed{}
 	}
-	return verification{node: n, term: n.CurrentTerm(), began: time.Now(), byRaft: n.Raft.VerifyLeader()}
+	return n.Raft.VerifyLeader()
 }
 
 type confirmed struct{}

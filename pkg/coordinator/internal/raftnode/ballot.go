@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"sync"
 
@@ -17,14 +18,23 @@ var errAbstains = errors.New("a coordinator with a new --data-dir does not vote 
 // acknowledged, so together with a lagging member it could elect a leader that lacks them.
 //
 // Until it has caught up, it supports a candidate, itself included, only if no other candidate has shown a later log, and
-//   - the candidate's log is empty too, as in a new group, or
+//   - the candidate's log is empty too, as in a new group; such a candidate first checks that no member has a cluster id, or
 //   - so many members have shown their logs that one of them belongs to every quorum.
 type ballot struct {
 	store   raft.StableStore
 	members int
+	exists  func() bool // see Node.groupExists
 
 	mu   sync.Mutex
 	logs map[string]position // of the other candidates; nil once the node has caught up
+}
+
+// groupExists reports whether another member already belongs to a cluster. Two members that have lost their disks could
+// otherwise elect each other before the third is a candidate, and so has shown its log.
+func (n *Node) groupExists() bool {
+	return n.anyOther(n.Members(), func(ctx context.Context, id, address string) bool {
+		return n.network.ClusterAt(ctx, id, address) != ""
+	})
 }
 
 // position is the end of a log.

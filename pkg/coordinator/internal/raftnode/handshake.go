@@ -174,6 +174,13 @@ func (n *Node) runsAt(id, address string) bool {
 
 // vouched reports whether another member counts the caller among the members.
 func (n *Node) vouched(members Peers, g greeting) bool {
+	return n.anyOther(members, func(ctx context.Context, id, address string) bool {
+		return n.network.MembersAt(ctx, id, address)[g.id] == g.address
+	})
+}
+
+// anyOther asks the other members concurrently, and reports whether one says yes within half of RPCTimeout.
+func (n *Node) anyOther(members Peers, ask func(ctx context.Context, id, address string) bool) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
 	defer cancel()
 	var asking sync.WaitGroup
@@ -181,7 +188,7 @@ func (n *Node) vouched(members Peers, g greeting) bool {
 	for id, address := range members {
 		if id != n.conf.ID {
 			asking.Go(func() {
-				if n.network.MembersAt(ctx, id, address)[g.id] == g.address {
+				if ask(ctx, id, address) {
 					yes.Store(true)
 					cancel()
 				}
@@ -202,7 +209,6 @@ type streamLayer struct {
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
 	dismissed     chan dismissal // has room for one
-	contacts      *contacts      // nil if round trips are not recorded
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
@@ -273,7 +279,6 @@ func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 		}
 		text += part
 	}
-	began := time.Now()
 	if _, err := conn.Write(append([]byte{raftMagic, byte(len(text))}, text...)); err != nil {
 		return err
 	}
@@ -283,9 +288,6 @@ func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 	}
 	if err := refusal(answer[0]); err != nil {
 		return fmt.Errorf("it refuses %s: %w", name, err)
-	}
-	if s.contacts != nil && callee != "" {
-		s.contacts.measured(strings.TrimSuffix(callee, movedMark), time.Since(began))
 	}
 	return nil
 }

@@ -9,8 +9,7 @@
 //	bootstrap.go, members.go  the first and the current members
 //	change.go                 adds and removes members
 //	addresses.go, move.go     where the members are, and how they change their addresses
-//	electiontimeout.go        adapts the election timeout to the disk's latency
-//	distance.go               keeps the leader's lease with distant members, and confirms reads
+//	timeouts.go               Raft's timeouts, which grow with the disk's latency
 //	fence.go                  disconnects a node whose disk hangs
 //	alone.go                  lets the only voter answer reads while it cannot write
 //	recover.go                continues alone after the quorum is lost for good
@@ -36,8 +35,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// RPCTimeout bounds one message between nodes.
-const RPCTimeout = 2 * time.Second
+const (
+	// RPCTimeout bounds one message between nodes.
+	RPCTimeout = 2 * time.Second
+	// MaxRoundTrip is the longest supported round trip between members. A connection takes three within RPCTimeout.
+	MaxRoundTrip = RPCTimeout / 4
+)
 
 // Config holds the settings of a node. coordinator.Config explains those of the same name.
 type Config struct {
@@ -63,6 +66,8 @@ type Network struct {
 	Revoked  *secure.RevocationList
 	// MembersAt asks another node for the members that it knows. It returns nil if that node does not answer.
 	MembersAt func(ctx context.Context, id, address string) Peers
+	// ClusterAt asks another node for the id of its cluster. It returns "" if that node knows none, or does not answer.
+	ClusterAt func(ctx context.Context, id, address string) string
 	// Cluster returns the id of the cluster, or "" while this node does not know it.
 	Cluster func() string
 	// Claimed is told the address of a node of another cluster that expects one of its members at this one's.
@@ -85,7 +90,6 @@ type Node struct {
 	network   Network
 	streams   *streamLayer
 	transport transport
-	contacts  *contacts
 }
 
 // Open opens and checks the storage in conf.DataDir. Without a log there, it bootstraps a new group
@@ -105,7 +109,6 @@ func Open(conf Config) (n *Node, err error) {
 	n.store.faults = conf.Faults
 	n.store.disk = machine.DiskWatch{Dirs: append([]string{conf.DataDir}, conf.OtherDirs...), Faults: conf.Faults, NoSync: conf.NoSync}
 	n.measureDisk()
-	n.contacts = newContacts(n.conf.ElectionTimeout)
 	return n, nil
 }
 
@@ -116,7 +119,7 @@ func (n *Node) Start(network Network) (err error) {
 	}
 	n.network = network
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster,
-		logVersion: network.LogVersion, dismissed: make(chan dismissal, 1), contacts: n.contacts}
+		logVersion: network.LogVersion, dismissed: make(chan dismissal, 1)}
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  fence{n.streams, n.Disk()},
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
@@ -124,7 +127,7 @@ func (n *Node) Start(network Network) (err error) {
 		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
 		MaxRPCsInFlight:       1,
 		ServerAddressProvider: &n.members,
-	}), n.store, len(n.conf.Peers), n.contacts)
+	}), n.store, len(n.conf.Peers), n.groupExists)
 	n.store.compactable = n.snapshots.compactable
 	n.fsm = &replayFSM{FSM: n.conf.FSM}
 	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport); err != nil {
@@ -137,26 +140,18 @@ func (n *Node) Start(network Network) (err error) {
 		return errors.Join(err, n.Shutdown().Error())
 	}
 	n.store.waits.Store(true)
-	n.campaignIfAlone()
-	return nil
-}
-
-// campaignIfAlone makes the only member of a group start its election now: there is no leader to wait for.
-// Raft has no call for that, but a follower looks for its leader whenever the heartbeat timeout gets shorter.
-func (n *Node) campaignIfAlone() {
-	if group := n.GetConfiguration().Configuration().Servers; len(group) == 1 && group[0].ID == raft.ServerID(n.conf.ID) {
-		conf := n.ReloadableConfig()
-		conf.HeartbeatTimeout -= time.Nanosecond
-		_ = n.ReloadConfig(conf) // after a failure the election starts at the timeout
+	if n.Alone() { // there is no leader to wait for
+		n.campaign()
 	}
+	return nil
 }
 
 func (n *Node) raftConfig() *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(n.conf.ID)
 	conf.HeartbeatTimeout = n.conf.ElectionTimeout
-	conf.ElectionTimeout = n.conf.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout - time.Millisecond // the most that Raft allows, also after campaignIfAlone
+	conf.ElectionTimeout = campaignFactor * n.conf.ElectionTimeout
+	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout - time.Millisecond // the most that Raft allows, also after campaign
 	conf.CommitTimeout = 100 * time.Millisecond                         // how late an idle follower learns what is committed
 	conf.SnapshotInterval = 30 * time.Second
 	conf.SnapshotThreshold = 2048

@@ -145,14 +145,14 @@ func TestRaftCallerStops(t *testing.T) {
 // Disks may become slow later, and fast again.
 func TestElectionTimeoutFollowsTheDisk(t *testing.T) {
 	n := startNode(t)
-	configured := n.ReloadableConfig().ElectionTimeout
+	configured := n.conf.ElectionTimeout
 	for _, step := range []struct{ write, want time.Duration }{
 		{configured / 5, 2 * configured}, {time.Hour, maxTimeoutFactor * configured}, {1, configured},
 	} {
 		n.store.latency.average.Store(int64(step.write))
 		n.adaptTimeout()
-		if got := n.ReloadableConfig().ElectionTimeout; got != step.want {
-			t.Errorf("with writes of %s the timeout is %s, want %s", step.write, got, step.want)
+		if got := n.ReloadableConfig(); got.HeartbeatTimeout != step.want || got.ElectionTimeout != campaignFactor*step.want {
+			t.Errorf("with writes of %s the timeouts are %+v, want %s", step.write, got, step.want)
 		}
 	}
 }

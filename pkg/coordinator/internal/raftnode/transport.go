@@ -21,15 +21,14 @@ const (
 // more than RPCTimeout to receive the first of them, and would never catch up.
 type transport struct {
 	*raft.NetworkTransport
-	contacts *contacts
 	ballot   *ballot
 	requests <-chan raft.RPC
 	close    func() // ends the ballot's filter, and waits for it
 }
 
 // newTransport returns a transport that takes part in elections as the ballot of a group of some members allows.
-func newTransport(network *raft.NetworkTransport, store raft.StableStore, members int, contacts *contacts) transport {
-	t := transport{network, contacts, &ballot{store: store, members: members}, network.Consumer(), func() {}}
+func newTransport(network *raft.NetworkTransport, store raft.StableStore, members int, exists func() bool) transport {
+	t := transport{network, &ballot{store: store, members: members, exists: exists}, network.Consumer(), func() {}}
 	if isNew, err := store.Get([]byte(newLogKey)); err != nil || len(isNew) > 0 {
 		filtered, done := make(chan raft.RPC), make(chan struct{})
 		var filter sync.WaitGroup
@@ -45,24 +44,14 @@ func (t transport) Consumer() <-chan raft.RPC { return t.requests }
 
 // Close implements raft.WithClose.
 func (t transport) Close() error {
-	defer t.contacts.sending.Wait()
 	t.close()
 	return t.NetworkTransport.Close()
 }
 
-// RequestPreVote implements raft.WithPreVote. By it, a follower that timed out too soon learns the round trip.
-func (t transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	began := time.Now()
-	err := t.NetworkTransport.RequestPreVote(id, to, args, resp)
-	if err == nil {
-		t.contacts.measured(string(id), time.Since(began))
-	}
-	return err
-}
-
 // RequestVote asks for a vote only if this node may vote for itself. Its log is then as complete as any.
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if !t.ballot.supports("", position{args.LastLogTerm, args.LastLogIndex}) {
+	log := position{args.LastLogTerm, args.LastLogIndex}
+	if log.empty() && t.ballot.exists() || !t.ballot.supports("", log) {
 		return errAbstains
 	}
 	t.ballot.caughtUp()
@@ -72,20 +61,8 @@ func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *ra
 // AppendEntries sends a prefix of the entries, and leaves only that in args. So Raft continues
 // after what was sent.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if isHeartbeat(args) {
-		request := *args // it may be sent after the return
-		return t.contacts.heartbeat(string(id), args.Term, resp, func(resp *raft.AppendEntriesResponse) error {
-			return t.NetworkTransport.AppendEntries(id, to, &request, resp)
-		})
-	}
-
 	args.Entries = firstBatch(args.Entries)
 	return t.NetworkTransport.AppendEntries(id, to, args, resp)
-}
-
-// isHeartbeat reports whether a request says nothing about the log.
-func isHeartbeat(r *raft.AppendEntriesRequest) bool {
-	return len(r.Entries) == 0 && r.PrevLogEntry == 0 && r.LeaderCommitIndex == 0
 }
 
 // EncodePeer returns the bytes by which Raft remembers whom it has voted for. They include the id: otherwise a

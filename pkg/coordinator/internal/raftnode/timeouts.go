@@ -2,11 +2,26 @@ package raftnode
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
+
+// Config.ElectionTimeout, T, sets Raft's three timeouts:
+//
+//	HeartbeatTimeout    T    a follower notices a silent leader after T to 3T; heartbeats are T/10 to T/5 apart
+//	LeaderLeaseTimeout  T    a leader without answers of a quorum steps down
+//	ElectionTimeout     2T   a candidate tries again after 2T to 4T, and a transfer of leadership fails after 2T
+//
+// So T must exceed the round trip by the pause between two heartbeats. Followers of release 0.9 wait only 400 ms
+// for a near leader, which bounds that pause too.
+
+// campaignFactor gives a candidate the four round trips that it needs to connect to the others and get their votes.
+const campaignFactor = 2
 
 // An election takes several writes to disk, one after another: the candidate and the others
 // write the new term and their votes before they answer. If nodes time out sooner, they
@@ -19,7 +34,7 @@ const (
 	maxTimeoutFactor = 4
 	adaptInterval    = time.Second
 	probeWrites      = 3 // writes that measure the disk at the start
-	// maxInitialTimeout keeps elections shorter than the time for which calls wait for a leader.
+	// maxInitialTimeout keeps a disk that is slow only at the start from delaying all later elections by more.
 	maxInitialTimeout = 3 * time.Second
 )
 
@@ -64,9 +79,22 @@ func (n *Node) suitableTimeout() time.Duration {
 // ElectionTimeout returns the timeout at the start: the configured one, or more if the disk is slow.
 func (n *Node) ElectionTimeout() time.Duration { return n.conf.ElectionTimeout }
 
-// AdaptElectionTimeout adapts the election timeout to the disk and the network until ctx ends. It repeats a probe that has
-// failed, because an idle follower writes nothing else that would clear the WriteError.
-func (n *Node) AdaptElectionTimeout(ctx context.Context) {
+// campaign makes a follower that has not heard from a leader start an election now. Raft has no call for that, but
+// a follower looks for its leader whenever the heartbeat timeout gets shorter.
+func (n *Node) campaign() {
+	conf := n.ReloadableConfig()
+	conf.HeartbeatTimeout -= time.Nanosecond
+	_ = n.ReloadConfig(conf) // after a failure the election starts at the timeout
+}
+
+// RunTimeouts starts the first election early, and then adapts the election timeout to the disk until ctx ends. It repeats
+// a probe that has failed, because an idle follower writes nothing else that would clear the WriteError.
+func (n *Node) RunTimeouts(ctx context.Context) {
+	// The random delay avoids a split vote. If the group has a leader, the pre-vote fails and disturbs nobody.
+	if ctxtime.Sleep(ctx, rand.N(n.conf.ElectionTimeout/4)) == nil {
+		n.campaign()
+	}
+
 	for failure := n.store.failure(); ; {
 		select {
 		case <-time.After(adaptInterval):
@@ -74,33 +102,25 @@ func (n *Node) AdaptElectionTimeout(ctx context.Context) {
 				failure = n.probe()
 			}
 			n.adaptTimeout()
-			n.measureLeader(ctx)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// adaptTimeout changes the election timeout if it no longer suits the disk and the network.
+// adaptTimeout changes the election timeout if it no longer suits the disk.
 func (n *Node) adaptTimeout() {
 	configured, now := n.conf.ElectionTimeout, n.ReloadableConfig()
-	forDisk, trip := n.suitableTimeout(), n.electionDistance()
-	was, want := now.ElectionTimeout, min(max(forDisk, tripsPerElection*trip), maxTimeoutFactor*configured)
+	was, want := now.ElectionTimeout/campaignFactor, min(n.suitableTimeout(), maxTimeoutFactor*configured)
 	if want == was || want != configured && want < was*5/4 && want > was/2 {
 		return
 	}
-	now.HeartbeatTimeout, now.ElectionTimeout = want, want
+
+	now.HeartbeatTimeout, now.ElectionTimeout = want, campaignFactor*want
 	if err := n.ReloadConfig(now); err != nil {
 		n.log.Warn("could not change the election timeout", zap.Error(err))
-		return
-	}
-
-	switch {
-	case was != configured:
-	case forDisk >= want:
+	} else if was == configured {
 		n.warnOfDisk(want)
-	default:
-		n.log.Info("another coordinator is distant, so a lost leader is replaced later", zap.Duration("round_trip", trip), zap.Duration("election_timeout", want))
 	}
 }
 
