@@ -18,7 +18,7 @@ CI_FILES = git grep --untracked -lF tier.CI '*_test.go' ':!internal/testing/arch
 CI_TESTS = awk -F '[ (]' '/^func / { name = $$2 } /tier\.CI/ && name ~ /^Test/ { print name }' $$($(CI_FILES)) | sort -u | paste -sd '|' -
 TEST_ALL := LOCKSTEP_TIER=all go test
 
-.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-gloo bench-forecast bench-recommend bench-tune bench-slow test-arm64 test-avx512 image up down clean
 
 help:
 	@awk -F ':[^#]*## ' '/^[a-z0-9-]+:[^#]*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -114,9 +114,6 @@ test-serve: # test lockstep serve with tritonclient and openai, which it install
 		$$v/bin/pip install -q --disable-pip-version-check -r $$d/requirements.txt && \
 		LOCKSTEP=dist/lockstep $$v/bin/python -B -m pytest -q -p no:cacheprovider $$d
 
-bench-answers: # compare answering 100 prompts in batches and one by one; MODEL is the model file of examples/orders
-	LOCKSTEP_BENCH_MODEL=$(abspath $(MODEL)) go test ./pkg/model -run - -bench Answers -benchtime 1x -timeout 0
-
 bench-serve: # compare lockstep serve with FastAPI and onnxruntime; PYTHON has the packages of bench/serve/requirements.txt (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/serve --lockstep dist/lockstep --python "$${PYTHON:-python3}" --out bench/results/serve.md
@@ -139,9 +136,6 @@ bench: ## measure matrix products, the ring and training, one JSON object per li
 	go run ./cmd/lockstep bench gemm --json
 	go run ./cmd/lockstep bench allreduce --json
 	go run ./cmd/lockstep bench train --json
-
-bench-peers: # compare with OpenBLAS and oneDNN, if they are installed
-	@if [ -x bench/peers.sh ]; then bench/peers.sh; else echo 'no comparison in this tree: bench/peers.sh is missing'; fi
 
 bench-forecast: # compare the default forecaster with AutoETS and Theta; bench/forecast/sets.py lists the files of DATA
 	go build -o dist/lockstep ./cmd/lockstep
@@ -194,11 +188,6 @@ quality-tables: # write the tables of both; DATA names a folder of datasets
 test-slurm: # train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)
 	.ci/slurm
 
-.PHONY: bench-page
-bench-page: # measure how quickly the web UI shows 10,000 runs (Debian: chromium)
-	go build -o dist/lockstep ./cmd/lockstep
-	go run -tags browser ./bench/page --lockstep dist/lockstep
-
 .PHONY: bench-cluster bench-recovery
 bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS
 	go build -o dist/lockstep ./cmd/lockstep
@@ -206,10 +195,9 @@ bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated
 	{ go run ./bench/cluster < dist/cluster.json && echo && sed -n '/^## Generated jobs/,$$p' bench/results/cluster.md; } > dist/cluster.md
 	mv dist/cluster.md bench/results/cluster.md
 
-bench-recovery: # measure the recovery time after kills, and the same with torchrun, if it is installed
+bench-recovery: # measure the recovery time after kills
 	go build -o dist/lockstep ./cmd/lockstep
 	dist/lockstep bench recovery --kills 100 --json
-	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
 .PHONY: bench-large
 bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NETWORKS, with FLAGS such as -avx2 (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4)
@@ -217,17 +205,11 @@ bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NET
 	f=bench/results/large-train/$$(go run ./bench/large cpu)$(if $(filter -avx2,$(FLAGS)),-as-avx2) && $(if $(NETWORKS),,rm -f $$f.json &&) \
 		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -results $$f.json -out $$f.md $(FLAGS) $(NETWORKS)
 	go run ./bench/large chart
-	$(if $(NETWORKS)$(FLAGS),,go run ./bench/large generate $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-generate.md)
-bench-large bench-threads bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+bench-large bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-cores
 bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table of bench/results/cores.md (Linux)
 	go run ./bench/large cores $(MACHINE)
-
-.PHONY: bench-threads
-bench-threads: # time jobs with 16 threads on two cores, and with 1 and 2 threads beside a busy process (Linux)
-	go build -o dist/lockstep ./cmd/lockstep
-	taskset -c 0,1 go run ./bench/large threads $(MACHINE) -out bench/results/threads.md
 
 .PHONY: bench-int8-memory bench-int8-accuracy
 bench-int8-memory: # measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)
@@ -255,9 +237,6 @@ bench-gloo: # compare the ring with Gloo of PyTorch, if it is installed; as root
 
 bench-slow: # measure what one slow worker among four costs (root; Debian: jq)
 	@bench/slow.sh
-
-bench-arm64: # estimate the speed of the arm64 kernels with llvm-mca (Debian: llvm-22)
-	@bench/neon.sh
 
 TEST_ARM64 := LOCKSTEP_TIER=ci CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -timeout 30m -exec qemu-aarch64
 

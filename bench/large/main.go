@@ -5,11 +5,9 @@
 //
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, step rate and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
-//	go run ./bench/large threads [NETWORK…]   lockstep with more threads than free cores
 //	go run ./bench/large cores [NETWORK…]     the simulated speed-up of a step on 8 and 64 cores
 //	go run ./bench/large cpu                  the name of this CPU's files of results
 //	go run ./bench/large chart                the chart of the README, from the recorded results
-//	go run ./bench/large generate             text generation against transformers
 //	go run ./bench/large layers [NETWORK…]    the time of a step by kind of layer, beside its roofline
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
@@ -41,8 +39,6 @@ func main() {
 		table.Main("Whole jobs against PyTorch", compareTraining)
 	case "time":
 		table.Main("Training speed of builds", compareBuilds)
-	case "threads":
-		table.Main("Threads on shared cores", compareThreads)
 	case "cores":
 		table.Main("One worker on many cores, simulated", simulateCores)
 	case "cpu":
@@ -52,8 +48,6 @@ func main() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
-	case "generate":
-		table.Main("Text generation against transformers", compareGeneration)
 	case "layers":
 		table.Main("Time by kind of layer", timeLayers)
 	case "profile":
@@ -69,7 +63,7 @@ func main() {
 	case "divided":
 		table.Main("Mixed precision on a part of the batch", compareDivided)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cores|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy|published|outliers|divided [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|cores|cpu|chart|layers|profile|int8-memory|int8-accuracy|published|outliers|divided [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

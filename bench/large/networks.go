@@ -9,6 +9,8 @@ import (
 	"time"
 )
 
+const languageModel = "HuggingFaceTB/SmolLM2-135M-Instruct"
+
 // network is a row of the benchmark.
 type network struct {
 	name, title, group string

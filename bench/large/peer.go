@@ -4,20 +4,11 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 )
-
-// peer is a running Python script that answers each line of its input with a line of JSON.
-type peer struct {
-	cmd     *exec.Cmd
-	in      io.WriteCloser
-	answers *json.Decoder
-}
 
 // allocator is tcmalloc, which PyTorch's tuning guide recommends: it does not return large tensors to the system after each step.
 const allocator = "libtcmalloc_minimal.so.4"
@@ -27,33 +18,6 @@ const allocator = "libtcmalloc_minimal.so.4"
 func peerEnviron(cmd *exec.Cmd) []string {
 	return append(cmd.Environ(), "PYTHONDONTWRITEBYTECODE=", "TRANSFORMERS_VERBOSITY=error", "HF_HUB_DISABLE_PROGRESS_BARS=1", "LD_PRELOAD="+allocator)
 }
-
-func startPeer(cmd *exec.Cmd) (*peer, error) {
-	cmd.Stderr, cmd.Env = os.Stderr, peerEnviron(cmd)
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, err
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	return &peer{cmd, in, json.NewDecoder(out)}, cmd.Start()
-}
-
-// rate has the peer generate tokens, and returns the tokens per second.
-func (p *peer) rate(tokens int) (float64, error) {
-	if _, err := fmt.Fprintln(p.in, tokens); err != nil {
-		return 0, err
-	}
-	var answer struct{ Records, Seconds float64 }
-	if err := p.answers.Decode(&answer); err != nil {
-		return 0, fmt.Errorf("%s: %w", p.cmd, err)
-	}
-	return answer.Records / answer.Seconds, nil
-}
-
-func (p *peer) close() error { return errors.Join(p.in.Close(), p.cmd.Wait()) }
 
 // describePeer prints the version of PyTorch and its size in memory. It fails if a library or tcmalloc is missing.
 // Importing the libraries also reads them into the page cache, so that the first job is not slower.

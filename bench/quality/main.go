@@ -7,7 +7,6 @@
 //	quality time        times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
 //	quality report      writes the tables from those results
 //	quality throughput  prints the table of the large jobs, which are only timed
-//	quality feed        measures how long eight workers of the test bed wait for the batches of a script; needs root
 package main
 
 import (
@@ -34,7 +33,6 @@ type options struct {
 
 	programs string
 	workers  string
-	steps    int
 	seconds  float64
 	timeout  time.Duration
 	again    bool
@@ -49,8 +47,7 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
 	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
-	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft; feed: with torchvision and lockstep")
-	flag.IntVar(&o.steps, "steps", 14, "feed: the length of the job")
+	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft")
 	flag.StringVar(&o.programs, "programs", "", "time: only lockstep, or only ddp")
 	flag.Float64Var(&o.seconds, "seconds", 50, "time: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "time: a cell fails after this long")
@@ -63,10 +60,10 @@ func main() {
 	var o options
 	o.addFlags()
 	flag.Parse()
-	commands := map[string]func(context.Context) error{"train": o.train, "time": o.time, "report": o.report, "throughput": o.throughput, "feed": o.feed}
+	commands := map[string]func(context.Context) error{"train": o.train, "time": o.time, "report": o.report, "throughput": o.throughput}
 	command, ok := commands[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | time | report | throughput | feed")
+		log.Fatal("usage: quality [flags] train | time | report | throughput")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)

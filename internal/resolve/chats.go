@@ -16,6 +16,7 @@ import (
 )
 
 // maxChatLength bounds the default length. Memory grows with the longest record, and the time of attention with its square.
+// For LoRA on SmolLM2-135M, validate estimates that a token costs 2.1 times as much at 4,096 as at 1,024, and 3.1 times at 8,192.
 const maxChatLength = 4096
 
 // pinnedLength is the field into which pinning copies data.length.

@@ -26,7 +26,9 @@ const (
 	// maxProbedFrozen bounds the frozen weights, of which the probe loads a second copy.
 	maxProbedFrozen = 600e6
 	// trainingDoubt is the probability that a calibrated network gives to the wrong classes of its training records, as
-	// a fraction of the probe's error. It is empirical: see bench/results/calibration.md.
+	// a fraction of the probe's error. It is empirical: in ten trainings of MiniLM and BERT-Tiny on 100 or 800 texts,
+	// the log loss was within 0.03 of that at the best temperature for the test texts. A network that learns far more
+	// than the probe can ends up underconfident.
 	trainingDoubt = 0.6
 )
 

@@ -30,7 +30,8 @@ const (
 	// single records, and regularized more.
 	smallTable = 8000
 	// Below fewTexts training records, the default validation set has fewer than 50, which may favor an untrained
-	// network. Calibration then replaces early stopping: see bench/results/calibration.md.
+	// network. Calibration then replaces early stopping, which gained 0.5 to 4 points of accuracy on four
+	// datasets of 100 texts, and lost up to 2.2 on three others.
 	fewTexts = 440
 	// wideTable is the number of features from which the ensemble has half the members.
 	wideTable = 512

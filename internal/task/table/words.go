@@ -19,7 +19,8 @@ import (
 //   - Weight decay is then an L2 penalty, as in ridge regression. It falls with the number of rows.
 //   - Noise on the mean penalizes the layers that read it, which would otherwise amplify small embeddings.
 //
-// bench/names.py measures the result.
+// On 15 small tables with useless names or titles, these cost at most 0.014 of R² or ROC AUC against ignoring them. Of 10 with
+// useful texts, a tuned linear model on TF-IDF was better on 5, by up to 0.08: it has pairs of words, and weights for rare ones.
 const (
 	wordDim = 32
 	// wordNoise is the deviation of the noise for a text of one word.
