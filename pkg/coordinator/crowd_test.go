@@ -307,3 +307,23 @@ func TestPacingFollowsTheSize(t *testing.T) {
 		t.Errorf("a large cluster has %+v", p)
 	}
 }
+
+// Workers notice the loss before the election has ended. None may then wait at the old leader's address for so
+// long that the new leader takes it for lost.
+func TestFewWorkersSurviveALeaderWithoutPower(t *testing.T) {
+	for range tier.Pick(1, 100) {
+		synctest.Test(t, func(t *testing.T) {
+			const workers, jobs = 4, 1
+			c := newCrowd(t, workers, jobs)
+			old := c.leader()
+			c.dark.Store(c.peers[old], true)
+			c.crash(old)
+			c.leader()
+
+			time.Sleep(10 * time.Second)
+			if c.undisturbed() != jobs || !c.allConnected() {
+				t.Error("the job has lost a worker")
+			}
+		})
+	}
+}

@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -151,4 +154,31 @@ func TestGroupStartsBeforeTheTimeout(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A worker leaves a silent leader after 1.5 to 2 s. The followers must not send it back there.
+func TestWorkerIsNotSentToASilentLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newThreeSites(t, 0)
+		s.cut("c1", "c2")
+		s.cut("c1", "c3")
+		time.Sleep(1200 * time.Millisecond)
+
+		began := time.Now()
+		stream, err := pb.NewSessionsClient(s.dialWith(s.machine, "c2")).Connect(s.ctx())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: &pb.Hello{ // Recv has the error
+			WorkerId: "w1", Address: "127.0.0.9:1", Incarnation: "1", Edition: buildinfo.Protocol}}})
+		if _, err = stream.Recv(); err == nil || time.Since(began) >= maxElectionWait {
+			return // c2 has won, or the vote was split
+		}
+		if !slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
+			hint, ok := detail.(*pb.NotLeader)
+			return ok && hint.LeaderAddress == s.peers["c3"]
+		}) {
+			t.Errorf("the worker is not told of the new leader: %v, %v", err, status.Convert(err).Details())
+		}
+	})
 }

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -22,16 +24,34 @@ const maxText = 64 << 10
 // helloTimeout bounds the wait for the first message of a session.
 const helloTimeout = 5 * time.Second
 
+// maxElectionWait is how long a worker may wait for an election in Connect. Workers of all releases give up after 3 s.
+const maxElectionWait = 2 * time.Second
+
 // sessions implements the Sessions service.
 type sessions struct {
 	pb.UnimplementedSessionsServer
 	c *Coordinator
 }
 
+// awaitElection waits briefly if the leader has just fallen silent. Workers may notice that before the followers do.
+// One that is sent on, or back to that leader, can wait at a dead address until the next leader takes it for lost.
+func (c *Coordinator) awaitElection(ctx context.Context) {
+	timeout := c.conf.ElectionTimeout
+	for began := time.Now(); c.leading.Load() == nil && c.stopping.Err() == nil && time.Since(began) < maxElectionWait; {
+		silence := time.Since(c.raft.LastContact())
+		follows := c.raft.State() == raft.Follower && c.leaderAddress() != "" && silence < timeout
+		isolated := silence > 4*timeout // the others may have a leader
+		if follows || isolated || ctxtime.Sleep(ctx, pollEvery) != nil {
+			return
+		}
+	}
+}
+
 // Connect runs one session. This goroutine sends orders, and a second one receives the
 // worker's messages. The second ends after Connect has returned; the coordinator waits
 // for it when it stops.
 func (s *sessions) Connect(stream pb.Sessions_ConnectServer) error {
+	s.c.awaitElection(stream.Context())
 	l := s.c.leading.Load()
 	if l == nil {
 		return s.c.notLeader(codes.FailedPrecondition, "coordinator "+s.c.conf.ID+" does not lead")
