@@ -18,7 +18,7 @@ CI_FILES = git grep --untracked -lF tier.CI '*_test.go' ':!internal/testing/arch
 CI_TESTS = awk -F '[ (]' '/^func / { name = $$2 } /tier\.CI/ && name ~ /^Test/ { print name }' $$($(CI_FILES)) | sort -u | paste -sd '|' -
 TEST_ALL := LOCKSTEP_TIER=all go test
 
-.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-gloo bench-forecast bench-recommend bench-tune bench-slow test-arm64 test-avx512 image up down clean
+.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-gloo bench-forecast bench-recommend bench-tune bench-slow test-arm64 test-avx512 image up down destroy clean
 
 help:
 	@awk -F ':[^#]*## ' '/^[a-z0-9-]+:[^#]*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -258,7 +258,10 @@ image: # build the container image lockstep:local
 up: image ## start three coordinators and three workers in containers
 	LOCKSTEP_DOCKERFILE=deploy/Dockerfile.binary $(COMPOSE) up -d --no-build
 
-down: ## stop the containers and remove their volumes
+down: ## stop and remove the containers; their volumes keep all jobs and models
+	$(COMPOSE) down
+
+destroy: ## remove the containers and delete their volumes, with all jobs and models
 	$(COMPOSE) down -v --timeout 5
 
 clean: # remove bin/ and dist/

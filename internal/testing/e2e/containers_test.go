@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/goccy/go-yaml"
 )
@@ -71,6 +72,7 @@ func TestComposeServices(t *testing.T) {
 			Image, Restart string
 			Build          any
 			DependsOn      []string `yaml:"depends_on"`
+			Healthcheck    struct{ Interval string }
 			Logging        struct{ Options map[string]string }
 		}
 	}
@@ -78,7 +80,7 @@ func TestComposeServices(t *testing.T) {
 	if err == nil {
 		err = yaml.UnmarshalWithOptions(text, &file, yaml.AllowDuplicateMapKey())
 	}
-	if err != nil || len(file.Services) != 6 {
+	if err != nil || len(file.Services) != 7 {
 		t.Fatalf("%d services: %v", len(file.Services), err)
 	}
 	for name, s := range file.Services {
@@ -87,6 +89,9 @@ func TestComposeServices(t *testing.T) {
 		}
 		if s.Restart != "unless-stopped" || s.Logging.Options["max-size"] == "" || s.Logging.Options["max-file"] == "" {
 			t.Errorf("%s: %+v: it must return after a reboot, and rotate its log", name, s)
+		}
+		if interval, _ := time.ParseDuration(s.Healthcheck.Interval); interval < 30*time.Second {
+			t.Errorf("%s: a health check every %q keeps an idle machine busy", name, s.Healthcheck.Interval)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -15,7 +16,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -123,4 +127,56 @@ func (w *world) relayed() float64 {
 	bytes, err := strconv.ParseFloat(value, 64)
 	noError(w.t, err)
 	return bytes
+}
+
+// shellBlocks returns the sh blocks of a page.
+func shellBlocks(page string) (blocks []string) {
+	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
+		blocks = append(blocks, match[1])
+	}
+	return blocks
+}
+
+// threeWays returns the examples of README.md for processes, gRPC and compose. .ci/containers runs the last.
+func threeWays(t *testing.T) []string {
+	_, section, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "README.md")), "\n## A cluster on one machine\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	ways := shellBlocks(section)
+	if len(ways) != 3 {
+		t.Fatalf("README.md has %d examples of a cluster on one machine, want 3", len(ways))
+	}
+	return ways
+}
+
+func TestOperationsBeginsWithTheExamplesOfTheREADME(t *testing.T) {
+	guide, _, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "docs", "guides", "operations.md")), "```console")
+	if diff := cmp.Diff(threeWays(t), shellBlocks(guide)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestREADMEOnOneMachine(t *testing.T) {
+	w := newLaptop(t)
+	tier.Program(t, "grpcurl", "conda-forge: grpcurl")
+	tier.Program(t, "jq", "Debian: jq")
+	ways := threeWays(t)
+
+	// On a busy machine the nodes may start more slowly than submit waits. The namespace of processes ends them with the shell.
+	script := strings.Replace(ways[0], "lockstep submit", "lockstep cluster ready --workers 3\nlockstep submit", 1) + "{\n" + ways[1] + "} >grpc.json\n"
+	out := w.foreground("laptop", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-euo", "pipefail", "-c", script)
+	if !strings.Contains(out, "on 3 workers") {
+		t.Errorf("the job did not use all workers:\n%s", out)
+	}
+	w.printed = out + w.foreground("laptop", "lockstep", "train", "examples/digits/job.yaml")
+	w.checkSameHash()
+
+	var job struct {
+		Result        struct{ TestMetrics map[string]float64 }
+		WeightsSha256 string
+	}
+	answer := readFile(t, filepath.Join(w.dir, "laptop", "grpc.json"))
+	noError(t, json.Unmarshal([]byte(answer), &job))
+	if job.Result.TestMetrics["accuracy"] < 0.9 || !strings.Contains(w.printed, "weights sha256:"+job.WeightsSha256+"\n") {
+		t.Errorf("want the test metrics and the hash of lockstep train, got:\n%s", answer)
+	}
 }
