@@ -79,18 +79,25 @@ func (s stored) checkTrials(t *testing.T, list string, minTrials int) {
 	}
 }
 
-// calls repeats the call whose result has waited for its client, and finishes the job on preshuffled parts.
-func (s stored) calls(t *testing.T) {
-	c := stored{s.path("calls")}.cluster(t, "c1")
-	request := c.request(s.path("data/table.yaml"))
-	request.AttachKey = "root" // the login name of the recording
+// attach repeats the call of a job. The command submit would attach only under the login name of the recording.
+func (s stored) attach(c *cluster, file, id string) {
+	request := c.request(s.path(file))
+	request.AttachKey = "root"
 	request.WantsLease = true
+	request.Feeds = true
 
 	answer, err := c.client.Submit(c.context(), request)
-	noError(t, err)
-	if answer.JobId != "table-1" {
-		t.Errorf("the repeated call has got %s, instead of the finished job", answer.JobId)
+	noError(c.t, err)
+	if answer.JobId != id {
+		c.t.Fatalf("the repeated call has got %s, want %s", answer.JobId, id)
 	}
+}
+
+// calls collects the result that has waited for its client, and finishes the job on preshuffled parts.
+func (s stored) calls(t *testing.T) {
+	c := stored{s.path("calls")}.cluster(t, "c1")
+	s.attach(c, "data/table.yaml", "table-1")
+	noError(t, c.client.Collect(c.context(), "table-1"))
 
 	c.finish("parts-2")
 	s.compare(t, "want/parts.json", lockstep(t, "jobs", "parts-2", "--json", "-c", c.addresses[0]))
@@ -117,10 +124,10 @@ func (s stored) fedTrain(t *testing.T) {
 	}
 }
 
-// fedClusterJob feeds the job by its id, because submit attaches only under the login name of the recording.
 func (s stored) fedClusterJob(t *testing.T) {
 	batch, want := s.fedJob(t)
 	c := stored{s.path("fed")}.cluster(t, "c1")
+	s.attach(c, "fed/job.yaml", "fed-1")
 	spec, err := job.Decode("job.yaml", []byte(readFile(t, s.path("fed/job.yaml"))), nil)
 	noError(t, err)
 
