@@ -171,14 +171,19 @@ func TestWorkerIsNotSentToASilentLeader(t *testing.T) {
 		}
 		_ = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: &pb.Hello{ // Recv has the error
 			WorkerId: "w1", Address: "127.0.0.9:1", Incarnation: "1", Edition: buildinfo.Protocol}}})
-		if _, err = stream.Recv(); err == nil || time.Since(began) >= maxElectionWait {
-			return // c2 has won, or the vote was split
+		if _, err = stream.Recv(); err == nil {
+			return // c2 has won
 		}
-		if !slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
-			hint, ok := detail.(*pb.NotLeader)
-			return ok && hint.LeaderAddress == s.peers["c3"]
-		}) {
-			t.Errorf("the worker is not told of the new leader: %v, %v", err, status.Convert(err).Details())
+
+		var sentTo string
+		for _, detail := range status.Convert(err).Details() {
+			if hint, ok := detail.(*pb.NotLeader); ok {
+				sentTo = hint.LeaderAddress
+			}
+		}
+		splitVote := sentTo == "" && time.Since(began) >= maxElectionWait
+		if sentTo != s.peers["c3"] && !splitVote {
+			t.Errorf("the worker is sent to %q: %v", sentTo, err)
 		}
 	})
 }

@@ -79,3 +79,26 @@ func TestTwoNewDisksFollowTheThirdMember(t *testing.T) {
 		g.get(g.leader(), id)
 	})
 }
+
+// The two are near to each other, and so could hold an election before they have reached the third.
+func TestTwoNewDisksFollowADistantMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newThreeSites(t, 480*time.Millisecond)
+		want := s.nodes["c3"].c.identity.ClusterID()
+		s.stop("c1")
+		s.stop("c2")
+		time.Sleep(10 * time.Second)
+
+		s.network.Slow(siteHost("c1"), siteHost("c2"), 0)
+		s.join = false
+		for _, id := range []string{"c1", "c2"} {
+			s.port = s.network.Port(siteHost(id))
+			s.wipe(id)
+		}
+
+		time.Sleep(time.Minute)
+		if got := s.nodes[s.leader()].c.identity.ClusterID(); got != want || want == "" {
+			t.Errorf("the leader is of the cluster %q, want %q", got, want)
+		}
+	})
+}

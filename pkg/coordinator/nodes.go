@@ -21,8 +21,6 @@ import (
 )
 
 const (
-	// pingTimeout bounds a call to another coordinator, which may have to connect first.
-	pingTimeout = raftnode.RPCTimeout + raftnode.MaxRoundTrip
 	// A coordinator lags if it is still behind after lagTimeout, and after lagCalls calls: a distant one needs as many round trips.
 	lagTimeout = 500 * time.Millisecond
 	lagCalls   = 3
@@ -96,7 +94,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 
 	target, began := c.raft.AppliedIndex(), time.Now()
 	for calls := 0; calls < lagCalls || time.Since(began) < lagTimeout; calls++ {
-		ping, cancel := context.WithTimeout(ctx, pingTimeout)
+		ping, cancel := context.WithTimeout(ctx, raftnode.CallTimeout)
 		state, err := pb.NewGroupClient(conn).State(ping, &pb.StateRequest{})
 		cancel()
 

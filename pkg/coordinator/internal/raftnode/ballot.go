@@ -32,7 +32,7 @@ type ballot struct {
 // groupExists reports whether another member already belongs to a cluster. Two members that have lost their disks could
 // otherwise elect each other before the third is a candidate, and so has shown its log.
 func (n *Node) groupExists() bool {
-	return n.anyOther(n.Members(), func(ctx context.Context, id, address string) bool {
+	return n.anyOther(n.Members(), CallTimeout, func(ctx context.Context, id, address string) bool {
 		return n.network.ClusterAt(ctx, id, address) != ""
 	})
 }

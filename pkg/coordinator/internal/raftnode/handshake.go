@@ -174,14 +174,15 @@ func (n *Node) runsAt(id, address string) bool {
 
 // vouched reports whether another member counts the caller among the members.
 func (n *Node) vouched(members Peers, g greeting) bool {
-	return n.anyOther(members, func(ctx context.Context, id, address string) bool {
+	const timeout = RPCTimeout / 2 // the caller waits for RPCTimeout
+	return n.anyOther(members, timeout, func(ctx context.Context, id, address string) bool {
 		return n.network.MembersAt(ctx, id, address)[g.id] == g.address
 	})
 }
 
-// anyOther asks the other members concurrently, and reports whether one says yes within half of RPCTimeout.
-func (n *Node) anyOther(members Peers, ask func(ctx context.Context, id, address string) bool) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
+// anyOther asks the other members concurrently, and reports whether one says yes in time.
+func (n *Node) anyOther(members Peers, timeout time.Duration, ask func(ctx context.Context, id, address string) bool) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var yes atomic.Bool

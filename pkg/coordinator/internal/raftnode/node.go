@@ -40,6 +40,8 @@ const (
 	RPCTimeout = 2 * time.Second
 	// MaxRoundTrip is the longest supported round trip between members. A connection takes three within RPCTimeout.
 	MaxRoundTrip = RPCTimeout / 4
+	// CallTimeout bounds a gRPC call to another member, which may have to connect first.
+	CallTimeout = RPCTimeout + MaxRoundTrip
 )
 
 // Config holds the settings of a node. coordinator.Config explains those of the same name.

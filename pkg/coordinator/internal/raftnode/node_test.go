@@ -147,7 +147,7 @@ func TestElectionTimeoutFollowsTheDisk(t *testing.T) {
 	n := startNode(t)
 	configured := n.conf.ElectionTimeout
 	for _, step := range []struct{ write, want time.Duration }{
-		{configured / 5, 2 * configured}, {time.Hour, maxTimeoutFactor * configured}, {1, configured},
+		{configured * 3 / 20, configured * 3 / 2}, {time.Hour, maxTimeoutFactor * configured}, {1, configured},
 	} {
 		n.store.latency.average.Store(int64(step.write))
 		n.adaptTimeout()

@@ -30,8 +30,8 @@ const (
 	writesPerElection = 10
 	// maxTimeoutFactor limits how far the timeout may grow after the start. Raft cannot change
 	// the lease of its leader while it runs, and longer pauses between heartbeats would
-	// outlast the lease.
-	maxTimeoutFactor = 4
+	// outlast the lease at MaxRoundTrip.
+	maxTimeoutFactor = 2
 	adaptInterval    = time.Second
 	probeWrites      = 3 // writes that measure the disk at the start
 	// maxInitialTimeout keeps a disk that is slow only at the start from delaying all later elections by more.
