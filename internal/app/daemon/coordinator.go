@@ -38,7 +38,8 @@ commands look for it, and keeps its data below ~/.lockstep/nodes.`,
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert c1.pem --tls-key c1-key.pem",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !cmd.Flags().Changed("data-dir") {
+			// A member of a group gets no default: if the flag was forgotten, it would vote with an empty log.
+			if !cmd.Flags().Changed("data-dir") && len(conf.Peers) == 0 && !conf.Join && !forgetOthers {
 				dir, err := namedDir("coordinator", conf.ID)
 				if err != nil {
 					return err
@@ -74,7 +75,7 @@ commands look for it, and keeps its data below ~/.lockstep/nodes.`,
 	f.StringToStringVar(&conf.Peers, "peers", nil, "all coordinators, including this one, the same on each of them: c1=host:port,c2=host:port,… (default: only this one)")
 	f.BoolVar(&conf.Join, "join", false, "join the running group in --peers, when 'lockstep cluster add' names this coordinator, instead of bootstrapping one")
 	f.BoolVar(&forgetOthers, "forget-others", false, "after the quorum of a group was lost for good, make this coordinator its only member, and exit")
-	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models (default: one for each --id below ~/.lockstep/nodes)")
+	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models (default: without --peers, one for each --id below ~/.lockstep/nodes)")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, shards, checkpoints and models, in GiB; the default grows up to the whole disk for files in use; 0 keeps the default but refuses uploads")
 	addDataCacheFlag(f, &conf.ImageCache)

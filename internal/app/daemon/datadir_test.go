@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // newHome gives the test its own LOCKSTEP_HOME, and returns the folder of the default data directories.
@@ -151,5 +153,23 @@ func TestAHomeThatCannotBeWrittenNamesTheRemedy(t *testing.T) {
 	_, err := nodesDir()
 	if text := fmt.Sprint(err); !strings.Contains(text, "--data-dir") || !strings.Contains(text, "LOCKSTEP_HOME") {
 		t.Error(err)
+	}
+}
+
+func TestAMemberOfAGroupNeedsItsDirectory(t *testing.T) {
+	nodes := newHome(t)
+	for _, flag := range []string{"--peers=c1=127.0.0.1:0", "--join", "--forget-others"} {
+		cmd := Coordinator(nn.Kinds{})
+		cmd.SetArgs([]string{flag, "--listen=127.0.0.1:0"})
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+
+		if err := cmd.ExecuteContext(t.Context()); !strings.Contains(fmt.Sprint(err), "--data-dir is missing") {
+			t.Errorf("%s: %v", flag, err)
+		}
+	}
+
+	if created, _ := os.ReadDir(nodes); len(created) > 0 {
+		t.Errorf("it has created %v", created)
 	}
 }
