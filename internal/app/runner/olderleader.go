@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -25,6 +26,9 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	leader := connect.OlderLeader(ctx, c.Nodes)
 	if leader == nil {
 		return nil
+	}
+	if err := checkConsecutive(leader); err != nil {
+		return usererr.Usage(err)
 	}
 
 	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
@@ -47,6 +51,16 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	printChoices(c.on.Log, spec, j)
 	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
 	return nil
+}
+
+// checkConsecutive refuses a leader from before the previous release, which could misread the data of a resolved job.
+func checkConsecutive(leader *pb.Coordinator) error {
+	previous := (defaults.Newest - 1).Release()
+	if buildinfo.CompareReleases(leader.GetVersion(), previous) >= 0 {
+		return nil
+	}
+	return fmt.Errorf("the leader %s runs lockstep %s, which could misread a job of version %s; upgrade the cluster to %s or later, "+
+		"or submit with the program of the leader's release", leader.GetId(), leader.GetVersion(), defaults.Newest.Release(), previous)
 }
 
 // printChoices says what resolving has chosen for a job, which its coordinator then gets as named.
