@@ -210,6 +210,7 @@ freeze held-rate 'data: {train: photos, size: 16}' 'epochs: 3'
 freeze measured-chats "$chats" 'model: {pretrained: llama}' 'epochs: 1'
 short unread-positions-default 'version: 0.9' "data: {$words, $held}" 'loss: cross_entropy' 'optimizer: adam' 'precision: mixed' \
 	'model: [{embedding: 128}, {attention: {heads: 2}}, {dense: 128}, gelu, {sequence_pool: first}, dense]'
+gpt planned-counters 16 8 'version: 0.9' 'optimizer: {adagrad: {lr_decay: 0.01}}' 'epochs: 2' 'global_batch: 16' 'lanes: 2' 'scale: {machines: 6, network: 10Gbit}'
 
 # Version 0.10, whose number lacks quotes here.
 short unquoted-version 'version: 0.10' "data: {$numbers, target: c1}" "$mlp" 'loss: mse' 'optimizer: adam'
