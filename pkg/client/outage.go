@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// outageAfter is how long calls must fail to count as an outage. An election is shorter.
+// outageAfter is how long calls must fail to count as an outage. Most elections are shorter.
 const outageAfter = 3 * time.Second
 
 // contact knows whether the cluster answers. As a stats.Handler it sees the messages of all calls.

@@ -19,7 +19,7 @@ T = TypeVar("T")
 M = TypeVar("M", bound=Message)
 
 _RETRY_PAUSE = 0.1  # seconds
-_OUTAGE_AFTER = 3  # seconds; an election is shorter
+_OUTAGE_AFTER = 3  # seconds; most elections are shorter
 
 # A broken connection gives UNAVAILABLE or, in the middle of a stream, one of the others.
 _RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.CANCELLED)
