@@ -119,7 +119,7 @@ func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
 
 func addPrepareFlags(f *pflag.FlagSet, conf *coordinator.Config, gib *float64) {
 	f.IntVar(&conf.Threads, "threads", 0, "threads that prepare the data of a submitted job (default: all cores)")
-	f.Float64Var(gib, "prepare-memory", 0, "memory limit of the processes that prepare submitted jobs, in GiB (default: 3/4 of the memory on Linux, else 16)")
+	f.Float64Var(gib, "prepare-memory", 0, "memory limit of the processes that prepare submitted jobs, in GiB (default: 3/4 of the memory)")
 	f.DurationVar(&conf.SubmitTimeout, "prepare-timeout", 10*time.Minute, "how long the preparation of a submitted job may go without progress")
 	f.IntVar(&conf.Children.Parallel, "prepare-jobs", child.DefaultParallel, "number of submitted jobs that are prepared at once; others wait")
 }

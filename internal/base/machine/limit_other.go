@@ -1,5 +1,6 @@
-//go:build !linux
+//go:build !linux && !darwin && !windows
 
 package machine
 
-func addressSpace() int64 { return 0 }
+// systemLimit returns 0: the memory is unknown.
+func systemLimit() int64 { return 0 }

@@ -1,7 +1,7 @@
-// Package machine tells how much of this machine the process may use, finds free ports, and
-// simulates faults of machines for tests. On Linux it reads the limits of the machine, of the control
-// groups that containers and service managers set up, and of ulimit. It reads a few small files each
-// time, and knows no limits on other systems.
+// Package machine tells how much of this machine the process may use, finds free ports, classifies the errors
+// of its system, and simulates faults of machines for tests. On Linux it reads the limits of the machine, of the
+// control groups that containers and service managers set up, and of ulimit. It reads a few small files each
+// time. On macOS and Windows the only limit that it knows is the physical memory.
 package machine
 
 import (
@@ -15,14 +15,16 @@ import (
 // Memory returns how many bytes of memory this process may use: the memory of the machine, or less
 // if a container, a service manager or ulimit -v sets a limit. It returns 0 if that is unknown.
 func Memory() int64 {
-	return memoryBelow("/", usableSpace("/", addressSpace(), mappedByGo()))
+	return memoryBelow("/", systemLimit())
 }
 
-// Used returns the resident memory of this process in bytes, 0 if it is unknown.
+// Used returns the resident memory of this process in bytes. Without the /proc of Linux, it returns
+// the memory that the Go runtime holds.
 func Used() int64 {
 	f := strings.Fields(read("/proc/self/statm"))
 	if len(f) < 2 {
-		return 0
+		released := goMemory("heap/released")
+		return goMemory("total") - released
 	}
 	return number(f[1]) * int64(os.Getpagesize())
 }
@@ -54,11 +56,11 @@ func usableSpace(root string, limit, mapped int64) int64 {
 	return max(limit-reserved-arenaBytes, mapped, 1)
 }
 
-// mappedByGo returns the bytes that the runtime uses or can use again.
-func mappedByGo() int64 {
-	total := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
-	metrics.Read(total)
-	return int64(total[0].Value.Uint64())
+// goMemory returns the bytes in a memory class of runtime/metrics. The class "total" is what the runtime uses or can use again.
+func goMemory(class string) int64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/" + class + ":bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
 }
 
 // value returns the number after the name that begins a line of text, or 0.

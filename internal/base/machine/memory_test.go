@@ -3,7 +3,6 @@ package machine
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 )
 
@@ -36,10 +35,10 @@ func TestMemory(t *testing.T) {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
-	if runtime.GOOS == "linux" && Memory() < 1<<20 {
+	if Memory() < 1<<26 || Memory() > 1<<46 {
 		t.Errorf("this machine has %d bytes", Memory())
 	}
-	if used := Used(); runtime.GOOS == "linux" && (used < 1<<20 || used > Memory()) {
+	if used := Used(); used < 1<<20 || used > Memory() {
 		t.Errorf("this process uses %d bytes", used)
 	}
 }
