@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
@@ -71,7 +71,7 @@ func (t *Tree) link(ctx context.Context) (err error) {
 		}
 		from := cmp.Or(copies[e.File], t.store.path("files", e.SHA256))
 		err := os.Link(from, path)
-		if errors.Is(err, syscall.EMLINK) { // ext4 allows 65,000 links, and files of labels are often equal
+		if machine.KindOf(err) == machine.TooManyLinks { // files of labels are often equal
 			copies[e.File], err = path, copyFile(from, path)
 		}
 		if err != nil {

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -146,7 +146,7 @@ func (u *sharedUp) complete(cmd *cobra.Command) error {
 // admin issues the identity of the user admin, and returns a session with it. An empty id stands for any cluster.
 func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
 	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin, Cluster: clusterID}, coordinators, time.Now(), aliases...)
-	if errors.Is(err, syscall.ENOSPC) {
+	if machine.KindOf(err) == machine.DiskFull {
 		if former, _ := join.Load(dir); former != nil { // without one the first error says more
 			id, err = former, nil
 		}

@@ -1,0 +1,23 @@
+package machine
+
+import (
+	"syscall"
+
+	"golang.org/x/sys/windows"
+)
+
+// nativeKind classifies the codes that are not those of POSIX.
+func nativeKind(code syscall.Errno) ErrorKind {
+	switch code {
+	case windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED:
+		return DiskFull
+	case windows.ERROR_TOO_MANY_LINKS:
+		return TooManyLinks
+	case windows.ERROR_CRC, windows.ERROR_IO_DEVICE, windows.ERROR_FILE_CORRUPT:
+		return Unreadable
+	case windows.ERROR_SHARING_VIOLATION, windows.ERROR_DELETE_PENDING,
+		windows.ERROR_ACCESS_DENIED: // also the answer to replacing an open file, and to opening one that is being deleted
+		return FileBusy
+	}
+	return OtherError
+}
