@@ -32,7 +32,7 @@ func TestRemedyForColumnsAlignedBySpaces(t *testing.T) {
 	} {
 		root := linesRoot(t, header, format)
 		_, err := autoJob(t, root)
-		script := regexp.MustCompile(`sed -E '(.*)' FILE`).FindStringSubmatch(fmt.Sprint(err))
+		script := regexp.MustCompile(`sed -E ['"](.*)['"] FILE`).FindStringSubmatch(fmt.Sprint(err))
 		if script == nil {
 			t.Fatalf("%q: %v, want a remedy", header, err)
 		}

@@ -16,14 +16,17 @@ import (
 // wayOf returns how a command has been given its job. Beside other overrides a remedy is a flag too, because they
 // would replace an edit of the job file. The Python client spells the flags itself.
 func wayOf(cmd *cobra.Command) remedy.Way {
-	set := cmd.Flags().Lookup("set")
-	extension := strings.ToLower(filepath.Ext(cmd.Flags().Arg(0)))
-	python := pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" // the latter up to release 0.8
-	if set == nil || !slices.Contains([]string{".yaml", ".yml"}, extension) || python {
+	if pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" { // the latter up to release 0.8
 		return remedy.Flag
 	}
+
+	set := cmd.Flags().Lookup("set")
+	extension := strings.ToLower(filepath.Ext(cmd.Flags().Arg(0)))
+	if set == nil || !slices.Contains([]string{".yaml", ".yml"}, extension) {
+		return remedy.Shell()
+	}
 	if overrides, ok := set.Value.(pflag.SliceValue); !ok || len(overrides.GetSlice()) > 0 {
-		return remedy.Flag
+		return remedy.Shell()
 	}
 	return remedy.JobFile
 }

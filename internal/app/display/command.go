@@ -6,24 +6,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 )
 
 type adjustKey struct{}
 
-var (
-	adjustHint = regexp.MustCompile(regexp.QuoteMeta(phrase.RepeatWith) + "`--machines [0-9]+ --adjust`")
-	plainWord  = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-)
+var adjustHint = regexp.MustCompile(regexp.QuoteMeta(phrase.RepeatWith) + "`--machines [0-9]+ --adjust`")
 
 // WithArguments returns a context in which [SpellOut] shows the running command with --adjust, quoted for a shell.
 func WithArguments(ctx context.Context, args []string) context.Context {
 	words := slices.Concat([]string{"lockstep"}, args, []string{"--"})
 	words = slices.Insert(words, slices.Index(words, "--"), "--adjust")[:len(words)]
 	for i, w := range words {
-		if !plainWord.MatchString(w) {
-			words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
+		words[i] = remedy.ShellWord(w)
 	}
 	return context.WithValue(ctx, adjustKey{}, "run `"+strings.Join(words, " ")+"`")
 }

@@ -5,7 +5,8 @@
 // needs no translation in logs, JSON, the web UI and older clients. The program that shows the message
 // then calls [Way.Spell]:
 //
-//	Flag      `--set data.header=false`
+//	Flag      `--set data.header=false`, quoted for a POSIX shell on every system
+//	Cmd       the same, quoted for cmd.exe
 //	JobFile   `data.header: false`
 //	Go        `Set: []string{"data.header=false"}`
 //	Python    `overrides={"data.header": False}`
@@ -25,7 +26,7 @@ import (
 // "data.header". The value is nil, a bool, a number, a string, [Verbatim], or a slice or map of those.
 // If the path or the value comes from the user, the text may contain % and must not be part of a format string.
 func Set(path string, value any) string {
-	return "`--set " + ShellWord(path+"="+format(value)) + "`"
+	return "`--set " + posixWord(path+"="+format(value)) + "`"
 }
 
 // SetInEdition is [Set] for a field that needs an edition, and so contradicts a stated edition 9.
@@ -42,14 +43,6 @@ func Column(name, columnType string) string {
 	return Set("data.columns."+name, columnType)
 }
 
-// ShellWord quotes an argument if a POSIX shell would split or expand it.
-func ShellWord(s string) string {
-	if !strings.ContainsAny(s, " \t\"'`$&;|<>()*?[]{}#!") {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
 // Way is how the user has given a job.
 type Way int
 
@@ -58,6 +51,7 @@ const (
 	Flag    Way = iota // flags, with or without a job file
 	JobFile            // a job file alone
 	Go                 // a lockstep.Job
+	Cmd                // flags, on Windows
 )
 
 var (
@@ -76,8 +70,11 @@ func (w Way) Spell(message string) string {
 		if override[0] == '\'' {
 			override = strings.ReplaceAll(override[1:len(override)-1], `'\''`, "'")
 		}
-		if w == Go {
+		switch w {
+		case Go:
 			return fmt.Sprintf("`Set: []string{%q}`", override)
+		case Cmd:
+			return "`--set " + cmdWord(override) + "`"
 		}
 
 		path, value, _ := strings.Cut(override, "=")

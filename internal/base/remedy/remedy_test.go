@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"flag"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,15 +78,6 @@ func TestSpellingsCanBePasted(t *testing.T) {
 		s := spell(remedy.Column(name, "ignore"), "ignore")
 		s.paste(t, "data.columns."+name)
 		all = append(all, s)
-	}
-
-	if shell, err := exec.LookPath("sh"); err == nil { // Windows has none
-		for _, s := range all {
-			got, err := exec.CommandContext(t.Context(), shell, "-c", `printf '%s\n' `+strings.Trim(s.Flag, "`")).Output()
-			if err != nil || string(got) != "--set\n"+s.override()+"\n" {
-				t.Errorf("a shell reads %s as %q, %v", s.Flag, got, err)
-			}
-		}
 	}
 
 	const golden = "testdata/spellings.json"

@@ -1,12 +1,12 @@
 package tablefile
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -22,12 +22,12 @@ func (f *file) checkAligned(head []byte, format textfile.Format, wanted []shard.
 	if gap == "" {
 		return nil
 	}
-	remedy := fmt.Sprintf("is read as one column, but its fields seem to be separated by spaces; "+
-		"convert it with `sed -E 's/^ +|[[:space:]]+$//g; s/%s/|/g' FILE > table.csv`", gap)
+	script := remedy.ShellWord("s/^ +|[[:space:]]+$//g; s/" + gap + "/|/g")
+	advice := "is read as one column, but its fields seem to be separated by spaces; convert it with `sed -E " + script + " FILE > table.csv`"
 	if len(wanted) > 0 {
-		return f.Source.Errorf(phrase.NoColumn+" %q: it %s", wanted[0].Name, remedy)
+		return f.Source.Errorf(phrase.NoColumn+" %q: it %s", wanted[0].Name, advice)
 	}
-	f.note("aligned", 0, "%s", remedy)
+	f.note("aligned", 0, "%s", advice)
 	return nil
 }
 
