@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
@@ -31,7 +32,7 @@ type Finder func(Base) (*os.File, error)
 
 // Open opens the model or delta at a path. It looks for a base as JoinAt does.
 func Open(path string) (*File, error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return nil, err
 	}

@@ -161,7 +161,7 @@ func Load(path string) (*State, error) { return LoadWith(path, Decode) }
 
 // LoadWith is Load with another decoder.
 func LoadWith(path string, decode Decoder) (*State, error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
@@ -179,7 +179,7 @@ func Adopt(dir, job, path string) (Entry, error) {
 	if err := checkJob(job); err != nil {
 		return Entry{}, err
 	}
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return Entry{}, fmt.Errorf("checkpoint: %w", err)
 	}

@@ -18,6 +18,8 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 // TempSuffix ends the names of temporary files. A crash may leave one behind; the next write to
@@ -126,19 +128,26 @@ func syncUntil(f *os.File, written <-chan struct{}) error {
 }
 
 // Rename moves a finished file or directory into place. Follow it with SyncDir if the new name must
-// be durable. On Windows, renaming fails while a reader or a virus scanner has either file open, so
-// Rename retries there for two seconds.
+// be durable. If that name is a directory, the error is [fs.ErrExist]. Rename waits as [WhileBusy] does.
 func Rename(from, to string) error {
-	if runtime.GOOS == "windows" {
-		return renameBusy(from, to)
-	}
-	return os.Rename(from, to)
+	return WhileBusy(func() error { return rename(from, to) })
 }
 
-func renameBusy(from, to string) error {
+// Open is os.Open for a file that others may rename, replace or delete while it is read. On Windows, os.Open forbids that.
+func Open(path string) (f *os.File, err error) {
+	err = WhileBusy(func() error {
+		f, err = openShared(path)
+		return err
+	})
+	return f, err
+}
+
+// WhileBusy calls an operation on a file. On Windows, renaming and deleting fail while a reader or a virus scanner
+// has the file open, and opening fails while it is renamed or deleted. So there it retries for two seconds.
+func WhileBusy(operation func() error) error {
 	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-		err := os.Rename(from, to)
-		if err == nil || errors.Is(err, fs.ErrNotExist) || time.Since(began) > busyTimeout {
+		err := operation()
+		if machine.KindOf(err) != machine.FileBusy || time.Since(began) > busyTimeout {
 			return err
 		}
 	}

@@ -3,8 +3,10 @@ package atomicfile
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,20 +44,65 @@ func TestWriteIsAllOrNothing(t *testing.T) {
 	}
 }
 
-// A directory in the file's place makes renaming fail on every system, as a reader does on Windows.
-func TestRenameWaitsForABusyFile(t *testing.T) {
+// written returns the path of a new file with a text.
+func written(t *testing.T, dir, text string) string {
+	t.Helper()
+	path := filepath.Join(dir, text)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestRenameWaitsForAReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		from, to := filepath.Join(t.TempDir(), "new"), t.TempDir()
-		if err := os.WriteFile(from, []byte("new"), 0o600); err != nil {
+		dir := t.TempDir()
+		from, to := written(t, dir, "new"), written(t, dir, "old")
+		reader, err := os.Open(to)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if renameBusy(from, to) == nil {
-			t.Error("no error although the file stays busy")
+		defer reader.Close()
+		if runtime.GOOS == "windows" && Rename(from, to) == nil {
+			t.Error("no error although the file stays open")
 		}
-		time.AfterFunc(busyTimeout/2, func() { os.Remove(to) })
-		err := renameBusy(from, to)
+
+		time.AfterFunc(busyTimeout/2, func() { reader.Close() })
+		err = Rename(from, to)
 		if text, _ := os.ReadFile(to); err != nil || string(text) != "new" {
 			t.Errorf("got %q, %v", text, err)
 		}
 	})
+}
+
+func TestRenameRefusesADirectoryAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		if err := Rename(t.TempDir(), t.TempDir()); !errors.Is(err, fs.ErrExist) || time.Since(began) > 0 {
+			t.Errorf("after %s: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestAReaderOfOpenHindersNobody(t *testing.T) {
+	for name, change := range map[string]func(path string) error{
+		"delete":  os.Remove,
+		"rename":  func(path string) error { return Rename(path, path+".moved") },
+		"replace": func(path string) error { return Write(path, Bytes([]byte("new"))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := written(t, t.TempDir(), "old")
+			reader, err := Open(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer reader.Close()
+			if err := change(path); err != nil {
+				t.Error(err)
+			}
+			if text, err := io.ReadAll(reader); err != nil || string(text) != "old" {
+				t.Errorf("the reader got %q, %v", text, err)
+			}
+		})
+	}
 }

@@ -3,11 +3,11 @@ package blobstore
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -58,7 +58,7 @@ func (s *Store) readAt(f File, offset, n int64) (data []byte, have int64, err er
 	}
 	file, err := s.OpenUnverified(f)
 	if errors.Is(err, fs.ErrNotExist) {
-		file, err = os.Open(s.path("parts", f.SHA256))
+		file, err = atomicfile.Open(s.path("parts", f.SHA256))
 	}
 	if err != nil {
 		return nil, 0, err

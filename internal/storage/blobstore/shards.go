@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // shardScheme begins the id of a list of shards. Such an id is not a data root, so no job can name it.
@@ -102,7 +103,7 @@ func (s *Store) copyAll(ctx context.Context, files []File, path func(name string
 	g.SetLimit(maxSyncs)
 	for _, f := range missing {
 		g.Go(func() error {
-			file, err := os.Open(path(f.SHA256))
+			file, err := atomicfile.Open(path(f.SHA256))
 			if err != nil {
 				return err
 			}
@@ -175,7 +176,7 @@ func (s *Store) OpenFile(ctx context.Context, f File) (*os.File, error) {
 	if len(s.Missing([]File{f})) > 0 {
 		return nil, os.ErrNotExist
 	}
-	return os.Open(s.path("files", f.SHA256))
+	return atomicfile.Open(s.path("files", f.SHA256))
 }
 
 // FetchShardList returns the file of a list of shards, and the shards. It asks each machine once, and

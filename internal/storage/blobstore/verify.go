@@ -9,12 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // readBytes is the size of a read that stays in the cache while it is hashed.
@@ -39,7 +40,7 @@ func (v *verified) Read(p []byte) (int, error) {
 	n, err := v.ReadCloser.Read(p[:min(int64(len(p)), v.file.Size-v.read)])
 	v.write(p[:n])
 	complete := v.read+int64(n) == v.file.Size
-	if complete && !v.matches() || !complete && err == io.EOF || errors.Is(err, syscall.EIO) {
+	if complete && !v.matches() || !complete && err == io.EOF || machine.KindOf(err) == machine.Unreadable {
 		if v.damaged != nil {
 			v.damaged()
 		}
@@ -60,7 +61,7 @@ func (s *Store) Read(f File) (io.ReadCloser, error) {
 	if !s.HasFile(f) {
 		return nil, fs.ErrNotExist
 	}
-	file, err := os.Open(s.path("files", f.SHA256))
+	file, err := atomicfile.Open(s.path("files", f.SHA256))
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func (s *Store) OpenUnverified(f File) (*os.File, error) {
 	if !s.HasFile(f) {
 		return nil, fs.ErrNotExist
 	}
-	return os.Open(s.path("files", f.SHA256))
+	return atomicfile.Open(s.path("files", f.SHA256))
 }
 
 // discard removes a damaged file, unless a good copy has replaced it meanwhile.

@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // Limit bounds the bytes of a directory, unless the files that are in use take more.
@@ -63,7 +64,7 @@ func (d Dir) open(name string) (*os.File, error) {
 		return nil, os.ErrNotExist
 	}
 	d.touch(name)
-	return os.Open(d.path(name))
+	return atomicfile.Open(d.path(name))
 }
 
 func (d Dir) touch(name string) {

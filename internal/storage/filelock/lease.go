@@ -99,7 +99,7 @@ func acquire(dir, own string, record []byte) error {
 		case first != nil && (c.file != first.file || c.text != first.text || !c.refreshed.Equal(first.refreshed)), c.holder.state() == running:
 			return ErrLocked
 		case c.holder.state() == ended || overdue && first != nil:
-			if err := os.Remove(c.file); err != nil && !gone(err) {
+			if err := removeClaim(c.file); err != nil {
 				return err
 			}
 			continue
@@ -121,10 +121,13 @@ type claim struct {
 // readClaim returns the lease in dir, or nil if there is none.
 func readClaim(dir string) (*claim, error) {
 	var f *os.File
-	entries, err := os.ReadDir(dir)
-	if len(entries) > 0 {
-		f, err = os.Open(filepath.Join(dir, entries[0].Name())) // unlike Stat, this makes NFS ask the server
-	}
+	err := atomicfile.WhileBusy(func() error {
+		entries, err := os.ReadDir(dir)
+		if len(entries) > 0 {
+			f, err = os.Open(filepath.Join(dir, entries[0].Name())) // unlike Stat, this makes NFS ask the server
+		}
+		return err
+	})
 	if f == nil {
 		if gone(err) {
 			err = nil
@@ -142,6 +145,14 @@ func readClaim(dir string) (*claim, error) {
 		c.holder = process{}
 	}
 	return c, nil
+}
+
+// removeClaim removes the file of a lease, which other processes may be reading or removing.
+func removeClaim(file string) error {
+	if err := atomicfile.WhileBusy(func() error { return os.Remove(file) }); !gone(err) {
+		return err
+	}
+	return nil
 }
 
 // maxSkew is the difference between clocks that leased allows for.
@@ -194,7 +205,7 @@ func (l *Lease) Lost() <-chan struct{} { return l.lost }
 // Close releases the lease.
 func (l *Lease) Close() error {
 	l.stop()
-	if err := os.Remove(l.file); err != nil && !gone(err) {
+	if err := removeClaim(l.file); err != nil {
 		return err
 	}
 	_ = os.Remove(filepath.Dir(l.file)) // another process may hold it by now

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
@@ -163,7 +164,7 @@ func (s Store) Delete(id string) error {
 
 // Table opens the file with the steps of a run, which the caller must close.
 func (s Store) Table(id string) (*os.File, error) {
-	f, err := os.Open(s.file(id, stepsFile))
+	f, err := atomicfile.Open(s.file(id, stepsFile))
 	if err != nil {
 		return nil, fmt.Errorf("run %s: %w", id, err)
 	}

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -96,7 +96,7 @@ func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, fil
 // storeCheckpoint is the send of a replicator.
 func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload) error {
 	if u.State == nil {
-		file, err := os.Open(u.Entry.Path) // now, because newer checkpoints may soon replace it
+		file, err := atomicfile.Open(u.Entry.Path) // now, because newer checkpoints may soon replace it
 		if err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func (c coordinators) have(ctx context.Context, d doubtful) (err error) {
 }
 
 func hashFile(ctx context.Context, path string) (string, error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return "", err
 	}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -71,13 +71,13 @@ func (s *splitModel) copyBase(to io.Writer, b delta.Base) error {
 // openPart opens the delta of a job's model, or a file of its base that came with an upload. The coordinator verifies it.
 func (d *Disk) openPart(r *pb.FetchModelRequest, part blobstore.File) (io.ReadCloser, error) {
 	if path, size, _ := d.model(r.GetJobId()); size == part.Size && !r.GetCopy() && !d.sent.HasFile(part) {
-		return os.Open(path)
+		return atomicfile.Open(path)
 	}
 	return d.sent.Read(part)
 }
 
 func joinModel(path string, find delta.Finder) (*delta.File, error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return nil, err
 	}

@@ -188,7 +188,7 @@ func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.F
 // ProvenanceOf reads the header of this worker's copy of a model, with or without its base. It returns zero if that fails.
 func (d *outputs) ProvenanceOf(job string) (p model.Provenance) {
 	path, _, _ := d.model(job)
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return p
 	}

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
@@ -47,7 +48,7 @@ func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 		b.outbox.Forget(job, factCopied) // of a copy that was under way
 		return errors.Join(b.to.Prune(ctx, job, 0), b.to.Prune(ctx, modelSeries(job), 0))
 	}
-	f, err := os.Open(u.Entry.Path)
+	f, err := atomicfile.Open(u.Entry.Path)
 	if u.modelOf != "" && errors.Is(err, os.ErrNotExist) { // unlike a checkpoint, it has no successor
 		text := fmt.Sprintf("warning: the model has no copy in %s, because the worker's file was deleted or could not be written; `lockstep download` gives it", b.address)
 		b.log.Warn(text, zap.String("job", u.modelOf))

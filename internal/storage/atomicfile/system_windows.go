@@ -1,0 +1,48 @@
+package atomicfile
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/windows"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+)
+
+// openShared is os.Open with FILE_SHARE_DELETE.
+func openShared(path string) (*os.File, error) {
+	name, err := windows.UTF16PtrFromString(path)
+	var handle windows.Handle
+	if err == nil {
+		const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
+		handle, err = windows.CreateFile(name, windows.GENERIC_READ, share, nil, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS, 0)
+	}
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	return os.NewFile(uintptr(handle), path), nil
+}
+
+// rename is os.Rename, as close to that of Unix as Windows allows.
+func rename(from, to string) error {
+	err := os.Rename(from, to)
+	if machine.KindOf(err) != machine.FileBusy {
+		return err
+	}
+	if info, _ := os.Lstat(to); info != nil && info.IsDir() {
+		return &os.LinkError{Op: "rename", Old: from, New: to, Err: syscall.EEXIST}
+	}
+	if filepath.Dir(from) != filepath.Dir(to) {
+		return err
+	}
+
+	// A Root asks for POSIX semantics, with which NTFS replaces a file whose readers have used openShared.
+	if dir, _ := os.OpenRoot(filepath.Dir(to)); dir != nil {
+		defer dir.Close()
+		if dir.Rename(filepath.Base(from), filepath.Base(to)) == nil {
+			return nil
+		}
+	}
+	return err
+}
