@@ -38,7 +38,7 @@ func ReserveAddresses(n int) (addresses []string, release func(), err error) {
 // reserve checks that a TCP port is free, and locks it by holding the UDP port of the same number.
 func reserve(address string, reserved []string) (lock io.Closer, err error) {
 	lock, err = net.ListenPacket("udp", address)
-	if errors.Is(err, os.ErrPermission) && !slices.Contains(reserved, address) { // a sandbox without UDP
+	if withoutUDP(err) && !slices.Contains(reserved, address) {
 		lock, err = io.NopCloser(nil), nil
 	}
 	if err != nil {
@@ -53,4 +53,11 @@ func reserve(address string, reserved []string) (lock io.Closer, err error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return lock, nil
+}
+
+// withoutUDP reports whether an error of listening means that this process gets no UDP sockets: a sandbox
+// forbids them, or Wine lacks an option that Go sets on each.
+func withoutUDP(err error) bool {
+	call, ok := errors.AsType[*os.SyscallError](err)
+	return errors.Is(err, os.ErrPermission) || ok && call.Syscall == "wsaioctl"
 }

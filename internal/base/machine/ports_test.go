@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestReservedAddressesDifferAndAreNotEphemeral(t *testing.T) {
@@ -28,6 +30,7 @@ func TestReservedAddressesDifferAndAreNotEphemeral(t *testing.T) {
 }
 
 func TestAReservedAddressIsOnlyForItsOwner(t *testing.T) {
+	tier.WineLacks(t, "the option SIO_UDP_NETRESET, without which Go opens no UDP socket")
 	addresses, release, err := ReserveAddresses(1)
 	if err != nil {
 		t.Fatal(err)

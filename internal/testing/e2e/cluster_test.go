@@ -43,6 +43,10 @@ func run(m *testing.M, programs string) int {
 			return 1
 		}
 	}
+	if built := os.Getenv("LOCKSTEP_E2E_PROGRAMS"); built != "" { // by .ci/wine, where the tests have no Go
+		bin = built
+		return m.Run()
+	}
 	build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+string(filepath.Separator), "../../../cmd/"+programs)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {

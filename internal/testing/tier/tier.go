@@ -139,6 +139,14 @@ func Missing(t testing.TB, format string, args ...any) {
 	}
 }
 
+// WineLacks skips a test under Wine, where .ci/wine sets LOCKSTEP_TEST_WINE. gap names what Windows has and Wine has not.
+func WineLacks(t testing.TB, gap string) {
+	t.Helper()
+	if os.Getenv("LOCKSTEP_TEST_WINE") != "" {
+		t.Skipf("Wine lacks %s", gap)
+	}
+}
+
 // Program returns the path of a program in PATH, or calls [Missing]. source says where to get it.
 func Program(t testing.TB, name, source string) string {
 	t.Helper()
