@@ -87,8 +87,8 @@ func (c *Client) link(blob, path string, fresh bool) error {
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(path) // a dangling link, if anything
-	if c.symlink(target, path) == nil {
+	_ = os.Remove(path)                                 // a dangling link, if anything
+	if c.symlink(target, path) == nil && isFile(path) { // Wine reports success without making a link
 		return nil
 	}
 	if fresh {

@@ -18,6 +18,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 const (
@@ -175,24 +177,30 @@ func TestConfigFromEnv(t *testing.T) {
 }
 
 func TestCacheLayout(t *testing.T) {
-	for _, symlinks := range []bool{true, false} {
-		m := newMock(t)
-		var last Progress
-		c := m.client(t, Config{Progress: func(p Progress) { last = p }})
-		if !symlinks {
-			c.symlink = func(string, string) error { return errors.ErrUnsupported }
-		}
-		for _, name := range []string{"empty", "1_Pooling/a b.json", weights} {
-			check(t, m.fetch(t.Context(), c, Ref{Repo: "a/b"}, name))
-		}
-		ref, _ := os.ReadFile(filepath.Join(m.cache, "models--a--b", "refs", "main"))
-		target, _ := os.Readlink(filepath.Join(m.cache, "models--a--b", "snapshots", commit, weights))
-		if string(ref) != commit || isFile(m.blob()) != symlinks || symlinks && target != filepath.Join("../../blobs", filepath.Base(m.blob())) {
-			t.Errorf("symlinks %v: ref %q, link %q", symlinks, ref, target)
-		}
-		if last != (Progress{"a/b", weights, 1000, 1000}) {
-			t.Errorf("last progress: %+v", last)
-		}
+	for name, answer := range map[string]error{"made": nil, "refused": errors.ErrUnsupported, "ignored": nil} {
+		t.Run("symlinks are "+name, func(t *testing.T) {
+			m := newMock(t)
+			var last Progress
+			c := m.client(t, Config{Progress: func(p Progress) { last = p }})
+			symlinks := name == "made"
+			if symlinks {
+				tier.Symlink(t, "target", filepath.Join(t.TempDir(), "probe"))
+			} else {
+				c.symlink = func(string, string) error { return answer }
+			}
+			for _, name := range []string{"empty", "1_Pooling/a b.json", weights} {
+				check(t, m.fetch(t.Context(), c, Ref{Repo: "a/b"}, name))
+			}
+
+			ref, _ := os.ReadFile(filepath.Join(m.cache, "models--a--b", "refs", "main"))
+			target, _ := os.Readlink(filepath.Join(m.cache, "models--a--b", "snapshots", commit, weights))
+			if string(ref) != commit || isFile(m.blob()) != symlinks || symlinks && target != filepath.Join("../../blobs", filepath.Base(m.blob())) {
+				t.Errorf("ref %q, link %q", ref, target)
+			}
+			if last != (Progress{"a/b", weights, 1000, 1000}) {
+				t.Errorf("last progress: %+v", last)
+			}
+		})
 	}
 }
 
