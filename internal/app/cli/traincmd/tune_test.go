@@ -8,17 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/tuning"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // The job file that a search writes finds its data, wherever it was written.
 func TestWrittenJobFindsItsData(t *testing.T) {
+	jobs, data := t.TempDir(), filepath.Join(t.TempDir(), "my data")
 	for _, c := range []struct{ root, out, want string }{
-		{"", "/jobs/job.best.yaml", ""},
-		{"", "/tmp/best.yaml", " --data-root /jobs"},
-		{"/data", "/jobs/job.best.yaml", " --data-root /data"},
+		{"", filepath.Join(jobs, "job.best.yaml"), ""},
+		{"", filepath.Join(data, "best.yaml"), " --data-root " + remedy.ShellWord(jobs)},
+		{data, filepath.Join(jobs, "job.best.yaml"), " --data-root " + remedy.ShellWord(data)},
 	} {
-		search := tuneCommand{Tuning: tuning.Tuning{File: jobfile.File{Path: "/jobs/job.yaml", DataRoot: c.root}, Out: c.out}}
+		search := tuneCommand{Tuning: tuning.Tuning{File: jobfile.File{Path: filepath.Join(jobs, "job.yaml"), DataRoot: c.root}, Out: c.out}}
 		if got := search.rootFlag(); got != c.want {
 			t.Errorf("data root %q, job file %s: flag %q, want %q", c.root, c.out, got, c.want)
 		}

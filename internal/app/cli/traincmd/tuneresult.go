@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/tuning"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
@@ -92,11 +93,11 @@ func (t *tuneCommand) rootFlag() string {
 		return ""
 	}
 	if remote.Is(t.File.DataRoot) {
-		return " --data-root " + t.File.DataRoot
+		return " --data-root " + remedy.ShellWord(t.File.DataRoot)
 	}
 	root, err := t.File.Root()
 	if err != nil {
 		return ""
 	}
-	return " --data-root " + root
+	return " --data-root " + remedy.ShellWord(root)
 }
