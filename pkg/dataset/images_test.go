@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -163,9 +164,10 @@ func TestImageLinks(t *testing.T) {
 	link := func(to, from string) {
 		t.Helper()
 		from = filepath.Join(root, "linked", from)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(from), 0o755), os.Symlink(filepath.Join(root, "pets", to), from)); err != nil {
+		if err := os.MkdirAll(filepath.Dir(from), 0o755); err != nil {
 			t.Fatal(err)
 		}
+		tier.Symlink(t, filepath.Join(root, "pets", to), from)
 	}
 	link("train/cat/a.PNG", "cat/a.png")
 	link("train/dog/b.png", "dog/b.png")

@@ -21,6 +21,7 @@ func (r lateEOF) Read([]byte) (int, error) {
 func TestCancelledSpoolLeavesNoFile(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir) // Windows
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		if _, err := spool(ctx, lateEOF{cancel}); err != context.Canceled {

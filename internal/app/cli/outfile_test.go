@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Training does not start without a worker, or if the model cannot be written.
@@ -39,9 +39,10 @@ func TestTrainChecksFirst(t *testing.T) {
 func TestOutIsALink(t *testing.T) {
 	_, job, model := untrained(t)
 	file, link := filepath.Join(t.TempDir(), "net.onnx"), filepath.Join(t.TempDir(), "link")
-	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Symlink(file, link)); err != nil {
-		t.Skip(err)
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
 	}
+	tier.Symlink(t, file, link)
 	if _, err := typed(t, "export", model, "--job", job, "--onnx", link); err != nil {
 		t.Fatal(err)
 	}

@@ -166,7 +166,7 @@ func TestPredictFormats(t *testing.T) {
 	p := fmt.Sprint(third)
 	bad := fmt.Sprintf(`%s: line 3: column "weight" is missing (""); fill it in: the model knows no records without it`, filepath.Join(dir, "new.csv"))
 	quoted := strings.ReplaceAll(bad, `"`, `""`)
-	escaped := strings.ReplaceAll(bad, `"`, `\"`)
+	escaped := strings.NewReplacer(`"`, `\"`, `\`, `\\`).Replace(bad)
 	first := `{"record":0,"line":2,"kept":{"id":"B1, red"},"class":"apple","probability":` + p + "}"
 	second := `{"record":1,"line":3,"kept":{"id":"B2"},"error":"` + escaped + `"}`
 	last := `{"record":2,"line":4,"kept":{"id":"B3"},"class":"apple","probability":` + p + "}"

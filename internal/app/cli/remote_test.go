@@ -24,6 +24,7 @@ func TestRemoteData(t *testing.T) {
 	home, served, own := t.TempDir(), t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CACHE_HOME", home)
+	t.Setenv("LocalAppData", home)
 	for _, file := range []string{served + "/train.csv", own + "/test.csv"} {
 		if err := os.WriteFile(file, []byte("x,y\n1,a\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -49,7 +50,7 @@ func TestRemoteData(t *testing.T) {
 			t.Fatalf("%+v: %v", c, err)
 		}
 		files, err := spec.Data.FilesBelow(t.Context(), request.GetDataRoot())
-		if err != nil || len(files) != 2 || !slices.Contains(files, own+"/test.csv") || !f.Fetched {
+		if err != nil || len(files) != 2 || !slices.Contains(files, filepath.Join(own, "test.csv")) || !f.Fetched {
 			t.Errorf("%+v: files %v, %v", c, files, err)
 		}
 		if !slices.Equal(f.Overrides, []string{"epochs=2"}) {
@@ -62,6 +63,7 @@ func TestCredentialsInURLsStayLocal(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CACHE_HOME", home)
+	t.Setenv("LocalAppData", home)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, password, _ := r.BasicAuth(); password != "T0KEN" || r.URL.RawQuery != "sig=T0KEN" {
 			w.WriteHeader(http.StatusForbidden)
@@ -100,7 +102,9 @@ func TestCredentialsInURLsStayLocal(t *testing.T) {
 			t.Errorf("train: %s: %v", train, err)
 		}
 	}
-	runlog.Folder(home).Keep("t", "", []string{"data.train=" + signed}, io.Discard).Update(&pb.Job{Id: "t-1"}, nil)
+	log := runlog.Folder(home).Keep("t", "", []string{"data.train=" + signed}, io.Discard)
+	defer log.End(t.Context(), nil, nil, "")
+	log.Update(&pb.Job{Id: "t-1"}, nil)
 	found, _ := filepath.Glob(filepath.Join(home, "t-*", "run.json"))
 	if len(found) != 1 {
 		t.Fatalf("runs: %v", found)

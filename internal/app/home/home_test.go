@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -97,9 +98,7 @@ func TestRenamedMachineTakesItsFolderBack(t *testing.T) {
 
 func TestLinkToAnotherMachinesDisk(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.Symlink(filepath.Join(dir, "absent"), filepath.Join(dir, Worker)); err != nil {
-		t.Skip(err) // Windows needs a privilege
-	}
+	tier.Symlink(t, filepath.Join(dir, "absent"), filepath.Join(dir, Worker))
 	if got := claim(t, dir, "lab2", Worker); got != filepath.Join(dir, "worker@lab2") {
 		t.Error(got)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -58,7 +59,9 @@ func TestGuardKnowsWhichFilesAJobReads(t *testing.T) {
 
 func TestGuardFollowsLinks(t *testing.T) {
 	inFolder(t, map[string]string{"d/t.csv": "x"})
-	if err := errors.Join(os.Symlink("d/t.csv", "soft"), os.Link("d/t.csv", "hard"), os.Symlink("d", "linked")); err != nil {
+	tier.Symlink(t, "d/t.csv", "soft")
+	tier.Symlink(t, "d", "linked")
+	if err := os.Link("d/t.csv", "hard"); err != nil {
 		t.Skip(err)
 	}
 	names := []string{"d/t.csv", "soft", "hard", "linked/t.csv"}

@@ -11,6 +11,7 @@ import (
 	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -27,9 +28,7 @@ func TestCandidatesFollowLinks(t *testing.T) {
 	}
 	root := filepath.Join(dir, "root")
 	for link, target := range map[string]string{"root/data": "disk", "disk/loop": "disk", "root/broken": "nothing"} {
-		if err := os.Symlink(filepath.Join(dir, target), filepath.Join(dir, link)); err != nil {
-			t.Skip(err)
-		}
+		tier.Symlink(t, filepath.Join(dir, target), filepath.Join(dir, link))
 	}
 	got, err := candidates(root, "csv", shard.Train)
 	want := []string{"data/train.csv", "data/loop/train.csv", "a.csv", ".", "data", "slurm-1.out", "data/loop", "data/loop/loop"}

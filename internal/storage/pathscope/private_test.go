@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestPrivateFiles(t *testing.T) {
@@ -14,10 +16,10 @@ func TestPrivateFiles(t *testing.T) {
 	for _, name := range []string{"t.csv", "node2/t.csv", "node/sub/log", "tls.key", "ca-key.pem", "aws"} {
 		write(t, at(name))
 	}
-	link(t, "node/sub", at("to-folder"))
-	link(t, "node/sub/log", at("to-file"))
-	link(t, "ca-key.pem", at("to-key"))
-	link(t, "t.csv", at("to-data"))
+	tier.Symlink(t, "node/sub", at("to-folder"))
+	tier.Symlink(t, "node/sub/log", at("to-file"))
+	tier.Symlink(t, "ca-key.pem", at("to-key"))
+	tier.Symlink(t, "t.csv", at("to-data"))
 	if err := os.Link(at("tls.key"), at("hard")); err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // write creates a file and its folders.
@@ -16,22 +18,15 @@ func write(t *testing.T, path string) {
 	}
 }
 
-func link(t *testing.T, to, path string) {
-	t.Helper()
-	if err := os.Symlink(to, path); err != nil {
-		t.Skip("this system makes no links:", err)
-	}
-}
-
 // Only files below an allowed directory can be read, whichever way a job names them.
 func TestWithin(t *testing.T) {
 	dir := t.TempDir()
 	data, secret := filepath.Join(dir, "data"), filepath.Join(dir, "secret", "s")
 	write(t, filepath.Join(data, "a", "x.csv"))
 	write(t, secret)
-	link(t, secret, filepath.Join(data, "out"))
-	link(t, filepath.Join("..", "secret"), filepath.Join(data, "folder"))
-	link(t, filepath.Join("a", "x.csv"), filepath.Join(data, "in"))
+	tier.Symlink(t, secret, filepath.Join(data, "out"))
+	tier.Symlink(t, filepath.Join("..", "secret"), filepath.Join(data, "folder"))
+	tier.Symlink(t, filepath.Join("a", "x.csv"), filepath.Join(data, "in"))
 	s, err := Within([]string{data + "/"})
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -144,6 +145,17 @@ func WineLacks(t testing.TB, gap string) {
 	t.Helper()
 	if os.Getenv("LOCKSTEP_TEST_WINE") != "" {
 		t.Skipf("Wine lacks %s", gap)
+	}
+}
+
+// Symlink is os.Symlink. It skips the test where Windows makes no links, which needs a privilege.
+func Symlink(t testing.TB, target, link string) {
+	t.Helper()
+	WineLacks(t, "symbolic links: it reports success, and makes none")
+	if err := os.Symlink(target, link); err != nil && runtime.GOOS == "windows" {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestGather(t *testing.T) {
@@ -25,16 +27,12 @@ func TestGather(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Symlink(filepath.Join(dir, "a"), filepath.Join(dir, "b", "link")); err != nil {
-		t.Skip("this system makes no links:", err)
-	}
 	for _, c := range []struct{ paths, want, problem string }{
 		{"a", "pictures/1.png train.csv", ""},
 		{"a/", "pictures/1.png train.csv", ""},
 		{"a/train.csv", "train.csv", ""},
 		{"a/pictures b/train.csv", "pictures/1.png train.csv", ""},
 		{"a/train.csv b/train.csv", "", "have the same name"},
-		{"b", "", "link is neither a file nor a link to one"},
 		{"empty", "", "has no files"},
 		{"absent", "", "absent"},
 	} {
@@ -60,6 +58,14 @@ func TestGather(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%s: %v\n%s", c.paths, err, diff)
 		}
+	}
+}
+
+func TestGatherRefusesALinkToAFolder(t *testing.T) {
+	dir := t.TempDir()
+	tier.Symlink(t, t.TempDir(), filepath.Join(dir, "link"))
+	if _, err := gather(t.Context(), []string{dir}, io.Discard); err == nil || !strings.Contains(err.Error(), "link is neither a file nor a link to one") {
+		t.Error(err)
 	}
 }
 
