@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestMain prints its arguments if a shell has started it.
@@ -20,7 +21,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestTheShellOfThisSystemReadsWhatWePrint(t *testing.T) {
-	want := []string{"", "~", `C:\my data\`, `C:\data\a.csv`, `a\"b`, `5" & <more>`, "a&b|c", `x="a&b|c^d"`, "*.csv", "a^b"}
+	want := []string{"", "~", `C:\my data\`, `C:\data\a.csv`, `a\"b"`, "a&b|c", `x="a&b|c^d"`, "*.csv", "a^b"}
 	var words []string
 	for _, argument := range want {
 		words = append(words, remedy.ShellWord(argument))
@@ -32,6 +33,18 @@ func TestTheShellOfThisSystemReadsWhatWePrint(t *testing.T) {
 		}
 	}
 
+	checkEcho(t, words, want)
+}
+
+func TestTheShellReadsAnUnpairedQuote(t *testing.T) {
+	tier.WineLacks(t, "the rule of cmd.exe that any quote ends a string: it looks for a later one")
+	const argument = `5" & <more>`
+	checkEcho(t, []string{remedy.ShellWord(argument), remedy.ShellWord("a&b")}, []string{argument, "a&b"})
+}
+
+// checkEcho checks the arguments that a program gets if a shell starts it with these words.
+func checkEcho(t *testing.T, words, want []string) {
+	t.Helper()
 	t.Setenv("REMEDY_TEST_ECHO", "1")
 	line := strings.Join(slices.Insert(words, 0, remedy.ShellWord(os.Args[0])), " ")
 	if got, err := shell(line).CombinedOutput(); err != nil || string(got) != fmt.Sprintf("%q", want) {

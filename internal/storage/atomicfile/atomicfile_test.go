@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestWriteIsAllOrNothing(t *testing.T) {
@@ -91,6 +93,9 @@ func TestAReaderOfOpenHindersNobody(t *testing.T) {
 		"replace": func(path string) error { return Write(path, Bytes([]byte("new"))) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "replace" {
+				tier.WineLacks(t, "FILE_RENAME_POSIX_SEMANTICS, with which NTFS replaces an open file")
+			}
 			path := written(t, t.TempDir(), "old")
 			reader, err := Open(path)
 			if err != nil {
