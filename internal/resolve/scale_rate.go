@@ -114,11 +114,13 @@ func learningRate(optimizer nn.Node) float64 { return number("optimizer", optimi
 
 // number returns a field that an optimizer or a schedule names, or else its default.
 func number(class string, n nn.Node, name string) float64 {
-	value := n.Fields[name]
+	if value := n.Fields[name]; value != nil {
+		return draft.Number(value)
+	}
 	for _, e := range nn.Catalogue() {
-		if value == nil && e.Class == class && e.Name == n.Kind {
-			value = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == name })].Default
+		if e.Class == class && e.Name == n.Kind {
+			return draft.Number(e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == name })].Default)
 		}
 	}
-	return draft.Number(value)
+	return 0
 }

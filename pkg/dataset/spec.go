@@ -123,8 +123,8 @@ func NewSpec(n nn.Node) (Spec, error) {
 		errs = append(errs, &Error{Path: n.Path + "." + field, Msg: fmt.Sprintf(format, args...)})
 	}
 	spec := Spec{Format: n.Kind, Name: a.Text("name"), Train: filesOf(a.Mapping("train")), Test: filesOf(a.Mapping("test")), Validation: filesOf(a.Mapping("validation"))}
-	if n.Kind == tables.TableFormat().Name {
-		spec.Format = tables.Format().Name
+	if n.Kind == tables.TableName {
+		spec.Format = tables.Name
 	}
 	if a.Has("splitter") && a.Int("splitter") == core.FirstSplitter {
 		spec.Splitter = core.FirstSplitter

@@ -80,7 +80,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 		d.auto, wrong = splitAuto(root, fields)
 		explain(wrong, root, ps)
 	}
-	d.Args, wrong = nn.Check("", fields, schema, r.Catalogue())
+	d.Args, wrong = nn.Check("", fields, schema, r.sharedCatalogue())
 	explain(wrong, root, ps)
 	spec := d.spec()
 	if err := ps.err(); err != nil {

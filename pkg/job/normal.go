@@ -26,7 +26,7 @@ func (s *Spec) Normalized(keep func(path string) bool) (*Spec, error) {
 	from.root = from.root.clone()
 	deferred := takePaths(from.root)
 
-	z := normalizer{spec: s, catalogue: from.reader.Catalogue(), keep: keep}
+	z := normalizer{spec: s, catalogue: from.reader.sharedCatalogue(), keep: keep}
 	z.aliases(from.root)
 	z.mapping("", from.root, Schema())
 	from.root.entries = append(from.root.entries, deferred...)

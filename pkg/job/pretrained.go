@@ -97,7 +97,7 @@ func (r Reader) openModel(root *node) {
 	if model == nil {
 		return
 	}
-	if name, ok := model.value.(string); ok && name != kindAuto && !slices.ContainsFunc(r.Catalogue(), func(e nn.Entry) bool { return e.Name == name }) {
+	if name, ok := model.value.(string); ok && name != kindAuto && !slices.ContainsFunc(r.sharedCatalogue(), func(e nn.Entry) bool { return e.Name == name }) {
 		model.wrap(kindPretrained)
 	}
 	for _, item := range model.items {

@@ -2,6 +2,7 @@ package job
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
@@ -123,11 +124,26 @@ func bound(v float64) *float64 { return &v }
 // Catalogue lists everything that a job file can name, in the order of the documentation:
 // the reader's own kinds, then the catalogues of packages nn and dataset.
 func (r Reader) Catalogue() []nn.Entry {
-	all := slices.Concat(r.Kinds.Entries(), nn.Catalogue(), nn.Blocks(), []nn.Entry{pretrainedEntry()}, dataset.Catalogue())
+	all := slices.Concat(r.Kinds.Entries(), builtInEntries())
 	for i := range all {
 		if all[i].Fields == nil {
 			all[i].Fields = []nn.Field{} // an empty list in JSON, not null
 		}
 	}
 	return all
+}
+
+func builtInEntries() []nn.Entry {
+	return slices.Concat(nn.Catalogue(), nn.Blocks(), []nn.Entry{pretrainedEntry()}, dataset.Catalogue())
+}
+
+// sharedEntries is read-only. Building the entries takes longer than decoding a job, and resolving one decodes dozens.
+var sharedEntries = sync.OnceValue(builtInEntries)
+
+// sharedCatalogue is [Reader.Catalogue] for lookups. The caller must not change it.
+func (r Reader) sharedCatalogue() []nn.Entry {
+	if own := r.Kinds.Entries(); len(own) > 0 {
+		return slices.Concat(own, sharedEntries())
+	}
+	return sharedEntries()
 }

@@ -60,7 +60,7 @@ func (r Reader) fieldAt(root *node, path []seg) nn.Field {
 		case f.Type == nn.TypeFormat:
 			f = r.dataField(root.field("data"), s.key)
 		default:
-			f = entryField(r.Catalogue(), f.Type, s.key)
+			f = entryField(r.sharedCatalogue(), f.Type, s.key)
 		}
 	}
 	return f
@@ -75,7 +75,7 @@ func fieldNamed(fields []nn.Field, name string) nn.Field {
 
 // dataField describes a field of a data section. Its format may be chosen later, and is then not idx.
 func (r Reader) dataField(data *node, name string) (found nn.Field) {
-	for _, e := range r.Catalogue() {
+	for _, e := range r.sharedCatalogue() {
 		switch f := fieldNamed(e.Fields, name); {
 		case e.Class != nn.TypeFormat || e.Name == "idx" || f.Name == "":
 		case e.Name == scalarOf(data.field("format")):

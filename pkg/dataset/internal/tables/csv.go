@@ -113,6 +113,12 @@ func (o *CSV) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
+// The names of Format and TableFormat.
+const (
+	Name      = "csv"
+	TableName = "table"
+)
+
 // Format returns the catalogue's entry.
 func Format() core.Format {
 	fields := append(core.FilesFields("path", "stratify", "group", "time", "folds", "fold"), Fields(core.ColNumber, core.ColCategory, core.ColDate, core.ColList, core.ColVector, core.ColID, core.ColText, core.ColImage, core.ColIgnore)...)
@@ -135,7 +141,7 @@ func Format() core.Format {
 	fields = append(fields, retrievalFields()...)
 	return core.Format{
 		Entry: nn.Entry{
-			Name:    "csv",
+			Name:    Name,
 			Summary: "a CSV, JSON, Parquet, Excel or NumPy table with one record per row: numbers, categories, dates, lists, vectors, ids, texts and images",
 			Fields:  append(append(fields, core.TokenFields("word", 64)...), core.TokenizersField()),
 		},
@@ -148,7 +154,7 @@ func Format() core.Format {
 // TableFormat is Format by its general name. Specs and manifests call both csv.
 func TableFormat() core.Format {
 	f := Format()
-	f.Name, f.Summary = "table", "another name for `csv`"
+	f.Name, f.Summary = TableName, "another name for `csv`"
 	return f
 }
 

@@ -52,7 +52,7 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 		p.valueNames[record.InputName] = net.InputValue // whatever the data calls it
 	}
 	p.Nets = append(p.Nets, net)
-	kinds := slices.Concat(p.Spec.Custom, layer.Kinds())
+	kinds := slices.Concat(p.Spec.Custom, layer.SharedKinds())
 	for i, n := range spec.Model {
 		if !p.fitNode(i, n, kinds) {
 			return

@@ -2,6 +2,7 @@ package layer
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
@@ -40,6 +41,9 @@ func Kinds() []LayerKind {
 	)
 }
 
+// SharedKinds is [Kinds] for lookups, because building the list takes longer than fitting a layer. It is read-only.
+var SharedKinds = sync.OnceValue(Kinds)
+
 // LRFactor is a field of every layer that has parameters.
 const LRFactor = "lr_factor"
 
@@ -62,7 +66,7 @@ func trained(kinds ...LayerKind) []LayerKind {
 
 // Fit fits one of Kinds outside of a network.
 func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _ Fitted, errs schema.Errors) {
-	kind, ok := schema.Lookup(Kinds(), n, "layer", &errs)
+	kind, ok := schema.Lookup(SharedKinds(), n, "layer", &errs)
 	if !ok {
 		return nil, Fitted{}, errs
 	}
