@@ -206,13 +206,13 @@ func (p *process) close() error {
 var (
 	// outOfMemory matches what a child prints at its limit, and the Go runtime when the system refuses an allocation.
 	outOfMemory = regexp.MustCompile(`(?m)^fatal error: (runtime: )?(out of memory|cannot allocate memory)`)
-	crashLine   = regexp.MustCompile(`(?m)^(?:panic|fatal error): (.{1,1000})`)
+	crashLine   = regexp.MustCompile(`(?m)^(?:panic|fatal error): (.+)`)
 )
 
 // crash returns why a child ended without a result.
 func crash(output []byte, ended error) error {
 	if m := crashLine.FindSubmatch(output); m != nil {
-		return &panics.Error{Value: string(m[1])}
+		return &panics.Error{Value: fmt.Sprintf("%.1000s", m[1])}
 	}
 	return fmt.Errorf("the process ended without a result (%v), as it does when the machine runs out of memory", ended)
 }
