@@ -11,12 +11,14 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/provenance"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 func TestOnlyNewJobsBeyondAWindowArePreshuffled(t *testing.T) {
+	tier.From(t, tier.CI)
 	const records = 1<<20 + 2
 	const text = "name: test\ndata: {format: idx, train: {images: images, labels: labels}}\nmodel: [flatten, dense]\n" +
 		"loss: cross_entropy\noptimizer: sgd\nglobal_batch: 8\nlanes: 1\nepochs: 1\n"

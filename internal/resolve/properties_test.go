@@ -51,7 +51,7 @@ func TestRestatingASettingChangesNothingInSilence(t *testing.T) {
 	// These are not settings: they record that a job is pinned or planned.
 	pins := regexp.MustCompile(`^(data\.tokenizers|scale\.planned)$|\.pretrained\.(config|model)$`)
 
-	for name, text := range tier.SampleKeys(t, tier.CI, 7, jobs) {
+	for name, text := range tier.SampleKeys(t, tier.CI, 14, jobs) {
 		base := resolved(t, root, text)
 		for _, s := range resolve.Settings(base.Spec) {
 			if s.Origin == defaults.User || s.Path == "model" || pins.MatchString(s.Path) {
@@ -119,6 +119,7 @@ func TestExamplesHaveNoNotes(t *testing.T) {
 }
 
 func TestOneMoreSettingSurprisesNobody(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	root := newRoot(t)
 	for _, c := range []struct{ job, base, added, changes, note string }{

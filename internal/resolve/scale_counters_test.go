@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -102,6 +103,7 @@ func TestPlansAdjustCounters(t *testing.T) {
 }
 
 func TestPlansUndoTheGrowthOfASummedLoss(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	root := scaleRoot(t)
 	plan := func(reduction string, sets ...string) *job.Spec {

@@ -95,6 +95,7 @@ func TestOlderPlansWarnOfFewSteps(t *testing.T) {
 }
 
 func TestOlderPlansWarnOfFineTuningWithALargerBatch(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	root := scaleRoot(t)
 	const lora = "version=0.8 model.mode=lora scale.adjust=[global_batch,epochs] "

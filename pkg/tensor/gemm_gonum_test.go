@@ -17,14 +17,16 @@ import (
 func TestProductsAreThoseOfGonum(t *testing.T) {
 	tier.Compute(t)
 	const u = 0x1p-24
-	for _, e := range engines(t, 2) {
-		for _, g := range []Gemm{{M: 1, N: 33, K: 70}, {M: 33, N: 10, K: 512}, {M: 64, N: 65, K: 130}, {M: 200, N: 130, K: 1100}} {
-			for form := range 4 {
-				g.TransA, g.TransB = form&1 != 0, form&2 != 0
-				a, b, c := around0(1, g.M*g.K), around0(2, g.K*g.N), make([]float32, g.M*g.N)
+	all := engines(t, 2)
+	for _, g := range []Gemm{{M: 1, N: 33, K: 70}, {M: 33, N: 10, K: 512}, {M: 64, N: 65, K: 130}, {M: 200, N: 130, K: 1100}} {
+		for form := range 4 {
+			g.TransA, g.TransB = form&1 != 0, form&2 != 0
+			a, b := around0(1, g.M*g.K), around0(2, g.K*g.N)
+			want, size := gonumProduct(g, a, b, false), gonumProduct(g, a, b, true)
+			bound := float64(g.K) * u / (1 - float64(g.K)*u)
+			for _, e := range all {
+				c := make([]float32, g.M*g.N)
 				e.Gemm(c, a, b, g)
-				want, size := gonumProduct(g, a, b, false), gonumProduct(g, a, b, true)
-				bound := float64(g.K) * u / (1 - float64(g.K)*u)
 				for i, x := range c {
 					if d := math.Abs(float64(x) - want[i]); !(d <= bound*size[i]) {
 						t.Fatalf("%s %+v: element %d is %v, want %v within %v", e.ISA(), g, i, x, want[i], bound*size[i])

@@ -52,7 +52,7 @@ func unpackFrozen(t *testing.T) string {
 // A resolved job gives the same model file in every later release. These hashes are never updated.
 func TestFrozenJobsKeepTheirHashes(t *testing.T) {
 	dir := unpackFrozen(t)
-	for _, frozen := range tier.Sample(t, tier.CI, 8, frozenJobs(t)) {
+	for _, frozen := range tier.Sample(t, tier.CI, 16, frozenJobs(t)) {
 		t.Run(frozen.name, func(t *testing.T) {
 			t.Parallel()
 			got := trainFile(t, filepath.Join(dir, frozen.name+".yaml"), nil, "--workers", "1", "--threads", "1", "--runs", "none")

@@ -115,9 +115,9 @@ func NewCache(t testing.TB) { t.Setenv("HF_HUB_CACHE", t.TempDir()) }
 // Texts returns a table of n rows with the columns text, other, category and score. The last two
 // follow from the first word of the text.
 func Texts(n int) string {
-	table := "text,other,category,score\n"
+	table := []byte("text,other,category,score\n")
 	for i := range n {
-		table += fmt.Sprintf("w%d%s,w%d,%s,%d\n", 4+i%3, strings.Repeat(fmt.Sprint(" w", 10+i%7), i%4), 20+i%5, []string{"red", "green", "blue"}[i%3], 10*(i%3))
+		table = fmt.Appendf(table, "w%d%s,w%d,%s,%d\n", 4+i%3, strings.Repeat(fmt.Sprint(" w", 10+i%7), i%4), 20+i%5, []string{"red", "green", "blue"}[i%3], 10*(i%3))
 	}
-	return table
+	return string(table)
 }

@@ -1,0 +1,12 @@
+package arch
+
+import (
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+)
+
+func TestMain(m *testing.M) {
+	tier.RelaxGC()
+	m.Run()
+}
