@@ -4,9 +4,12 @@
 # (Debian: protobuf-compiler and libprotobuf-dev).
 set -eu
 cd "$(dirname "$0")"
+plugins=$(mktemp -d)
+trap 'rm -rf "$plugins"' EXIT
+go build -o "$plugins" tool # go tool would ignore GOFLAGS, and compile the standard library and protobuf again
 protoc -I . \
-  --plugin=protoc-gen-go="$(go tool -n protoc-gen-go)" \
-  --plugin=protoc-gen-go-grpc="$(go tool -n protoc-gen-go-grpc)" \
+  --plugin=protoc-gen-go="$plugins/protoc-gen-go" \
+  --plugin=protoc-gen-go-grpc="$plugins/protoc-gen-go-grpc" \
   --go_out=. --go_opt=paths=source_relative \
   --go-grpc_out=. --go-grpc_opt=paths=source_relative \
   lockstep/v1/*.proto onnx/*.proto
