@@ -76,7 +76,7 @@ for platform; do
 	export GOOS=${platform%/*} GOARCH=${platform#*/}
 	name=lockstep-$version-$GOOS-$GOARCH
 	mkdir "$work/$name"
-	go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=$version" -o "$work/$name/" ./cmd/lockstep
+	go build -trimpath -gcflags=all=-dwarf=false -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=$version" -o "$work/$name/" ./cmd/lockstep
 	cp -r README.md CHANGELOG.md LICENSE docs "$work/$name"
 	rm -rf "$work/$name"/docs/{images/*.sh,site,site.sh}
 	licences >"$work/$name/LICENSES-OF-MODULES"
