@@ -43,7 +43,7 @@ func FuzzList(f *testing.F) {
 			return
 		}
 		for _, e := range l.Files {
-			if path := filepath.Join("/top", filepath.FromSlash(e.Path)); !strings.HasPrefix(path, "/top/") || !isHash(e.SHA256) {
+			if path := filepath.Join("/top", filepath.FromSlash(e.Path)); !strings.HasPrefix(filepath.ToSlash(path), "/top/") || !isHash(e.SHA256) {
 				t.Errorf("%q leads to %s", e.Path, path)
 			}
 		}

@@ -43,7 +43,7 @@ var fusedLine = regexp.MustCompile(`(?m)^fmahash triggered (?:.*; )?(.+):(\d+):\
 func fusedSums(t *testing.T, packages string) []string {
 	t.Helper()
 	root := filepath.Join("..", "..", "..")
-	build := exec.Command("go", "list", "-export", "-gcflags=-d=fmahash=vy", packages)
+	build := exec.Command(tier.Program(t, "go", "go.dev"), "list", "-export", "-gcflags=-d=fmahash=vy", packages)
 	build.Dir, build.Env = root, append(os.Environ(), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")
 	report, err := build.CombinedOutput()
 	if err != nil {

@@ -10,10 +10,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // A connection finds a machine that has got another address, as restarted containers do.
 func TestNameThatMoved(t *testing.T) {
+	tier.WineLacks(t, "the option SIO_UDP_NETRESET, without which Go opens no UDP socket")
 	addresses := [][4]byte{{127, 0, 0, 2}, {127, 0, 0, 1}} // only the second one answers
 	server := serveDNS(t, func() [4]byte {
 		a := addresses[0]
