@@ -12,8 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Open opens a file by its path relative to the folder of the ONNX file. It is called only
-// for files inside that folder.
+// Open opens a file by its slash-separated path, relative to the folder of the ONNX file. It is
+// called only for files inside that folder.
 type Open func(name string) (io.ReadCloser, error)
 
 // Beside returns an Open for the folder of the ONNX file at path.
@@ -62,7 +62,7 @@ func locate(t *pb.TensorProto) (location, error) {
 		var err error
 		switch e.GetKey() {
 		case "location":
-			p.file = filepath.FromSlash(e.GetValue())
+			p.file = e.GetValue()
 		case "offset":
 			p.begin, err = strconv.ParseInt(e.GetValue(), 10, 64)
 		case "length":

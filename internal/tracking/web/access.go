@@ -44,12 +44,18 @@ const (
 
 // ReadToken returns the token in a file. If there is no file, it makes one with a random token.
 func ReadToken(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	var text []byte
+	read := func() (err error) {
+		text, err = os.ReadFile(path)
+		return err
+	}
+
+	err := atomicfile.WhileBusy(read)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := makeToken(path); err != nil {
 			return "", err
 		}
-		text, err = os.ReadFile(path)
+		err = atomicfile.WhileBusy(read)
 	}
 	if err != nil {
 		return "", err

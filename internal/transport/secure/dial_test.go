@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -76,7 +77,8 @@ func TestNameWithoutDNS(t *testing.T) {
 	var asked atomic.Int32
 	normal := net.DefaultResolver
 	defer func() { net.DefaultResolver = normal }()
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	inHostsFile := runtime.GOOS != "windows" // where only the system's resolver knows localhost
+	net.DefaultResolver = &net.Resolver{PreferGo: inHostsFile, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		asked.Add(1)
 		<-ctx.Done()
 		return nil, errors.New("the DNS server does not answer")

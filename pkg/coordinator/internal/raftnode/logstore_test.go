@@ -90,6 +90,7 @@ func TestStoreThatCannotWrite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer s.lock.Close()
 	if err := s.db.Close(); err != nil {
 		t.Fatal(err)
 	}
