@@ -72,8 +72,9 @@ func (s Sources) missingFile(p job.Problem) string {
 			message += fmt.Sprintf("; a relative path starts from --data-root, which is %q", cmp.Or(s.Root, "."))
 		}
 		matches, _ := filepath.Glob(path) // a malformed pattern matches nothing
-		_, err := os.Stat(path)           // for Windows a pattern is an invalid name, and not a missing file
-		if err != nil && !errors.Is(err, os.ErrPermission) && len(matches) == 0 && !strings.Contains(path, "**") {
+		_, err := os.Stat(path)
+		missing := errors.Is(err, os.ErrNotExist) || err != nil && strings.ContainsAny(path, "*?") // invalid names on Windows
+		if missing && len(matches) == 0 && !strings.Contains(path, "**") {
 			return message
 		}
 	}
