@@ -102,3 +102,22 @@ func TestTwoNewDisksFollowADistantMember(t *testing.T) {
 		}
 	})
 }
+
+// Waiting for the answer of the third member must not keep a new group from its first election.
+func TestNewGroupStartsWithoutASilentMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newThreeSites(t, 0)
+		s.stop("c1")
+		s.stop("c2")
+		s.cut("c1", "c3")
+		s.cut("c2", "c3")
+		s.stop("c3")
+
+		s.join = false
+		for _, id := range []string{"c1", "c2"} {
+			s.port = s.network.Port(siteHost(id))
+			s.wipe(id)
+		}
+		s.leader()
+	})
+}

@@ -112,7 +112,7 @@ func (n *Node) RunTimeouts(ctx context.Context) {
 func (n *Node) adaptTimeout() {
 	configured, now := n.conf.ElectionTimeout, n.ReloadableConfig()
 	was, want := now.ElectionTimeout/campaignFactor, min(n.suitableTimeout(), maxTimeoutFactor*configured)
-	if want == was || want != configured && want < was*5/4 && want > was/2 {
+	if want == was || want != configured && want < was*5/4 {
 		return
 	}
 
