@@ -140,7 +140,7 @@ func TestCorruptFiles(t *testing.T) {
 		} else if e.Path == "" {
 			t.Errorf("%s: %v has no path", name, err)
 		}
-		fmt.Fprintf(&got, "# %s\n%s\n\n", name, strings.ReplaceAll(err.Error(), root, "ROOT"))
+		fmt.Fprintf(&got, "# %s\n%s\n\n", name, strings.NewReplacer(root+string(os.PathSeparator), "ROOT/", root, "ROOT").Replace(err.Error()))
 	}
 	golden(t, "corrupt.txt", got.String())
 }

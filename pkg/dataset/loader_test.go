@@ -330,7 +330,9 @@ func TestPanicWhileReading(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer set.Close()
-	set.t.Columns = nil // the first record that is read
+	columns := set.t.Columns
+	defer func() { set.t.Columns = columns }() // which have the open files
+	set.t.Columns = nil                        // the first record that is read
 	l := set.Loader(t.Context(), dealer(t, m, 2, 10), []int{0, 1}, 0, 0, 1)
 	defer l.Close()
 	var panicked *panics.Error
