@@ -159,7 +159,7 @@ func rate(least time.Duration, f func() (flops float64)) float64 {
 	start, flops := time.Now(), 0.0
 	for {
 		flops += f()
-		if d := time.Since(start); d >= least {
+		if d := time.Since(start); d > least { // never 0, although the clock of Windows is coarse
 			return flops / float64(d.Nanoseconds())
 		}
 	}
