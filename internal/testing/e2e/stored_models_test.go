@@ -27,7 +27,12 @@ func TestStoredModelsPredictAsTheirRelease(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			s := unpackModels(t, commit)
-			for _, file := range glob(t, s.path("want/*")) {
+			files := glob(t, s.path("want/*"))
+			if commit != newestRelease {
+				files = tier.Sample(t, tier.All, 3, files)
+			}
+
+			for _, file := range files {
 				name := filepath.Base(file)
 				command, want, _ := strings.Cut(readFile(t, file), "\n")
 				if got := s.repeat(t, strings.Fields(command)); strings.HasSuffix(name, ".csv") {

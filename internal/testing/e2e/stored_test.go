@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"os/exec"
@@ -27,6 +28,19 @@ type stored struct {
 	dir string // an unpacked copy, at the path that its jobs have recorded
 }
 
+// newestRelease is the commit whose data the tier ci checks in full. Of earlier ones it takes a sample.
+const newestRelease = "adcd27d"
+
+// inTier leaves the snapshots and backups of earlier releases to the last tier. Their logs have the same jobs.
+func inTier(commit string, sources map[string]string) map[string]string {
+	if commit == newestRelease {
+		return sources
+	}
+	logs := maps.Clone(sources)
+	maps.DeleteFunc(logs, func(_, source string) bool { return source != "c1" })
+	return tier.Pick(logs, sources)
+}
+
 func TestReleasedDataOpens(t *testing.T) {
 	tier.From(t, tier.CI)
 	for _, baseline := range glob(t, "testdata/released/*.txt") {
@@ -41,7 +55,7 @@ func TestReleasedDataOpens(t *testing.T) {
 			}
 			t.Run("runs", s.runs)
 			t.Run("search", s.search)
-			for name, source := range map[string]string{"log": "c1", "snapshot": "snapshot", "backup": "backup"} {
+			for name, source := range inTier(commit, map[string]string{"log": "c1", "snapshot": "snapshot", "backup": "backup"}) {
 				t.Run(name, func(t *testing.T) {
 					c := s.cluster(t, source)
 					s.jobs(c)
@@ -53,14 +67,14 @@ func TestReleasedDataOpens(t *testing.T) {
 				return
 			}
 			t.Run("models without job files", s.modelsAlone)
-			for name, source := range map[string]string{"search in the log": "c1", "search in the backup": "backup"} {
+			for name, source := range inTier(commit, map[string]string{"search in the log": "c1", "search in the backup": "backup"}) {
 				t.Run(name, func(t *testing.T) { s.clusterSearch(t, source) })
 			}
 			if slices.Contains([]string{"0ec33f1", "3f1003a", "609a4b5", "a4b5eab"}, commit) {
 				return
 			}
 			t.Run("interrupted train", s.interruptedTrain)
-			for name, source := range map[string]string{"large job in the log": "c1", "large job in the backup": "backup"} {
+			for name, source := range inTier(commit, map[string]string{"large job in the log": "c1", "large job in the backup": "backup"}) {
 				t.Run(name, func(t *testing.T) { s.largeJob(t, source) })
 			}
 			if commit == "798c5c7" {
@@ -69,7 +83,7 @@ func TestReleasedDataOpens(t *testing.T) {
 			t.Run("one-line train", s.oneLineTrain)
 			t.Run("one-line jobs", s.oneLineJobs)
 			t.Run("automatic search", s.automaticSearch)
-			for name, source := range map[string]string{"automatic search in the log": "c1", "automatic search in the backup": "backup"} {
+			for name, source := range inTier(commit, map[string]string{"automatic search in the log": "c1", "automatic search in the backup": "backup"}) {
 				t.Run(name, func(t *testing.T) { s.automaticClusterSearch(t, source) })
 			}
 			t.Run("fed train", s.fedTrain)
