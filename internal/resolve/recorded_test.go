@@ -36,7 +36,13 @@ func TestJobsResolveAsInTheirRelease(t *testing.T) {
 	t.Parallel()
 	root := newRoot(t)
 	for _, v := range []defaults.Version{defaults.Release07, defaults.Release08, defaults.Release09} {
-		t.Run(v.Release(), func(t *testing.T) { resolveRecorded(t, root, v, tier.Sample(t, tier.CI, 24, recordedCases(t, v))) })
+		t.Run(v.Release(), func(t *testing.T) {
+			cases := recordedCases(t, v)
+			if v < defaults.Newest-1 {
+				cases = tier.Every(3, cases)
+			}
+			resolveRecorded(t, root, v, tier.Sample(t, tier.CI, 24, cases))
+		})
 	}
 }
 

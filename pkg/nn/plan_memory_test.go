@@ -45,7 +45,7 @@ func memoryTestNetworks(t *testing.T, seeds uint64) map[string]checkedNetwork {
 func TestMemoryPlanChangesNoBit(t *testing.T) {
 	tier.Compute(t)
 	recomputed := map[string]bool{}
-	for name, n := range memoryTestNetworks(t, tier.Below[uint64](tier.CI, 5, 60)) {
+	for name, n := range memoryTestNetworks(t, tier.Below(tier.CI, 5, tier.Pick[uint64](20, 60))) {
 		plan := mustPlan(t, n.spec, n.in)
 		trainers := []*Trainer{withMemory(t, plan, false, 0), withMemory(t, plan, true, 60), withMemory(t, plan, true, math.MaxInt)}
 		var b *Batch

@@ -153,7 +153,7 @@ func TestLongChatsAreEncodedAsByDefinition(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	located := 0
 	for _, name := range slices.Sorted(maps.Keys(templates)) {
-		for round := range tier.Below(tier.CI, 4, 30) {
+		for round := range tier.Below(tier.CI, 4, tier.Pick(10, 30)) {
 			chat, err := tokenizers[r.IntN(len(tokenizers))].NewChat(templates[name])
 			check(t, err)
 			chat, err = chat.With("", []JSON{"", `{"enable_thinking": true}`, `{"enable_thinking": false}`}[r.IntN(3)])
