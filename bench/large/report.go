@@ -49,13 +49,12 @@ func (all results) report(w io.Writer) {
 	}
 }
 
-func seconds(r run) float64    { return r.Seconds }
-func stepRate(r run) float64   { return r.Rate }
-func megabytes(r run) float64  { return r.Memory / 1e6 }
-func testLoss(r run) float64   { return r.Loss }
-func toExit(r run) float64     { return r.Exit }
-func cpuSeconds(r run) float64 { return r.cpu.Seconds() }
-func otherLoad(r run) float64  { return r.Others }
+func seconds(r run) float64   { return r.Seconds }
+func stepRate(r run) float64  { return r.Rate }
+func megabytes(r run) float64 { return r.Memory / 1e6 }
+func testLoss(r run) float64  { return r.Loss }
+func toExit(r run) float64    { return r.Exit }
+func otherLoad(r run) float64 { return r.Others }
 
 func (r result) values(side string, of func(run) float64) (values []float64) {
 	for _, measured := range r.Runs[side] {
