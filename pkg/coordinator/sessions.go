@@ -24,7 +24,7 @@ const maxText = 64 << 10
 // helloTimeout bounds the wait for the first message of a session.
 const helloTimeout = 5 * time.Second
 
-// maxElectionWait is how long a worker may wait for an election in Connect. Workers of all releases give up after 3 s.
+// maxElectionWait limits the wait for an election in Connect. Workers of all releases give up after 3 s.
 const maxElectionWait = 2 * time.Second
 
 // sessions implements the Sessions service.

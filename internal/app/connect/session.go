@@ -27,8 +27,8 @@ const BasePort = 7400
 const (
 	// AnswerTimeout bounds commands that make a single request.
 	AnswerTimeout = 15 * time.Second
-	// AnswerPatience is how long a command looks for a coordinator that answers. That one
-	// then waits for the election of a leader. Commands that follow a job are more patient once
+	// AnswerPatience is how long a command looks for a coordinator that answers. The coordinator
+	// itself waits for an election. Commands that follow a job are more patient once
 	// they are connected (see client.Config).
 	AnswerPatience = 3 * time.Second
 	// talkPatience is that time for commands that make many requests.

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
 
-// joinPatience is how long the command join looks for a coordinator. That one then waits for the election of a leader.
+// joinPatience limits how long the command join looks for a coordinator. The coordinator itself waits for an election.
 const joinPatience = 3 * time.Second
 
 // Join returns the command with which a machine or a user joins a cluster.
