@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // wipe restarts a coordinator with an empty disk.
@@ -96,7 +98,14 @@ func TestTwoNewDisksFollowADistantMember(t *testing.T) {
 			s.wipe(id)
 		}
 
-		time.Sleep(time.Minute)
+		for began := time.Now(); s.nodes["c3"].c.raft.State() != raft.Leader; time.Sleep(10 * time.Millisecond) {
+			if s.nodes["c1"].c.raft.State() == raft.Leader || s.nodes["c2"].c.raft.State() == raft.Leader {
+				t.Fatal("a member with an empty log leads")
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatal("the member with the log is not elected")
+			}
+		}
 		if got := s.nodes[s.leader()].c.identity.ClusterID(); got != want || want == "" {
 			t.Errorf("the leader is of the cluster %q, want %q", got, want)
 		}
