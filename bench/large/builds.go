@@ -14,45 +14,91 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
+// builds is a comparison of programs on the same jobs.
+type builds struct {
+	programs       []string
+	sets, variants []string // changes to all jobs, and to one job each
+	runs, threads  int
+}
+
 // compareBuilds times the jobs of compareTraining without PyTorch, for several builds in alternation.
 func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	var b builds
 	list := flags.String("lockstep", "dist/lockstep", "the programs, separated by commas")
-	runs := flags.Int("runs", 1, "number of alternating runs; the table shows medians")
-	threads := flags.Int("threads", 0, "number of threads; 0 means all cores")
+	flags.IntVar(&b.runs, "runs", 1, "number of alternating runs; the table shows medians")
+	flags.IntVar(&b.threads, "threads", 0, "number of threads; 0 means all cores")
 	length := flags.Duration("length", shortJob, "about the time of each job")
+	batch := flags.Int("batch", 0, "global batch, if not that of the job")
+	flags.Func("set", "a change to the jobs, such as precision=mixed", appendTo(&b.sets))
+	flags.Func("vary", "a change that has rows of its own, such as lanes=4; repeat the flag to compare changes", appendTo(&b.variants))
 	return func(ctx context.Context, w io.Writer) error {
 		chosen, err := choose(flags.Args(), "resnet18", "mobilenetv2", "gpt128", "minilm", "smollm2", "recommender-lazy")
 		if err != nil {
 			return err
 		}
-		if *runs < 1 {
+		if b.runs < 1 {
 			return errors.New("-runs must be at least 1")
 		}
-		fmt.Fprintf(w, "\nWhole jobs, and their records per second after a warm-up; medians of %d alternating runs.\n\n", *runs)
-		fmt.Fprint(w, "| network | build | s | records/s | range | over the first build | MB |\n|---|---|---:|---:|---:|---:|---:|\n")
-		builds := strings.Split(*list, ",")
+		b.programs = strings.Split(*list, ",")
+		if len(b.variants) == 0 {
+			b.variants = []string{""}
+		}
+
+		fmt.Fprintf(w, "\nWhole jobs, and their records per second after a warm-up; medians of %d alternating runs.\n\n", b.runs)
+		fmt.Fprint(w, "| network | build | s | records/s | range | over the first build | update, ms | MB |\n|---|---|---:|---:|---:|---:|---:|---:|\n")
 		for _, n := range chosen {
+			n = n.withBatch(*batch)
 			t, err := newTask(ctx, n, n.plan(*length))
 			if err != nil {
 				return err
 			}
-			if err := (&setup{lockstep: builds[0]}).validate(ctx, &t); err != nil {
+			if err := b.compare(ctx, w, t); err != nil {
 				return err
-			}
-			r := result{Runs: map[string][]run{}}
-			for _, build := range slices.Repeat(builds, *runs) {
-				measured, err := (&setup{lockstep: build, threads: *threads}).runLockstep(ctx, t, setFloat32)
-				if err != nil {
-					return err
-				}
-				r.Runs[build] = append(r.Runs[build], measured)
-			}
-			for _, build := range builds {
-				rates := r.values(build, stepRate)
-				fmt.Fprintf(w, "| %s | %s | %.1f | %s | %s to %s | %.2f | %.0f |\n", n.title, build, r.median(build, seconds), digits(bench.Median(rates)),
-					digits(slices.Min(rates)), digits(slices.Max(rates)), bench.Median(r.ratios(build, builds[0], stepRate)), r.median(build, megabytes))
 			}
 		}
 		return nil
 	}
+}
+
+// appendTo returns the function of a flag that may be repeated.
+func appendTo(list *[]string) func(string) error {
+	return func(s string) error {
+		*list = append(*list, s)
+		return nil
+	}
+}
+
+// compare writes a row for each variant and program.
+func (b builds) compare(ctx context.Context, w io.Writer, t task) error {
+	if err := (&setup{lockstep: b.programs[0]}).validate(ctx, &t); err != nil {
+		return err
+	}
+
+	results := map[string]result{}
+	for _, variant := range b.variants {
+		results[variant] = result{Runs: map[string][]run{}}
+	}
+	for _, variant := range slices.Repeat(b.variants, b.runs) {
+		sets := append([]string{setFloat32}, b.sets...)
+		if variant != "" {
+			sets = append(sets, variant)
+		}
+		for _, program := range b.programs {
+			measured, err := (&setup{lockstep: program, threads: b.threads}).runLockstep(ctx, t, sets...)
+			if err != nil {
+				return err
+			}
+			results[variant].Runs[program] = append(results[variant].Runs[program], measured)
+		}
+	}
+
+	for _, variant := range b.variants {
+		r, title := results[variant], strings.TrimSuffix(t.title+", "+variant, ", ")
+		for _, program := range b.programs {
+			rates, update := r.values(program, stepRate), r.median(program, func(r run) float64 { return 1e3 * r.update })
+			fmt.Fprintf(w, "| %s | %s | %.1f | %s | %s to %s | %.2f | %s | %.0f |\n", title, program, r.median(program, seconds), digits(bench.Median(rates)),
+				digits(slices.Min(rates)), digits(slices.Max(rates)), bench.Median(r.ratios(program, b.programs[0], stepRate)), digits(update), r.median(program, megabytes))
+		}
+	}
+	return nil
 }

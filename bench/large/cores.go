@@ -9,7 +9,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/cores"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
@@ -19,7 +18,7 @@ import (
 func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	runs := flags.Int("runs", 3, "number of steps for each number of cores")
 	var sets []string
-	flags.Func("set", "a change to the jobs, such as precision=mixed", func(s string) error { sets = append(sets, s); return nil })
+	flags.Func("set", "a change to the jobs, such as precision=mixed", appendTo(&sets))
 	return func(ctx context.Context, w io.Writer) error {
 		names := flags.Args()
 		if len(names) == 0 {
@@ -29,11 +28,9 @@ func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 			"fork-joins at 64 | with under 48 parts | serial work, % | lost at 64, %: serial, imbalance, overhead, sync, memory |\n",
 			"|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n")
 		for _, name := range names {
-			chosen, err := []network{lstm()}, error(nil)
-			if name != "lstm" {
-				if chosen, err = choose([]string{name}); err != nil {
-					return err
-				}
+			chosen, err := choose([]string{name})
+			if err != nil {
+				return err
 			}
 			for _, n := range chosen {
 				if err := n.simulate(ctx, w, max(*runs, 1), sets); err != nil {
@@ -43,11 +40,6 @@ func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		}
 		return nil
 	}
-}
-
-// lstm returns a network that has no peer in PyTorch.
-func lstm() network {
-	return network{name: "lstm", title: "LSTM 256", data: characterSource(128), batch: 16, step: 60 * time.Millisecond}
 }
 
 // simulate writes the row of a network.

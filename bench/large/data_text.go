@@ -55,7 +55,7 @@ func tokenSource(model string) source {
 }
 
 // intentSource makes texts of this many tokens, special ones included, from customers' questions
-// in an example. A text joins questions of one class.
+// in an example. A text joins questions of one class. With a length of 0, it is one question as it stands.
 func intentSource(model string, length int) source {
 	return source{fmt.Sprint("intents", length, "-", path.Base(model)), "intents.csv", func(ctx context.Context, trainPath, testPath string, train, test int) error {
 		t, err := tokenizers.Load(ctx, model)
@@ -70,8 +70,14 @@ func intentSource(model string, length int) source {
 			}
 			table := [][]string{{"text", "category"}}
 			for _, class := range cycle(slices.Sorted(maps.Keys(questions)), records) { // so every test class is trained
+				q := questions[class]
+				if length == 0 {
+					table = append(table, []string{q[random.IntN(len(q))], class})
+					continue
+				}
+
 				var ids []int32
-				for q := questions[class]; len(ids) < length; {
+				for len(ids) < length {
 					ids = append(ids, t.Encode(q[random.IntN(len(q))], tokenizer.Options{NoSpecialTokens: true}).IDs...)
 				}
 				table = append(table, []string{textOfLength(t, ids, length), class})

@@ -16,7 +16,7 @@ import (
 
 func TestJobFilesAgreeWithTheTable(t *testing.T) {
 	t.Chdir("../..")
-	for _, n := range networks() {
+	for _, n := range append(networks(), withoutPeer()...) {
 		text, err := os.ReadFile(n.path())
 		if err != nil {
 			t.Fatal(err)

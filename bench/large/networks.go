@@ -9,7 +9,10 @@ import (
 	"time"
 )
 
-const languageModel = "HuggingFaceTB/SmolLM2-135M-Instruct"
+const (
+	languageModel = "HuggingFaceTB/SmolLM2-135M-Instruct"
+	sentenceModel = "sentence-transformers/all-MiniLM-L6-v2"
+)
 
 // network is a row of the benchmark.
 type network struct {
@@ -42,7 +45,7 @@ func networks() []network {
 		{name: "convnext", title: "ConvNeXt-T", group: mainGroup, data: photos, batch: 16, step: 4200 * ms},
 		{name: "gpt128", title: "GPT 4 x 768, 128 tokens", group: mainGroup, data: characterSource(128), batch: 8, step: 1700 * ms},
 		{name: "gpt1024", title: "GPT 4 x 768, 1,024 tokens", group: mainGroup, data: characterSource(1024), batch: 8, step: 14600 * ms},
-		{name: "minilm", title: "MiniLM, full, 16 tokens", group: mainGroup, data: intentSource("sentence-transformers/all-MiniLM-L6-v2", 16), batch: 32, step: 320 * ms, dropout: true},
+		{name: "minilm", title: "MiniLM, full, 16 tokens", group: mainGroup, data: intentSource(sentenceModel, 16), batch: 32, step: 320 * ms, dropout: true},
 		{name: "smollm2", title: "SmolLM2-135M, LoRA", group: mainGroup, data: tokenSource(languageModel), batch: 8, step: 5700 * ms},
 
 		{name: "resnet34", title: "ResNet-34", group: secondGroup, data: photos, batch: 16, step: 2000 * ms},
@@ -62,6 +65,16 @@ func networks() []network {
 		{name: "recommender", title: "recommender, AdamW", group: tablesGroup, data: ratings, batch: 1024, step: 20 * ms},
 		{name: "recommender-lazy", title: "recommender, lazy Adam", group: tablesGroup, data: ratings, batch: 1024, step: 3 * ms,
 			file: "recommender", sets: []string{"optimizer={adam: {lr: 0.0001, lazy: true}}"}},
+	}
+}
+
+// withoutPeer returns the networks that peer.py lacks. They run only if they are named.
+func withoutPeer() []network {
+	const ms = time.Millisecond
+	return []network{
+		{name: "lstm", title: "LSTM 256", data: characterSource(128), batch: 16, step: 60 * ms},
+		{name: "mlp", title: "MLP 3 x 512", data: ratingSource(), batch: 256, step: 20 * ms},
+		{name: "minilm-short", title: "MiniLM, full, short texts", file: "minilm", data: intentSource(sentenceModel, 0), batch: 32, step: 320 * ms},
 	}
 }
 
@@ -85,7 +98,7 @@ func choose(names []string, normal ...string) (chosen []network, err error) {
 		return networks(), nil
 	}
 	for _, name := range names {
-		named := slices.DeleteFunc(networks(), func(n network) bool { return n.name != name && n.group != name })
+		named := slices.DeleteFunc(append(networks(), withoutPeer()...), func(n network) bool { return n.name != name && n.group != name })
 		if len(named) == 0 {
 			return nil, fmt.Errorf("no network or group %q: see bench/large/networks.go", name)
 		}

@@ -22,6 +22,8 @@ func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
 	precision := flags.String("precision", "float32", "of the job")
 	path := flags.String("o", "cpu.prof", "file for the profile")
+	var sets []string
+	flags.Func("set", "a change to the job, such as lanes=4", appendTo(&sets))
 	return func(ctx context.Context, w io.Writer) (err error) {
 		chosen, err := choose(flags.Args())
 		if err != nil || len(chosen) != 1 {
@@ -32,7 +34,7 @@ func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		if err != nil {
 			return err
 		}
-		t, err := newTrainer(ctx, n, *threads, "precision="+*precision)
+		t, err := newTrainer(ctx, n, *threads, append(sets, "precision="+*precision)...)
 		if err != nil {
 			return err
 		}

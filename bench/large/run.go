@@ -59,6 +59,7 @@ type run struct {
 	began       time.Time
 	cpu         time.Duration
 	timed       window    // of lockstep: the steps in its Rate
+	update      float64   // of lockstep: the mean seconds of the optimizer in these steps
 	stepSeconds []float64 // of PyTorch
 }
 
@@ -112,7 +113,7 @@ func (s *setup) runLockstep(ctx context.Context, t task, sets ...string) (run, e
 		return r, err
 	}
 	r.Loss, r.Repeats = result.Loss, result.Repeats
-	r.Rate, r.timed, err = t.rateIn(trace)
+	err = r.readTrace(trace, t)
 	return r, errors.Join(err, t.check("lockstep train", result.work), r.findModel(model, t.Trained))
 }
 

@@ -29,21 +29,28 @@ type span struct {
 	Args     struct{ Step int }
 }
 
-// rateIn returns the records per second in a trace file, and the steps that it timed.
-func (t task) rateIn(path string) (float64, window, error) {
+// readTrace sets the records per second, the steps that they rest on, and the time of an update.
+func (r *run) readTrace(path string, t task) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return 0, window{}, err
+		return err
 	}
 	var trace struct{ TraceEvents []span }
 	if err := json.Unmarshal(text, &trace); err != nil {
-		return 0, window{}, err
+		return err
 	}
+
 	seconds, w := steadySteps(trace.TraceEvents, window{t.warmUp() + 1, t.Steps})
 	if seconds <= 0 {
-		return 0, w, fmt.Errorf("the trace of %s lacks steps %d to %d, or the last evaluation", t.name, w.first, w.last)
+		return fmt.Errorf("the trace of %s lacks steps %d to %d, or the last evaluation", t.name, w.first, w.last)
 	}
-	return float64(w.steps()*t.batch) / seconds, w, nil
+	r.Rate, r.timed = float64(w.steps()*t.batch)/seconds, w
+	for _, s := range trace.TraceEvents {
+		if s.Name == "update" && s.Pid == 1 && s.Tid == 1 && w.first <= s.Args.Step && s.Args.Step <= w.last {
+			r.update += s.Dur / 1e6 / float64(w.steps())
+		}
+	}
+	return nil
 }
 
 // steadySteps returns the time of the first worker for the steps of w: repeated steps and
