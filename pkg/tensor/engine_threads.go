@@ -22,8 +22,9 @@ type worker struct {
 	laneJob  weightJob // the job, narrowed to one lane
 	laneGrad Grad      // its destination
 	v        vector
-	staged   [stagedRows]vector
-	rows     [8]*float32 // for transpose
+	vt       vectorTile
+	ofRows   [2][tileRows]float32 // numbers that the stages of a tile hand on
+	rows     [8]*float32          // for transpose
 	a, b     []float32
 	serial   *Engine   // for the tasks of Parallel; nil before the first
 	widened  []float32 // a piece of a B of bfloat16

@@ -30,7 +30,7 @@ func (e *Engine) GemmBatch(c, a, b []float32, g Gemm, count, strideC, strideA, s
 	j.set(c, a, b, &g)
 	j.parts = threadsFor(count*g.M*g.N*g.K, e.k.workPart, min(e.threads, count))
 	j.swap = j.betterSwapped(e.k)
-	if j.parts <= 1 || j.product.parts(e.k, e.threads) > 1 {
+	if j.product.parts(e.k, e.threads) > 1 {
 		*j = batchJob{}
 		for i := range count {
 			e.Gemm(c[i*strideC:], a[i*strideA:], b[i*strideB:], g)

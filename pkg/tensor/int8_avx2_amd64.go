@@ -132,7 +132,7 @@ func int8Forms_avx2() (plain, paired, plainVNNI, pairedVNNI int8Form) {
 }
 
 func mixed_avx2paired() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 1, multiply: mixedMultiply_avx2paired, offsets: mixedOffsets_avx2paired, arrange: arrangeGroups[[16]uint32]}
+	return mixedKernel{rows: 6, cols: 16, depth: 1, multiply: mixedMultiply_avx2paired, offsets: mixedOffsets_avx2paired}
 }
 
 func mixed_avx2vnni() mixedKernel {

@@ -15,6 +15,7 @@ TEXT ·int8Rotate_avx2(SB), $0-8
 	MOVQ 64(AX), DI
 	MOVQ 72(AX), R8
 	MOVQ 8(AX), R9
+	MOVQ 80(AX), R10
 
 block:
 	PREFETCHT0  (CX)(R9*4)
@@ -29,6 +30,10 @@ block:
 	VMOVUPS     160(DX), Y5
 	VMOVUPS     192(DX), Y6
 	VMOVUPS     224(DX), Y7
+	PREFETCHT1  (CX)(R10*1)
+	PREFETCHT1  64(CX)(R10*1)
+	PREFETCHT1  128(CX)(R10*1)
+	PREFETCHT1  192(CX)(R10*1)
 	VSHUFPS     $0xb1, Y0, Y0, Y8
 	VFMADD132PS signs1<>+0(SB), Y8, Y0
 	VSHUFPS     $0xb1, Y1, Y1, Y8
@@ -6515,59 +6520,54 @@ word:
 
 // func mixedMultiply_avx2paired(p *mixedTile)
 // Requires: AVX, AVX2, MMX+
-TEXT ·mixedMultiply_avx2paired(SB), $0-8
+TEXT ·mixedMultiply_avx2paired(SB), $8-8
 	MOVQ p+0(FP), AX
 	MOVQ 16(AX), CX
 	MOVL $0x00000000, DX
 
 panel:
-	MOVQ       64(AX), BX
-	ADDQ       DX, BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	ADDQ       72(AX), BX
-	VXORPS     Y14, Y14, Y14
-	MOVQ       48(AX), BX
-	ADDQ       DX, BX
-	VMOVUPS    Y14, (BX)
-	VMOVUPS    Y14, 32(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Y14, (BX)
-	VMOVUPS    Y14, 32(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Y14, (BX)
-	VMOVUPS    Y14, 32(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Y14, (BX)
-	VMOVUPS    Y14, 32(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Y14, (BX)
-	VMOVUPS    Y14, 32(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Y14, (BX)
-	VMOVUPS    Y14, 32(BX)
-	ADDQ       56(AX), BX
-	MOVQ       (AX), BX
-	MOVQ       8(AX), SI
-	LEAQ       (BX)(SI*1), DI
-	LEAQ       (DI)(SI*1), R8
-	LEAQ       (R8)(SI*1), R9
-	LEAQ       (R9)(SI*1), R10
-	LEAQ       (R10)(SI*1), SI
-	MOVQ       32(AX), R11
-	MOVL       $0x00000000, R12
-	SUBQ       R11, R12
+	VXORPS  Y14, Y14, Y14
+	MOVQ    48(AX), BX
+	ADDQ    DX, BX
+	VMOVUPS Y14, (BX)
+	VMOVUPS Y14, 32(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Y14, (BX)
+	VMOVUPS Y14, 32(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Y14, (BX)
+	VMOVUPS Y14, 32(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Y14, (BX)
+	VMOVUPS Y14, 32(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Y14, (BX)
+	VMOVUPS Y14, 32(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Y14, (BX)
+	VMOVUPS Y14, 32(BX)
+	ADDQ    56(AX), BX
+	MOVQ    (AX), BX
+	MOVQ    8(AX), SI
+	LEAQ    (BX)(SI*1), DI
+	LEAQ    (DI)(SI*1), R8
+	LEAQ    (R8)(SI*1), R9
+	LEAQ    (R9)(SI*1), R10
+	LEAQ    (R10)(SI*1), SI
+	MOVQ    32(AX), R11
+	MOVL    $0x00000000, R12
+	SUBQ    R11, R12
+	MOVQ    $+6, (SP)
 
 group2:
+	DECQ       (SP)
+	JLT        group2Sum
+	MOVQ       (SP), R13
+	IMULQ      72(AX), R13
+	ADDQ       64(AX), R13
+	PREFETCHT1 (R13)(DX*1)
+
+group2Sum:
 	MOVQ         80(AX), R13
 	PREFETCHT1   (R13)
 	ADDQ         $0x40, 80(AX)
@@ -6580,6 +6580,12 @@ group2:
 	VBROADCASTSS (R10)(R12*4), Y9
 	VBROADCASTSS (SI)(R12*4), Y11
 	SUBQ         R11, R12
+	CMPQ         R12, 88(AX)
+	JLT          group2First
+	ADDQ         $0x00000040, CX
+	SUBQ         R11, R12
+
+group2First:
 	VMOVUPS      (CX), Y12
 	PREFETCHT0   1024(CX)
 	VMOVUPS      32(CX), Y13
@@ -6703,9 +6709,20 @@ summed2:
 	ADDQ         56(AX), R13
 	INCQ         R12
 	JNE          group2
-	ADDQ         $0x00000040, DX
-	DECQ         40(AX)
-	JNE          panel
+
+group2Rest:
+	DECQ       (SP)
+	JLT        group2Done
+	MOVQ       (SP), BX
+	IMULQ      72(AX), BX
+	ADDQ       64(AX), BX
+	PREFETCHT1 (BX)(DX*1)
+	JMP        group2Rest
+
+group2Done:
+	ADDQ $0x00000040, DX
+	DECQ 40(AX)
+	JNE  panel
 	VZEROUPPER
 	RET
 

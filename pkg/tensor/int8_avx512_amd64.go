@@ -153,7 +153,7 @@ func int8Forms_avx512() (plain, paired, plainVNNI, pairedVNNI int8Form) {
 }
 
 func mixed_avx512paired() mixedKernel {
-	return mixedKernel{rows: 6, cols: 32, depth: 1, multiply: mixedMultiply_avx512paired, offsets: mixedOffsets_avx512paired, arrange: arrangeGroups[[32]uint32]}
+	return mixedKernel{rows: 6, cols: 32, depth: 1, multiply: mixedMultiply_avx512paired, offsets: mixedOffsets_avx512paired}
 }
 
 func mixed_avx512vnni() mixedKernel {

@@ -15,6 +15,7 @@ TEXT ·int8Rotate_avx512(SB), $0-8
 	MOVQ 64(AX), DI
 	MOVQ 72(AX), R8
 	MOVQ 8(AX), R9
+	MOVQ 80(AX), R10
 
 block:
 	PREFETCHT0  (CX)(R9*4)
@@ -25,6 +26,10 @@ block:
 	VMOVUPS     64(DX), Z1
 	VMOVUPS     128(DX), Z2
 	VMOVUPS     192(DX), Z3
+	PREFETCHT1  (CX)(R10*1)
+	PREFETCHT1  64(CX)(R10*1)
+	PREFETCHT1  128(CX)(R10*1)
+	PREFETCHT1  192(CX)(R10*1)
 	VSHUFPS     $0xb1, Z0, Z0, Z4
 	VFMADD132PS signs1<>+0(SB), Z4, Z0
 	VSHUFPS     $0xb1, Z1, Z1, Z4
@@ -11574,92 +11579,72 @@ word:
 
 // func mixedMultiply_avx512paired(p *mixedTile)
 // Requires: AVX, AVX512BW, AVX512DQ, AVX512F, MMX+
-TEXT ·mixedMultiply_avx512paired(SB), $0-8
+TEXT ·mixedMultiply_avx512paired(SB), $8-8
 	MOVQ   p+0(FP), AX
 	MOVQ   16(AX), CX
 	MOVL   $0x00000000, DX
 	IMUL3Q $0x00000080, 24(AX), BX
 
 pair:
-	CMPQ       40(AX), $0x01
-	JEQ        panel
-	MOVQ       64(AX), SI
-	ADDQ       DX, SI
-	PREFETCHT1 (SI)
-	PREFETCHT1 64(SI)
-	PREFETCHT1 128(SI)
-	PREFETCHT1 192(SI)
-	ADDQ       72(AX), SI
-	PREFETCHT1 (SI)
-	PREFETCHT1 64(SI)
-	PREFETCHT1 128(SI)
-	PREFETCHT1 192(SI)
-	ADDQ       72(AX), SI
-	PREFETCHT1 (SI)
-	PREFETCHT1 64(SI)
-	PREFETCHT1 128(SI)
-	PREFETCHT1 192(SI)
-	ADDQ       72(AX), SI
-	PREFETCHT1 (SI)
-	PREFETCHT1 64(SI)
-	PREFETCHT1 128(SI)
-	PREFETCHT1 192(SI)
-	ADDQ       72(AX), SI
-	PREFETCHT1 (SI)
-	PREFETCHT1 64(SI)
-	PREFETCHT1 128(SI)
-	PREFETCHT1 192(SI)
-	ADDQ       72(AX), SI
-	PREFETCHT1 (SI)
-	PREFETCHT1 64(SI)
-	PREFETCHT1 128(SI)
-	PREFETCHT1 192(SI)
-	ADDQ       72(AX), SI
-	VXORPS     Z28, Z28, Z28
-	MOVQ       48(AX), SI
-	ADDQ       DX, SI
-	VMOVUPS    Z28, (SI)
-	VMOVUPS    Z28, 64(SI)
-	VMOVUPS    Z28, 128(SI)
-	VMOVUPS    Z28, 192(SI)
-	ADDQ       56(AX), SI
-	VMOVUPS    Z28, (SI)
-	VMOVUPS    Z28, 64(SI)
-	VMOVUPS    Z28, 128(SI)
-	VMOVUPS    Z28, 192(SI)
-	ADDQ       56(AX), SI
-	VMOVUPS    Z28, (SI)
-	VMOVUPS    Z28, 64(SI)
-	VMOVUPS    Z28, 128(SI)
-	VMOVUPS    Z28, 192(SI)
-	ADDQ       56(AX), SI
-	VMOVUPS    Z28, (SI)
-	VMOVUPS    Z28, 64(SI)
-	VMOVUPS    Z28, 128(SI)
-	VMOVUPS    Z28, 192(SI)
-	ADDQ       56(AX), SI
-	VMOVUPS    Z28, (SI)
-	VMOVUPS    Z28, 64(SI)
-	VMOVUPS    Z28, 128(SI)
-	VMOVUPS    Z28, 192(SI)
-	ADDQ       56(AX), SI
-	VMOVUPS    Z28, (SI)
-	VMOVUPS    Z28, 64(SI)
-	VMOVUPS    Z28, 128(SI)
-	VMOVUPS    Z28, 192(SI)
-	ADDQ       56(AX), SI
-	MOVQ       (AX), SI
-	MOVQ       8(AX), DI
-	LEAQ       (SI)(DI*1), R8
-	LEAQ       (R8)(DI*1), R9
-	LEAQ       (R9)(DI*1), R10
-	LEAQ       (R10)(DI*1), R11
-	LEAQ       (R11)(DI*1), DI
-	MOVQ       32(AX), R12
-	MOVL       $0x00000000, R13
-	SUBQ       R12, R13
+	CMPQ    40(AX), $0x01
+	JEQ     panel
+	VXORPS  Z28, Z28, Z28
+	MOVQ    48(AX), SI
+	ADDQ    DX, SI
+	VMOVUPS Z28, (SI)
+	VMOVUPS Z28, 64(SI)
+	VMOVUPS Z28, 128(SI)
+	VMOVUPS Z28, 192(SI)
+	ADDQ    56(AX), SI
+	VMOVUPS Z28, (SI)
+	VMOVUPS Z28, 64(SI)
+	VMOVUPS Z28, 128(SI)
+	VMOVUPS Z28, 192(SI)
+	ADDQ    56(AX), SI
+	VMOVUPS Z28, (SI)
+	VMOVUPS Z28, 64(SI)
+	VMOVUPS Z28, 128(SI)
+	VMOVUPS Z28, 192(SI)
+	ADDQ    56(AX), SI
+	VMOVUPS Z28, (SI)
+	VMOVUPS Z28, 64(SI)
+	VMOVUPS Z28, 128(SI)
+	VMOVUPS Z28, 192(SI)
+	ADDQ    56(AX), SI
+	VMOVUPS Z28, (SI)
+	VMOVUPS Z28, 64(SI)
+	VMOVUPS Z28, 128(SI)
+	VMOVUPS Z28, 192(SI)
+	ADDQ    56(AX), SI
+	VMOVUPS Z28, (SI)
+	VMOVUPS Z28, 64(SI)
+	VMOVUPS Z28, 128(SI)
+	VMOVUPS Z28, 192(SI)
+	ADDQ    56(AX), SI
+	MOVQ    (AX), SI
+	MOVQ    8(AX), DI
+	LEAQ    (SI)(DI*1), R8
+	LEAQ    (R8)(DI*1), R9
+	LEAQ    (R9)(DI*1), R10
+	LEAQ    (R10)(DI*1), R11
+	LEAQ    (R11)(DI*1), DI
+	MOVQ    32(AX), R12
+	MOVL    $0x00000000, R13
+	SUBQ    R12, R13
+	MOVQ    $+6, (SP)
 
 group4:
+	DECQ       (SP)
+	JLT        group4Sum
+	MOVQ       (SP), R14
+	IMULQ      72(AX), R14
+	ADDQ       64(AX), R14
+	PREFETCHT1 (R14)(DX*1)
+	PREFETCHT1 64(R14)(DX*1)
+	PREFETCHT1 128(R14)(DX*1)
+	PREFETCHT1 192(R14)(DX*1)
+
+group4Sum:
 	MOVQ         80(AX), R14
 	PREFETCHT1   (R14)
 	ADDQ         $0x40, 80(AX)
@@ -11672,6 +11657,12 @@ group4:
 	VBROADCASTSS (R11)(R13*4), Z19
 	VBROADCASTSS (DI)(R13*4), Z23
 	SUBQ         R12, R13
+	CMPQ         R13, 88(AX)
+	JLT          group4First
+	ADDQ         $0x00000080, CX
+	SUBQ         R12, R13
+
+group4First:
 	VMOVUPS      (CX), Z24
 	PREFETCHT0   1024(CX)
 	VMOVUPS      64(CX), Z25
@@ -11889,67 +11880,71 @@ summed4:
 	ADDQ         56(AX), R14
 	INCQ         R13
 	JNE          group4
-	ADDQ         $0x00000100, DX
-	ADDQ         BX, CX
-	SUBQ         $0x02, 40(AX)
-	JNE          pair
+
+group4Rest:
+	DECQ       (SP)
+	JLT        group4Done
+	MOVQ       (SP), SI
+	IMULQ      72(AX), SI
+	ADDQ       64(AX), SI
+	PREFETCHT1 (SI)(DX*1)
+	PREFETCHT1 64(SI)(DX*1)
+	PREFETCHT1 128(SI)(DX*1)
+	PREFETCHT1 192(SI)(DX*1)
+	JMP        group4Rest
+
+group4Done:
+	ADDQ $0x00000100, DX
+	ADDQ BX, CX
+	SUBQ $0x02, 40(AX)
+	JNE  pair
 	VZEROUPPER
 	RET
 
 panel:
-	MOVQ       64(AX), BX
-	ADDQ       DX, BX
-	PREFETCHT1 (BX)
-	PREFETCHT1 64(BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	PREFETCHT1 64(BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	PREFETCHT1 64(BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	PREFETCHT1 64(BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	PREFETCHT1 64(BX)
-	ADDQ       72(AX), BX
-	PREFETCHT1 (BX)
-	PREFETCHT1 64(BX)
-	ADDQ       72(AX), BX
-	VXORPS     Z14, Z14, Z14
-	MOVQ       48(AX), BX
-	ADDQ       DX, BX
-	VMOVUPS    Z14, (BX)
-	VMOVUPS    Z14, 64(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Z14, (BX)
-	VMOVUPS    Z14, 64(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Z14, (BX)
-	VMOVUPS    Z14, 64(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Z14, (BX)
-	VMOVUPS    Z14, 64(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Z14, (BX)
-	VMOVUPS    Z14, 64(BX)
-	ADDQ       56(AX), BX
-	VMOVUPS    Z14, (BX)
-	VMOVUPS    Z14, 64(BX)
-	ADDQ       56(AX), BX
-	MOVQ       (AX), BX
-	MOVQ       8(AX), SI
-	LEAQ       (BX)(SI*1), DI
-	LEAQ       (DI)(SI*1), R8
-	LEAQ       (R8)(SI*1), R9
-	LEAQ       (R9)(SI*1), R10
-	LEAQ       (R10)(SI*1), SI
-	MOVQ       32(AX), R11
-	MOVL       $0x00000000, R12
-	SUBQ       R11, R12
+	VXORPS  Z14, Z14, Z14
+	MOVQ    48(AX), BX
+	ADDQ    DX, BX
+	VMOVUPS Z14, (BX)
+	VMOVUPS Z14, 64(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Z14, (BX)
+	VMOVUPS Z14, 64(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Z14, (BX)
+	VMOVUPS Z14, 64(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Z14, (BX)
+	VMOVUPS Z14, 64(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Z14, (BX)
+	VMOVUPS Z14, 64(BX)
+	ADDQ    56(AX), BX
+	VMOVUPS Z14, (BX)
+	VMOVUPS Z14, 64(BX)
+	ADDQ    56(AX), BX
+	MOVQ    (AX), BX
+	MOVQ    8(AX), SI
+	LEAQ    (BX)(SI*1), DI
+	LEAQ    (DI)(SI*1), R8
+	LEAQ    (R8)(SI*1), R9
+	LEAQ    (R9)(SI*1), R10
+	LEAQ    (R10)(SI*1), SI
+	MOVQ    32(AX), R11
+	MOVL    $0x00000000, R12
+	SUBQ    R11, R12
+	MOVQ    $+6, (SP)
 
 group2:
+	DECQ       (SP)
+	JLT        group2Sum
+	MOVQ       (SP), R13
+	IMULQ      72(AX), R13
+	ADDQ       64(AX), R13
+	PREFETCHT1 (R13)(DX*1)
+	PREFETCHT1 64(R13)(DX*1)
+
+group2Sum:
 	MOVQ         80(AX), R13
 	PREFETCHT1   (R13)
 	ADDQ         $0x40, 80(AX)
@@ -11962,6 +11957,12 @@ group2:
 	VBROADCASTSS (R10)(R12*4), Z9
 	VBROADCASTSS (SI)(R12*4), Z11
 	SUBQ         R11, R12
+	CMPQ         R12, 88(AX)
+	JLT          group2First
+	ADDQ         $0x00000080, CX
+	SUBQ         R11, R12
+
+group2First:
 	VMOVUPS      (CX), Z12
 	PREFETCHT0   1024(CX)
 	VMOVUPS      64(CX), Z13
@@ -12087,9 +12088,21 @@ summed2:
 	ADDQ         56(AX), R13
 	INCQ         R12
 	JNE          group2
-	ADDQ         $0x00000080, DX
-	DECQ         40(AX)
-	JNE          panel
+
+group2Rest:
+	DECQ       (SP)
+	JLT        group2Done
+	MOVQ       (SP), BX
+	IMULQ      72(AX), BX
+	ADDQ       64(AX), BX
+	PREFETCHT1 (BX)(DX*1)
+	PREFETCHT1 64(BX)(DX*1)
+	JMP        group2Rest
+
+group2Done:
+	ADDQ $0x00000080, DX
+	DECQ 40(AX)
+	JNE  panel
 	VZEROUPPER
 	RET
 

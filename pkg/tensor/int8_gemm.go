@@ -61,6 +61,7 @@ type int8Product struct {
 	depth, across int       // blocks along K and N
 	unitRows      int
 	parts         int
+	outliers      outlierPart
 }
 
 // int8Input is the job that quantizes A for a product. A part is a run of rows.
@@ -81,6 +82,7 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	e.int8.records = grow(e.int8.records, p.depth*p.blockStep/4)
 	for i := 0; i < g.M; i += slab {
 		p.M, p.a, p.c, p.records = min(slab, g.M-i), a[i*g.Lda:], c[i*g.Ldc:], bytesOf(e.int8.records)
+		p.outliers = e.outliers.from(i, 0)
 		p.parts = threadsFor(p.M*p.K, e.k.eachPart, min(e.threads, p.M))
 		e.pool.run((*int8Input)(p), p.parts)
 		p.split(e.k, e.threads)
@@ -116,9 +118,18 @@ func (p *int8Product) firstUnit(run interval) (i, j, rows int) {
 }
 
 func (p *int8Input) part(w *worker, part int) {
+	own := interval{0, p.M}.piece(part, p.parts)
+	for i := own.from; i < own.to; i += outlierRows {
+		rows := interval{i, min(i+outlierRows, own.to)}
+		p.quantize(w, rows)
+		p.outliers.read(w, rows)
+	}
+}
+
+func (p *int8Input) quantize(w *worker, rows interval) {
 	s, k := w.int8Scratch(), p.form
 	size, whole := k.record(), p.K/Int8Block
-	for i := p.M * part / p.parts; i < p.M*(part+1)/p.parts; i++ {
+	for i := rows.from; i < rows.to; i++ {
 		row := p.a[i*p.Lda:][:p.K]
 		s.rows = int8Rows{dst: pointer(p.records, i*size), dstStep: uintptr(p.blockStep), src: start(row), srcStep: 4 * Int8Block,
 			factors: start(p.in), factorStep: 4 * Int8Block, n: whole, least: bits(int8Least)}
@@ -148,7 +159,11 @@ func (p *int8Product) part(w *worker, part int) {
 			p.selectTiles(w, j, k, rows)
 			p.multiplyRows(w, i, k, rows)
 		}
-		p.finish(w, i, j*Int8Block, rows)
+
+		unit, cols := interval{i, i + rows}, interval{j * Int8Block, min((j+1)*Int8Block, p.N)}
+		p.outliers.begin(w, unit, cols)
+		p.finish(w, i, cols.from, rows)
+		p.outliers.end(unit, cols)
 	}
 }
 

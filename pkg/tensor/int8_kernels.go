@@ -83,6 +83,7 @@ type int8Rows struct {
 	least      uint64         // bits of the float32
 	load       int            // not 0: add dst
 	bias       unsafe.Pointer // nil, or one block
+	ahead      uintptr        // rotate: from a block of dst to one that is prefetched into L2, unless it is 0
 }
 
 // int8Tile holds the arguments of the kernel that multiplies. For each row and tile in turn, it

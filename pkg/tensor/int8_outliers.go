@@ -10,13 +10,23 @@ type Outliers struct {
 	Weights []float32
 }
 
-// outlierJobs is the memory of an engine for the float32 part of a quantized product.
+// outlierJobs is the float32 part of the current quantized product. The parts of that product compute it for
+// their rows and tiles, while these are in the cache: see outlierPart.
 type outlierJobs struct {
-	move    columnMove
-	values  []float32 // (M, channels): the channels of A, or of C
-	weights []float32 // (rows of B, channels)
-	factors []float32 // the column factors of an Int8Matrix, with 0 for the channels
+	channels []int   // nil if there are none
+	product  product // with TransB it writes C, and otherwise values
+	wide     Strided // with TransB A, and otherwise C
+	transB   bool
+
+	gather     columnGather
+	values     []float32 // (M, channels): the channels of A, or of C
+	weights    []float32 // (rows of B, channels)
+	transposed []float32 // the same, in the other layout
+	factors    []float32 // the column factors of an Int8Matrix, with 0 for the channels
 }
+
+// outlierRows is the number of rows of a float32 part that are worth reading its weights.
+const outlierRows = 24
 
 // outliers returns the channels of the product, or nil.
 func (g *Gemm) outliers() []int {
@@ -50,23 +60,77 @@ func (g *Gemm) checkOutliers(op string) {
 	}
 }
 
-// withOutliers computes the channels of g in float32, and calls quantized for the rest, which it describes in g.
+// withOutliers prepares the float32 part of g, and calls quantized for the product, which it describes in g.
 // weights is (rows of B, channels), or transposed.
 func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm, quantized func()) {
-	s, channels := &e.outliers, g.outliers()
-	s.values = grow(s.values, g.M*len(channels))
-
+	s, n := &e.outliers, len(g.outliers())
+	s.values = grow(s.values, g.M*n)
+	exact, from, to := Gemm{M: g.M, N: n, K: g.K, TransB: transposed, Lda: g.Lda}, a, s.values
+	s.wide = Strided{c, g.Ldc}
 	if g.TransB {
-		e.moveColumns(columnMove{wide: a, step: g.Lda, narrow: s.values, rows: g.M, channels: channels})
-		e.Gemm(c, s.values, weights, Gemm{M: g.M, N: g.N, K: len(channels), TransB: !transposed, Ldc: g.Ldc, Accumulate: g.Accumulate, Bias: g.Bias})
+		exact = Gemm{M: g.M, N: g.N, K: n, TransB: !transposed, Ldc: g.Ldc, Accumulate: g.Accumulate, Bias: g.Bias}
+		from, to, s.wide = s.values, c, Strided{a, g.Lda}
 		g.Accumulate, g.Bias = true, nil
-		quantized()
+	}
+
+	if exact.TransB && !exact.narrow() { // every tile would transpose them again
+		s.transposed = grow(s.transposed, exact.N*exact.K)
+		e.Transpose(s.transposed, weights, exact.N, exact.K)
+		weights, exact.TransB = s.transposed, false
+	}
+	exact.complete()
+	s.product.set(to, from, weights, &exact)
+
+	s.channels, s.transB = g.outliers(), g.TransB
+	defer func() { s.channels, s.product, s.wide = nil, product{}, Strided{} }()
+	quantized()
+}
+
+// outlierPart is the float32 part of a slab of a product, which begins at a row and a column. Its methods take
+// places in the slab. They do nothing if the product has no outliers.
+type outlierPart struct {
+	*outlierJobs
+	row, col int
+}
+
+func (s *outlierJobs) from(row, col int) outlierPart { return outlierPart{s, row, col} }
+
+// read follows the quantization of some rows of A. It gathers their channels, or computes those of C.
+func (o *outlierPart) read(w *worker, rows interval) {
+	switch from, to := o.row+rows.from, o.row+rows.to; {
+	case o.channels == nil:
+	case o.transB:
+		gatherColumns(o.values, o.wide, o.channels, interval{from, to})
+	default:
+		w.multiply(&o.product, from, to, 0, len(o.channels))
+	}
+}
+
+// begins reports whether begin does anything.
+func (o *outlierPart) begins() bool { return o.outlierJobs != nil && o.channels != nil && o.transB }
+
+// begin precedes the writing of a tile of C. It computes what the quantized product accumulates on.
+func (o *outlierPart) begin(w *worker, rows, cols interval) {
+	if o.begins() {
+		w.multiply(&o.product, o.row+rows.from, o.row+rows.to, o.col+cols.from, o.col+cols.to)
+	}
+}
+
+// end follows the writing of a tile of C. It replaces the columns that are channels.
+func (o *outlierPart) end(rows, cols interval) {
+	if o.outlierJobs == nil || o.transB {
 		return
 	}
 
-	quantized()
-	e.Gemm(s.values, a, weights, Gemm{M: g.M, N: len(channels), K: g.K, TransB: transposed, Lda: g.Lda})
-	e.moveColumns(columnMove{wide: c, step: g.Ldc, narrow: s.values, rows: g.M, channels: channels, scatter: true})
+	c, values, n := o.wide, o.values, len(o.channels)
+	for i, channel := range o.channels {
+		if channel < o.col+cols.from || channel >= o.col+cols.to {
+			continue
+		}
+		for r := o.row + rows.from; r < o.row+rows.to; r++ {
+			c.X[r*c.Step+channel] = values[r*n+i]
+		}
+	}
 }
 
 // int8WithOutliers is multiplyInt8 for a product with outlier channels.
@@ -92,44 +156,32 @@ func (e *Engine) mixedWithOutliers(op string, c, a, b []float32, g *Gemm) {
 	s := &e.outliers
 	rows, _ := g.storedB()
 	s.weights = grow(s.weights, rows*len(g.outliers()))
-	e.moveColumns(columnMove{wide: b, step: g.Ldb, narrow: s.weights, rows: rows, channels: g.outliers()})
+	s.gather = columnGather{s.weights, Strided{b, g.Ldb}, g.outliers(), rows, 1}
+	s.gather.parts = threadsFor(rows*len(g.outliers())*cacheLine/4, e.k.eachPart, min(e.threads, rows)) // each element costs a cache line
+	e.pool.run(&s.gather, s.gather.parts)
+	s.gather = columnGather{}
 
 	e.withOutliers(c, a, s.weights, false, g, func() { e.multiplyMixed(c, a, b, g) })
 }
 
-// columnMove is a job that gathers some columns of a matrix, or scatters them back. A part is a run of rows.
-type columnMove struct {
-	wide, narrow []float32 // (rows, step) and (rows, channels)
-	rows, step   int
-	channels     []int
-	scatter      bool
-	parts        int
+// columnGather is a job for gatherColumns. A part is a run of rows.
+type columnGather struct {
+	dst         []float32
+	x           Strided
+	channels    []int
+	rows, parts int
 }
 
-func (e *Engine) moveColumns(move columnMove) {
-	if move.rows == 0 {
-		return
-	}
-
-	m := &e.outliers.move
-	*m = move
-	m.parts = threadsFor(m.rows*len(m.channels)*cacheLine/4, e.k.eachPart, min(e.threads, m.rows)) // each element costs a cache line
-	e.pool.run(m, m.parts)
-	*m = columnMove{}
+func (j *columnGather) part(_ *worker, part int) {
+	gatherColumns(j.dst, j.x, j.channels, interval{0, j.rows}.piece(part, j.parts))
 }
 
-func (m *columnMove) part(_ *worker, part int) {
-	own, channels := interval{0, m.rows}.piece(part, m.parts), m.channels
-	for r := own.from; r < own.to; r++ {
-		wide, narrow := m.wide[r*m.step:], m.narrow[r*len(channels):][:len(channels)]
-		if m.scatter {
-			for i, channel := range channels {
-				wide[channel] = narrow[i]
-			}
-		} else {
-			for i, channel := range channels {
-				narrow[i] = wide[channel]
-			}
+// gatherColumns sets some rows of dst (rows, channels) to these columns of x.
+func gatherColumns(dst []float32, x Strided, channels []int, rows interval) {
+	for r := rows.from; r < rows.to; r++ {
+		wide, narrow := x.X[r*x.Step:], dst[r*len(channels):][:len(channels)]
+		for i, channel := range channels {
+			narrow[i] = wide[channel]
 		}
 	}
 }

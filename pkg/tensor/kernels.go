@@ -171,6 +171,19 @@ type vector struct {
 	part0, part1 [16]float32
 }
 
+// vectorTile holds the arguments of an elementwise kernel that runs over several rows, at least one. A chain of
+// such kernels works on a tile that stays in L1, and each row costs a few instructions instead of a call.
+type vectorTile struct {
+	vector // of the first row
+	rows   int
+	growth int // of n, from row to row
+
+	// The bytes from row to row. Where they are 0, all rows share an input.
+	xStep, yStep, zStep, uStep, pStep uintptr
+	// Arrays with a number for each row: the scalars s0 and s1, and the result of the reduction.
+	ofRow0, ofRow1, totals unsafe.Pointer
+}
+
 // wideTile is a kernel for tiles of vecs vectors.
 type wideTile struct {
 	vecs int

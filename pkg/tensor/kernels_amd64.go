@@ -29,7 +29,7 @@ func avx2() *kernels {
 	k.narrow, k.held = narrows_avx2(), helds_avx2()
 	k.direct, k.weight = directs_avx2(), weights_avx2()
 	k.winograd, k.depthwise = winograds_avx2(), depthwise_avx2
-	k.peak, k.vectors = peak_avx2, vectors_avx2()
+	k.peak, k.vectors, k.philox = peak_avx2, vectors_avx2(), philox_avx2
 	k.sum64, k.squares64 = sum64_avx2, squares64_avx2
 	k.columns, k.columnProducts = columns_avx2, columnProducts_avx2
 	k.int8 = bestInt8(k.name)
@@ -46,7 +46,7 @@ func avx512() *kernels {
 	k.direct, k.across = directs_avx512(), acrosses_avx512()
 	k.weight = weights_avx512()
 	k.winograd, k.depthwise = winograds_avx512(), depthwise_avx512
-	k.peak, k.vectors = peak_avx512, vectors_avx512()
+	k.peak, k.vectors, k.philox = peak_avx512, vectors_avx512(), philox_avx512
 	k.sum64, k.squares64 = sum64_avx512, squares64_avx512
 	k.columns, k.columnProducts = columns_avx512, columnProducts_avx512
 	k.int8 = bestInt8(k.name)
@@ -61,7 +61,7 @@ func limitsAMD64() limits {
 
 func (k *kernels) packs() {
 	k.copy = [4]func(*pack){packCopy1_avx2, packCopy2_avx2, packCopy3_avx2, packCopy4_avx2}
-	k.philox, k.line = philox_avx2, [2]func(*pack){packLine1_avx2, packLine2_avx2}
+	k.line = [2]func(*pack){packLine1_avx2, packLine2_avx2}
 	k.panels = packPanels2_avx2
 	if k.width == 16 {
 		k.panels = packPanels4_avx2

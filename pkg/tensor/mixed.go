@@ -1,9 +1,6 @@
 package tensor
 
-import (
-	"math"
-	"unsafe"
-)
+import "math"
 
 // MaxMixedDepth is the greatest K of GemmMixed. Longer sums might not fit an int32.
 const MaxMixedDepth = 1 << 18
@@ -41,10 +38,11 @@ type mixedJobs struct {
 // the kernels that copy and transpose serve them too.
 type mixedTerm struct {
 	words, aRow      int // along k, with padding; from row to row of a
+	used             int // the words without padding
 	groups           int // see mixedKernel
 	a, b             []float32
 	aScales, bScales []float32
-	aSums            []int32 // of the bytes of each row, whose product with int8Bias the sums still hold
+	aOffsets         []int32 // what cancels int8Bias in the sums of each row
 
 	lane   int      // GemmLanesMixed: whose gradient the term is,
 	tokens interval // and over which rows
@@ -54,11 +52,12 @@ type mixedTerm struct {
 // adds each to the integers of grad. A part has some rows of a block of columns.
 type mixedProduct struct {
 	Gemm
-	terms []mixedTerm
-	c     []float32
-	grad  Grad
-	cols  int // of a block
-	down  int // parts of a block
+	terms    []mixedTerm
+	c        []float32
+	grad     Grad
+	outliers outlierPart
+	cols     int // of a block
+	down     int // parts of a block
 }
 
 // mixedCols is the greatest number of columns in a block. Their sums stay in L1.
@@ -88,7 +87,8 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 		for i := range down {
 			rows := interval{0, g.M}.piece(i, down)
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
-			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed}})
+			p.outliers = e.outliers.from(rows.from, cols.from)
+			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers}})
 			ofB.n = 0 // it stays for the next slab of A
 			e.multiplyTerms()
 		}
@@ -103,6 +103,7 @@ func (e *Engine) placeTerms(m, n int) {
 	for i := range s.product.terms {
 		t := &s.product.terms[i]
 		room := 0
+		t.used = t.words
 		if t.groups = pieceCount(t.words, groupWords); k.offsets != nil {
 			t.words, room = pieces(t.words, 1, t.groups), pieces(t.groups, 1, blockWidth)
 		}
@@ -114,7 +115,7 @@ func (e *Engine) placeTerms(m, n int) {
 	a, b := s.a, s.b
 	for i := range s.product.terms {
 		t := &s.product.terms[i]
-		t.aScales, t.aSums, t.a, a = a[:m], integers(a[m:2*m]), a[2*m:][:m*t.aRow], a[m*(t.aRow+2):]
+		t.aScales, t.aOffsets, t.a, a = a[:m], integers(a[m:2*m]), a[2*m:][:m*t.aRow], a[m*(t.aRow+2):]
 		t.bScales, t.b, b = b[:n], b[n:][:n*t.words], b[n*(t.words+1):]
 	}
 }
@@ -137,44 +138,63 @@ func (e *Engine) multiplyTerms() {
 
 func (p *mixedProduct) part(w *worker, part int) {
 	k, s, j := &w.k.int8.mixed, w.mixedScratch(), part/p.down*p.cols
-	rows, cols := interval{0, p.M}.alignedPiece(part%p.down, p.down, k.rows), min(p.cols, p.N-j)
+	rows, cols := interval{0, p.M}.alignedPiece(part%p.down, p.down, k.rows), interval{j, min(j+p.cols, p.N)}
+	begun, ahead := rows.from, 0 // the rows that have the float32 part of the product, and how far that is ahead
+	if p.outliers.begins() {
+		ahead = pieces(outlierRows, 1, k.rows)
+	}
+
 	for i := rows.from; i < rows.to; i += k.rows {
+		own := interval{i, min(i+k.rows, rows.to)}
+		if i == begun && ahead > 0 {
+			begun = min(i+ahead, rows.to)
+			p.outliers.begin(w, interval{i, begun}, cols)
+		}
+
 		for n := range p.terms {
-			t, c := &p.terms[n], p.c[i*p.Ldc+j:]
-			s.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), b: pointer(t.b, j*t.words), words: t.words, groups: t.groups,
-				panels: pieceCount(cols, k.cols), c: start(s.sums), cRow: 4 * mixedRow, ahead: uintptr(start(c)), aheadRow: uintptr(4 * p.Ldc)}
+			t := &p.terms[n]
+			s.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), b: pointer(t.b, j*t.words), words: t.words, used: t.used, groups: t.groups,
+				panels: pieceCount(cols.len(), k.cols), c: start(s.sums), cRow: 4 * mixedRow, aheadRow: uintptr(4 * p.Ldc)}
+			s.tile.ahead = uintptr(start(p.c)) + uintptr(4*((i+ahead)*p.Ldc+j))
 			s.tile.aNext = uintptr(s.tile.a) + uintptr(k.rows)*s.tile.aRow
 			k.multiply(&s.tile)
-			if own := (interval{i, min(i+k.rows, rows.to)}); p.grad.Int != nil {
-				p.addToLane(w, t, own, j, cols)
+			if p.grad.Int != nil {
+				p.addToLane(w, t, own, cols)
 			} else {
-				p.write(w, t, own, j, cols)
+				p.write(w, t, own, cols)
 			}
 		}
+		p.outliers.end(own, cols)
 	}
 }
 
-// setSums sets the arguments of a kernel that turns the sums of row i of a term into the row c.
-func (v *vector) setSums(t *mixedTerm, i int, sums, c *float32) {
-	v.x, v.p, v.z = unsafe.Pointer(sums), unsafe.Pointer(c), unsafe.Pointer(c)
-	v.s0, v.s1 = uint64(uint32(-int8Bias*t.aSums[i])), bits(t.aScales[i])
+// sums returns the arguments of a kernel that turns the sums of a term into these rows and columns of c.
+func (p *mixedProduct) sums(w *worker, t *mixedTerm, rows, cols interval) *vectorTile {
+	v := w.resetTile(rows.len(), cols.len(), 0)
+	v.x, v.xStep = start(w.mixed.sums), 4*mixedRow
+	v.p, v.pStep = start(p.c[rows.from*p.Ldc+cols.from:]), uintptr(4*p.Ldc)
+	v.y, v.ofRow0, v.ofRow1 = start(t.bScales[cols.from:]), start(t.aOffsets[rows.from:]), start(t.aScales[rows.from:])
+	return v
 }
 
-// write scales the sums of some rows and writes them to c.
-func (p *mixedProduct) write(w *worker, t *mixedTerm, rows interval, j, cols int) {
+// write scales the sums of a tile and writes them to c.
+func (p *mixedProduct) write(w *worker, t *mixedTerm, rows, cols interval) {
+	v := p.sums(w, t, rows, cols)
+	switch {
+	case p.Accumulate:
+		v.z, v.zStep = v.p, v.pStep
+	case p.Bias != nil:
+		v.z = start(p.Bias[cols.from:])
+	default:
+		v.z = start(w.mixed.zeros)
+	}
+	v.s8 = uint64(v.pStep)
+	w.k.opRowsScaleSums(v)
+
 	for i := rows.from; i < rows.to; i++ {
-		v, row := w.resetVec(cols), p.c[i*p.Ldc+j:][:cols]
-		v.y, v.s8 = start(t.bScales[j:]), uint64(4*p.Ldc)
-		v.setSums(t, i, &w.mixed.sums[(i-rows.from)*mixedRow], &row[0])
-		switch {
-		case p.Accumulate:
-		case p.Bias != nil:
-			v.z = start(p.Bias[j:])
-		default:
-			v.z = start(w.mixed.zeros)
-		}
-		if w.k.opScaleSums(v); p.Accumulate && p.Bias != nil {
-			w.add(row, p.Bias[j:][:cols])
+		row := p.c[i*p.Ldc:][cols.from:cols.to]
+		if p.Accumulate && p.Bias != nil {
+			w.add(row, p.Bias[cols.from:cols.to])
 		}
 		if p.Act != ActNone {
 			w.actForward(row, row, p.Act)
@@ -182,16 +202,16 @@ func (p *mixedProduct) write(w *worker, t *mixedTerm, rows interval, j, cols int
 	}
 }
 
-// addToLane scales the sums of some rows and adds them to the integer gradient, which c holds.
-func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows interval, j, cols int) {
-	v := w.resetVec(cols)
-	v.y, v.s2, v.part0 = start(t.bScales[j:]), bits(p.grad.Scale), [sums]float32{}
-	for i := rows.from; i < rows.to; i++ {
-		v.setSums(t, i, &w.mixed.sums[(i-rows.from)*mixedRow], &p.c[i*p.Ldc+j])
-		w.k.opQuantizeSums(v)
-	}
+// addToLane scales the sums of a tile and adds them to the integer gradient, which c holds.
+func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows, cols interval) {
+	v, maxima := p.sums(w, t, rows, cols), w.ofRows[0][:rows.len()]
+	v.s2, v.totals = bits(p.grad.Scale), start(maxima)
+	w.k.opRowsQuantizeSums(v)
+
 	top := &w.tops[t.lane*laneWidth]
-	*top = max(*top, math.Float32bits(greatestOf(v.part0[:])))
+	for _, x := range maxima {
+		*top = max(*top, math.Float32bits(x))
+	}
 }
 
 // mixedScratch is the memory of a worker for mixed operations.
@@ -212,22 +232,6 @@ func (w *worker) mixedScratch() *mixedScratch {
 	}
 	s.sums = grow(s.sums, w.k.int8.mixed.rows*mixedRow)
 	return s
-}
-
-// mixedScale returns the value of 1 in a line of A or B, and its inverse, from its greatest magnitude and the
-// greatest squares of a group. The value is NaN if the line is not finite.
-func mixedScale(top, squares float32, ofB bool) (unit, inverse float32) {
-	top = max(top, int8Least)
-	bound, levels := boundNorm(top, squares, [2]float32{mixedNormOfA, mixedNormOfB}[flag(ofB)]), float32(127)
-	if !(bound <= math.MaxFloat32) {
-		return float32(math.NaN()), 0
-	}
-	// An outlier becomes a block of equal magnitudes, whose rounding errors would all have one sign. With
-	// an even number of levels it has none.
-	if bound > top {
-		levels = float32(int(127*(top/bound)) &^ 1)
-	}
-	return top / levels, levels / top
 }
 
 // signsOf returns what turns bytes that have 128 added into those of A or B.

@@ -16,7 +16,8 @@ type mixedKernel struct {
 	rows, cols, depth int
 	multiply          func(*mixedTile)
 	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply; c has room for a copy
-	// Unless it is nil, multiply sums groups as int16, and the number of words is a multiple of that of groups.
+	// Unless it is nil, multiply sums groups as int16, and the number of words is a multiple of that of groups. A panel
+	// of B then has group after group, each from its last word to its first.
 	// offsets writes one word for each group behind the words of as many rows of A as there are panels. It
 	// cancels int8Bias, so the sums have none.
 	offsets func(*mixedTile)
@@ -37,22 +38,44 @@ func boundNorm(top, squares, norm float32) float32 {
 	return max(top, min(sqrt32(squares+0x1p-126)*(127/norm), 3*top))
 }
 
-// finishRows must follow the writing of n rows of A, from row i on.
+// setUnits sets the value of 1 in some lines of A or B, times gain, and its inverse. It takes their greatest magnitudes, to
+// which it adds poison, and the greatest squares of their groups. The value is NaN if a line is not finite.
+func (w *worker) setUnits(units, inverses, tops, squares []float32, gain, poison float32, ofB bool) {
+	v := w.resetVec(len(units))
+	v.p, v.q, v.x, v.y = start(units), start(inverses), start(tops), start(squares)
+	v.s0, v.s1, v.s2 = bits(127/[2]float32{mixedNormOfA, mixedNormOfB}[flag(ofB)]), bits(gain), bits(poison)
+	w.k.opUnits(v)
+}
+
+// finishRows must follow the writing of n rows of A, from row i on, and of the sums of their bytes to aOffsets.
 func (w *worker) finishRows(t *mixedTerm, i, n int) {
+	factor := int32(-int8Bias)
 	if offsets := w.k.int8.mixed.offsets; offsets != nil {
 		w.mixed.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), words: t.words, groups: t.groups, panels: n}
 		offsets(&w.mixed.tile)
-		clear(t.aSums[i:][:n])
+		factor = 0
+	}
+	for r := i; r < i+n; r++ {
+		t.aOffsets[r] *= factor
 	}
 }
 
-// arrangePanel must follow the writing of the panel of B that begins with column j.
-func (w *worker) arrangePanel(t *mixedTerm, j int) {
-	if arrange := w.k.int8.mixed.arrange; arrange != nil {
-		s := &w.mixed
-		s.floats = grow(s.floats, t.words*w.k.int8.mixed.cols)
-		s.tile = mixedTile{b: pointer(t.b, j*t.words), words: t.words, groups: t.groups, c: start(s.floats)}
-		arrange(&s.tile)
+// placePanel copies words (t.words, n), whose rows lie step apart, to the panel of B that begins with column j.
+func (w *worker) placePanel(t *mixedTerm, j int, words []float32, step, n int) {
+	k, s, panel := &w.k.int8.mixed, &w.mixed, t.b[j*t.words:]
+	if k.offsets != nil {
+		each := t.words / t.groups
+		for group := range t.groups {
+			w.copyRows(panel[group*each*k.cols:], k.cols, words[(t.words-t.groups+group)*step:], -t.groups*step, n, each)
+		}
+		return
+	}
+
+	w.copyRows(panel, k.cols, words, step, n, t.words)
+	if k.arrange != nil {
+		s.floats = grow(s.floats, t.words*k.cols)
+		s.tile = mixedTile{b: start(panel), words: t.words, groups: t.groups, c: start(s.floats)}
+		k.arrange(&s.tile)
 	}
 }
 
@@ -71,6 +94,7 @@ type mixedTile struct {
 	ahead, aheadRow uintptr
 	// A kernel that sums groups also prefetches the rows of A from aNext on.
 	aNext uintptr
+	used  int // such a kernel skips the words from here on, which are padding
 }
 
 const portableMixedCols = 16

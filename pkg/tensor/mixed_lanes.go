@@ -118,7 +118,7 @@ func (q *mixedTokens) part(w *worker, part int) {
 	if block < blocksOfA {
 		i := block * mixedCols
 		cols := min(mixedCols, q.m-i)
-		w.quantizeColumns(t, q.a[i:], q.m, q.factors[0][:], t.aScales[i:][:cols], t.aSums[i:][:cols], false)
+		w.quantizeColumns(t, q.a[i:], q.m, q.factors[0][:], t.aScales[i:][:cols], t.aOffsets[i:][:cols], false)
 		w.turn(t.a[i*t.aRow:], t.aRow, s.words, mixedRow, t.words, cols)
 		w.finishRows(t, i, cols)
 		return
@@ -127,8 +127,7 @@ func (q *mixedTokens) part(w *worker, part int) {
 	cols := min(mixedCols, q.n-j)
 	w.quantizeColumns(t, q.b[j:], q.n, q.factors[1][:], t.bScales[j:][:cols], integers(s.sums[:cols]), true)
 	for at := 0; at < cols; at += k.cols {
-		w.copyRows(t.b[(j+at)*t.words:], k.cols, s.words[at:], mixedRow, k.cols, t.words)
-		w.arrangePanel(t, j+at)
+		w.placePanel(t, j+at, s.words[at:], mixedRow, k.cols)
 	}
 }
 
@@ -176,9 +175,7 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 			v.s4 = math.MaxUint32
 		}
 	}
-	for j, top := range units {
-		units[j], inverses[j] = mixedScale(top+poison, greatest[j], ofB)
-	}
+	w.setUnits(units, inverses, units, greatest, 1, poison, ofB)
 }
 
 // setTokens makes the first four tokens the inputs of a kernel, with their factors. Missing ones repeat the

@@ -1,7 +1,5 @@
 package tensor
 
-import "math"
-
 // mixedRows rotates and quantizes n rows of k elements, for the only term of a
 // product. A part is a run of rows of A, or of panels of B.
 type mixedRows struct {
@@ -10,6 +8,7 @@ type mixedRows struct {
 	ofB        bool
 	transposed bool  // src is (k, n)
 	zeroed     []int // elements of each row that count as 0
+	outliers   outlierPart
 	term       *mixedTerm
 	parts      int
 }
@@ -57,97 +56,90 @@ func (r *mixedRows) part(w *worker, part int) {
 		return
 	}
 	own := interval{0, r.n}.piece(part, r.parts)
-	r.quantize(w, t.a[own.from*t.aRow:], r.src[own.from*r.step:], r.step, t.aScales[own.from:own.to], t.aSums[own.from:])
-	w.finishRows(t, own.from, own.len())
+	for i := own.from; i < own.to; i += outlierRows {
+		end := min(i+outlierRows, own.to)
+		r.quantize(w, t.a[i*t.aRow:], r.src[i*r.step:], t.aScales[i:end], t.aOffsets[i:])
+		w.finishRows(t, i, end-i)
+		r.outliers.read(w, interval{i, end})
+	}
 }
 
 // panel quantizes n rows from j on, which are the columns of a panel of B.
 func (r *mixedRows) panel(w *worker, j, n int) {
 	t, s, cols := r.term, &w.mixed, w.k.int8.mixed.cols
 	s.words = grow(s.words, cols*t.aRow)
-	r.quantize(w, s.words, r.src[j*r.step:], r.step, t.bScales[j:][:n], nil)
-	w.turn(t.b[j*t.words:], cols, s.words, t.aRow, n, t.words)
-	w.arrangePanel(t, j)
+	r.quantize(w, s.words, r.src[j*r.step:], t.bScales[j:][:n], nil)
+
+	s.rotated = grow(s.rotated, cols*t.words)
+	w.turn(s.rotated, cols, s.words, t.aRow, n, t.words)
+	w.placePanel(t, j, s.rotated, cols, cols)
 }
 
-// Short rows are quantized in batches, stage by stage, because each stage of a row waits for the one before.
-// A batch has at most this many rows and, unless it is a single row, elements.
-const (
-	batchRows     = 16
-	batchElements = 2048
-)
-
-// quantize rotates rows that lie step apart, and writes their words to dst. For each row, it sets the value of 1
+// quantize rotates rows of src and writes their words to dst, tile by tile. For each row, it sets the value of 1
 // in units and, for A, the sum of the bytes in totals.
-func (r *mixedRows) quantize(w *worker, dst, src []float32, step int, units []float32, totals []int32) {
-	var tops, inverses [batchRows]float32
-	depth := int8Blocks(r.k) * Int8Block
-	for first, batch := 0, min(max(batchElements/depth, 1), batchRows); first < len(units); first += batch {
-		n := min(batch, len(units)-first)
-		rows := w.rotateRows(src[first*step:], step, n, r.k, r.zeroed)
-		for i := range n {
-			tops[i] = w.rowTop(rows[i*depth:][:depth], r.ofB)
-		}
-		for i := range n {
-			units[first+i], inverses[i] = mixedScale(tops[i], w.rowSquares(rows[i*depth:][:depth]), r.ofB)
-		}
-		for i := range n {
-			v, sum := w.quarters(rows[i*depth:][:depth]), int32(0)
-			v.p, v.s0, v.s4 = start(dst[(first+i)*r.term.aRow:]), bits(inverses[i]), signsOf(r.ofB)
-			v.s8 = uint64(uintptr(start(src)) + uintptr(4*(first+n+i)*step) - uintptr(v.x)) // prefetches the next batch
-			if w.k.opBytesOfRow(v); r.ofB {
-				continue
-			}
-			for _, part := range v.part0 {
-				sum += int32(part)
-			}
-			units[first+i], totals[first+i] = units[first+i]/Int8Block, sum // the two rotations have this gain
+func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int32) {
+	depth, gain := int8Blocks(r.k)*Int8Block, float32(1)
+	if !r.ofB {
+		gain /= Int8Block // which cancels that of the two rotations
+	}
+
+	for first, height := 0, tileHeight(depth); first < len(units); first += height {
+		n := min(height, len(units)-first)
+		rows := w.rotateRows(src[first*r.step:], r.step, n, r.k, r.zeroed)
+		tops, squares := w.rowBounds(rows, n, depth, r.ofB)
+		inverses, byteSums := tops, squares
+		w.setUnits(units[first:][:n], inverses, tops, squares, gain, 0, r.ofB)
+
+		t := w.resetTile(n, depth/4, depth)
+		t.setFour(rows, depth/4)
+		t.p, t.pStep = start(dst[first*r.term.aRow:]), uintptr(4*r.term.aRow)
+		t.ofRow0, t.totals, t.s4 = start(inverses), start(byteSums), signsOf(r.ofB)
+		w.k.opRowsBytes(t)
+		for i := 0; i < n && !r.ofB; i++ {
+			totals[first+i] = int32(byteSums[i])
 		}
 	}
 }
 
-// quarters makes the quarters of a row the inputs of a kernel. Each gives one byte of every word.
-func (w *worker) quarters(row []float32) *vector {
-	quarter := len(row) / 4
-	v := w.resetVec(quarter)
-	v.x, v.y, v.z, v.u, v.part0 = start(row), start(row[quarter:]), start(row[2*quarter:]), start(row[3*quarter:]), [sums]float32{}
-	return v
+// setFour makes four runs of x that lie step apart the inputs of a kernel.
+func (v *vector) setFour(x []float32, step int) {
+	v.x, v.y, v.z, v.u = start(x), start(x[step:]), start(x[2*step:]), start(x[3*step:])
 }
 
-// rowTop returns the greatest magnitude in a row of B, or the greatest sum of a pair in a row of A.
-func (w *worker) rowTop(row []float32, ofB bool) float32 {
-	v := w.quarters(row)
+// rowBounds returns two numbers for each of n rotated rows: the greatest magnitude in a row of B, or the greatest sum of
+// a pair in a row of A, and the greatest sum of the squares of a group. Either is NaN if its terms have one.
+func (w *worker) rowBounds(rows []float32, n, depth int, ofB bool) (tops, squares []float32) {
+	tops, squares = w.ofRows[0][:n], w.ofRows[1][:n]
+	t := w.resetTile(n, depth, depth)
+	t.setFour(rows, depth/4)
+	t.totals = start(tops)
 	if ofB {
-		v.n = len(row)
-		w.k.opTopOfB(v)
+		w.k.opRowsTop(t)
 	} else {
-		w.k.opTopOfA(v)
+		t.n = depth / 4
+		w.k.opRowsTopOfPairs(t)
 	}
-	return greatestOf(v.part0[:])
-}
 
-// rowSquares returns the greatest sum of the squares of a group. Each half of the row is a matrix whose
-// columns are groups.
-func (w *worker) rowSquares(row []float32) float32 {
-	s, groups := &w.mixed, len(row)/4/groupWords
-	n := pieces(groups, 1, w.k.width) // whole vectors are faster; the row has slack
-	s.squares = grow(s.squares, 2*n)
-	clear(s.squares[:2*n])
-	for half := range 2 {
-		v, x := w.resetVec(n), start(row[half*len(row)/2:])
-		v.p, v.x, v.y, v.s0, v.s1 = start(s.squares[half*n:]), x, x, uint64(4*groups), 2*groupWords
-		w.k.columnProducts(v)
+	// Each half of a row is a matrix whose columns are groups. Whole vectors are faster; the rows have slack.
+	s, groups := &w.mixed, depth/4/groupWords
+	padded := pieces(groups, 1, w.k.width)
+	s.squares = grow(s.squares, 2*n*(padded+1))
+	columns, halves := s.squares[:2*n*padded], s.squares[2*n*padded:]
+	clear(columns)
+	t = w.resetTile(2*n, padded, depth/2)
+	t.p, t.pStep = start(columns), uintptr(4*padded)
+	for at := 0; at < depth/2; at += 4 * groups {
+		t.setFour(rows[at:], groups)
+		w.k.opRowsSquares(t)
 	}
-	return max(greatestOf(s.squares[:groups]), greatestOf(s.squares[n:][:groups]))
-}
 
-// greatestOf returns the greatest of some magnitudes, or a NaN among them.
-func greatestOf(magnitudes []float32) float32 {
-	top := uint32(0)
-	for _, x := range magnitudes {
-		top = max(top, math.Float32bits(x))
+	t = w.resetTile(2*n, groups, padded)
+	t.x, t.totals = start(columns), start(halves)
+	w.k.opRowsTop(t)
+	for i := range squares {
+		squares[i] = max(halves[2*i], halves[2*i+1])
 	}
-	return math.Float32frombits(top)
+	return tops, squares
 }
 
 // bentSigns returns the bentSign of at least k steps.
@@ -167,17 +159,19 @@ func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float
 	s, depth := &w.mixed, int8Blocks(k)*Int8Block
 	signs := w.bentSigns(k)
 	s.rotated = grow(s.rotated, n*depth)
-	v, r := w.resetVec(k), w.int8Scratch()
+	t, r := w.resetTile(n, k, step), w.int8Scratch()
+	t.x, t.y, t.yStep = start(src), start(signs), 0
+	t.p, t.pStep, t.s8 = start(s.rotated), uintptr(4*depth), 1024
+	w.k.opRowsMul(t)
 	for i := range n {
 		row := s.rotated[i*depth:][:depth]
-		v.p, v.x, v.y = start(row), start(src[i*step:]), start(signs)
-		w.k.opMul(v)
 		clear(row[k:])
 		for _, at := range zeroed {
 			row[at] = 0
 		}
 	}
 	r.rows = int8Rows{dst: start(s.rotated), dstStep: 4 * Int8Block, src: start(s.rotated), srcStep: 4 * Int8Block, factors: start(r.ones[:]), n: n * depth / Int8Block}
+	r.rows.ahead = uintptr(start(src)) + uintptr(4*n*step) - uintptr(r.rows.dst) // the next tile
 	w.k.int8.rotate(&r.rows)
 	return s.rotated
 }

@@ -16,16 +16,13 @@ func (r *mixedRows) strip(w *worker, j, n int) {
 		r.rotateBlock(w, strip[first*n:][:Int8Block*n], first, j)
 	}
 
-	var inverses [stripCols]float32
 	tops, squares := w.stripBounds(strip, n)
-	for c := range n {
-		t.bScales[j+c], inverses[c] = mixedScale(tops[c], squares[c], true)
-	}
-	w.stripWords(strip, inverses[:n])
+	inverses := squares[:n]
+	w.setUnits(t.bScales[j:][:n], inverses, tops, squares, 1, 0, true)
+	w.stripWords(strip, inverses)
 
 	for at := 0; at < n; at += cols {
-		w.copyRows(t.b[(j+at)*t.words:], cols, strip[at:], n, min(cols, n-at), t.words)
-		w.arrangePanel(t, j+at)
+		w.placePanel(t, j+at, strip[at:], n, min(cols, n-at))
 	}
 }
 
@@ -56,7 +53,14 @@ func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
 	}
 }
 
-// stripBounds returns what rowTop and rowSquares would for each of the n columns of a strip.
+// quarters makes the quarters of a row the inputs of a kernel.
+func (w *worker) quarters(row []float32) *vector {
+	v := w.resetVec(len(row) / 4)
+	v.setFour(row, v.n)
+	return v
+}
+
+// stripBounds does what rowBounds does, for the n columns of a strip.
 func (w *worker) stripBounds(strip []float32, n int) (tops, squares []float32) {
 	s, half := &w.mixed, len(strip)/2
 	size := half / (2 * groupWords) // one step of all groups of a half

@@ -13,8 +13,8 @@ type rowJob struct {
 	causal     bool // row i of every square matrix has i+1 elements; others become 0
 	prefix     int  // if not 0, row i has prefix+i elements; others become 0
 
-	// Unless it is nil, stages replaces do. It gets a vector for each of some rows: see stagedRows.
-	stages func(j *rowJob, w *worker, first int, rows []vector)
+	// Unless it is nil, stages replaces do. It gets a tile of the rows from first on, whose output is dst.
+	stages func(j *rowJob, w *worker, t *vectorTile, first int)
 }
 
 // eachRow runs j for each row.
@@ -35,16 +35,31 @@ func (j *rowJob) part(w *worker, i int) {
 		}
 		return
 	}
-	batch := min(max(batchElements/max(j.cols, 1), 1), stagedRows)
-	for r := from; r < to; r += batch {
-		j.stages(j, w, r, w.staged[:min(batch, to-r)])
+	for r, height := from, tileHeight(j.cols); r < to && j.cols > 0; {
+		t := j.visible(w, r, min(height, to-r))
+		j.stages(j, w, t, r)
+		r += t.rows
 	}
-	clear(w.staged[:min(batch, to-from)])
 }
 
-// stagedRows is the most rows that are computed together, stage by stage. In a short row each kernel waits
-// for the reduction before it, while those of different rows overlap.
-const stagedRows = 8
+// visible returns a tile of the parts that count of at most that many rows from r on. It sets the rest of these rows of dst to 0.
+func (j *rowJob) visible(w *worker, r, rows int) *vectorTile {
+	t := w.resetTile(rows, j.cols, j.cols)
+	t.p, t.pStep = start(j.row(j.dst, r)), t.xStep
+	if j.causal {
+		t.n = r%j.cols + 1
+	} else if j.prefix > 0 {
+		t.n = min(j.prefix+r, j.cols)
+	}
+
+	if j.causal || t.n < j.cols {
+		t.rows, t.growth = min(rows, j.cols-t.n+1), 1
+		for i := range t.rows {
+			clear(j.row(j.dst, r+i)[t.n+i:])
+		}
+	}
+	return t
+}
 
 func (j *rowJob) row(s []float32, r int) []float32 { return s[r*j.cols:][:j.cols] }
 
@@ -63,7 +78,7 @@ func (e *Engine) RowSoftmax(y, x []float32, rows, cols int) {
 	n := volume("RowSoftmax", rows, cols)
 	need2("RowSoftmax", n, len(x), len(y))
 	inPlace("RowSoftmax", y[:n], x[:n])
-	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, y: y, x: x})
+	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, dst: y, x: x})
 }
 
 // RowSoftmaxPrefix applies RowSoftmax to the first prefix+i elements of row i, or to all if it has
@@ -73,7 +88,7 @@ func (e *Engine) RowSoftmaxPrefix(y, x []float32, rows, cols, prefix int) {
 	positive("RowSoftmaxPrefix", prefix)
 	need2("RowSoftmaxPrefix", n, len(x), len(y))
 	inPlace("RowSoftmaxPrefix", y[:n], x[:n])
-	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, y: y, x: x, prefix: prefix})
+	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, dst: y, x: x, prefix: prefix})
 }
 
 // RowSoftmaxCausal applies RowSoftmax to count matrices (n, n), of which row i has only its
@@ -82,44 +97,22 @@ func (e *Engine) RowSoftmaxCausal(y, x []float32, count, n int) {
 	all := volume("RowSoftmaxCausal", count, n, n)
 	need2("RowSoftmaxCausal", all, len(x), len(y))
 	inPlace("RowSoftmaxCausal", y[:all], x[:all])
-	e.eachRow(rowJob{stages: softmaxRows, rows: count * n, cols: n, y: y, x: x, causal: true})
+	e.eachRow(rowJob{stages: softmaxRows, rows: count * n, cols: n, dst: y, x: x, causal: true})
 }
 
-func softmaxRows(j *rowJob, w *worker, first int, rows []vector) {
-	lowest := lowestParts()
-	for i := range rows {
-		v, y := &rows[i], j.visible(j.y, first+i)
-		v.n, v.masks, v.p, v.x, v.part0 = len(y), w.k.masks, start(y), start(j.row(j.x, first+i)), lowest
-	}
-	runStage(w.k.opMax, rows)
-	for i := range rows {
-		v := &rows[i]
-		v.s0, v.part0 = bits(greatestPart(&v.part0)), [sums]float32{}
-	}
-	runStage(w.k.opExpSum, rows)
-	for i := range rows {
-		v := &rows[i]
-		v.x, v.s0 = v.p, bits(1/tree(&v.part0))
-	}
-	runStage(w.k.opScale, rows)
-}
+func softmaxRows(j *rowJob, w *worker, t *vectorTile, first int) {
+	tops, factors := &w.ofRows[0], w.ofRows[1][:t.rows]
+	t.x, t.totals = start(j.row(j.x, first)), start(tops[:])
+	w.k.opRowsMax(t)
 
-func runStage(op func(*vector), rows []vector) {
-	for i := range rows {
-		op(&rows[i])
+	t.ofRow0, t.totals = t.totals, start(factors)
+	w.k.opRowsExpSum(t)
+	for i, sum := range factors {
+		factors[i] = 1 / sum
 	}
-}
 
-// visible returns the part of row r of the result that counts, and sets the rest to 0.
-func (j *rowJob) visible(s []float32, r int) []float32 {
-	row, n := j.row(s, r), j.cols
-	if j.causal {
-		n = r%j.cols + 1
-	} else if j.prefix > 0 {
-		n = min(j.prefix+r, n)
-	}
-	clear(row[n:])
-	return row[:n]
+	t.x, t.ofRow0 = t.p, t.totals
+	w.k.opRowsScale(t)
 }
 
 // RowSoftmaxBackward sets dx to y * (dy - sum(y*dy)) for each row, where y is
@@ -129,7 +122,7 @@ func (e *Engine) RowSoftmaxBackward(dx, dy, y []float32, rows, cols int) {
 	need2("RowSoftmaxBackward", n, len(y), len(dy))
 	need("RowSoftmaxBackward", "dx", len(dx), n)
 	inPlace("RowSoftmaxBackward", dx[:n], dy[:n], y[:n])
-	e.eachRow(rowJob{do: softmaxBackRow, rows: rows, cols: cols, dst: dx, x: dy, y: y})
+	e.eachRow(rowJob{stages: softmaxBackRows, rows: rows, cols: cols, dst: dx, x: dy, y: y})
 }
 
 // RowSoftmaxCausalBackward does what RowSoftmaxBackward does, for RowSoftmaxCausal.
@@ -138,16 +131,15 @@ func (e *Engine) RowSoftmaxCausalBackward(dx, dy, y []float32, count, n int) {
 	need2("RowSoftmaxCausalBackward", all, len(y), len(dy))
 	need("RowSoftmaxCausalBackward", "dx", len(dx), all)
 	inPlace("RowSoftmaxCausalBackward", dx[:all], dy[:all], y[:all])
-	e.eachRow(rowJob{do: softmaxBackRow, rows: count * n, cols: n, dst: dx, x: dy, y: y, causal: true})
+	e.eachRow(rowJob{stages: softmaxBackRows, rows: count * n, cols: n, dst: dx, x: dy, y: y, causal: true})
 }
 
-func softmaxBackRow(j *rowJob, w *worker, r int) {
-	dx := j.visible(j.dst, r)
-	v := w.resetVec(len(dx))
-	v.x, v.y, v.p, v.part0 = start(j.row(j.x, r)), start(j.row(j.y, r)), start(dx), [sums]float32{}
-	w.k.opDot(v)
-	v.s0 = bits(tree(&v.part0))
-	w.k.opSoftmaxBack(v)
+func softmaxBackRows(j *rowJob, w *worker, t *vectorTile, first int) {
+	t.x, t.y, t.totals = start(j.row(j.x, first)), start(j.row(j.y, first)), start(w.ofRows[0][:])
+	w.k.opRowsDot(t)
+
+	t.ofRow0 = t.totals
+	w.k.opRowsSoftmaxBack(t)
 }
 
 // RowLogSumExp sets dst to log(sum(exp(x))) for each row of x (rows, cols). The result is

@@ -60,7 +60,7 @@ func model512() *kernels {
 		}
 	}
 	k.winograd, k.depthwise = plain.winograd, plain.depthwise
-	k.peak, k.vectors = plain.peak, plain.vectors
+	k.peak, k.vectors, k.philox = plain.peak, plain.vectors, plain.philox
 	k.sum64, k.squares64, k.columns, k.columnProducts = plain.sum64, plain.squares64, plain.columns, plain.columnProducts
 	return k
 }

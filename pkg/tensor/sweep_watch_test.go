@@ -70,6 +70,8 @@ func (c calledKernels) wrap(e *watched, name string, v reflect.Value) {
 			count((*func(*pack))(f), e, c[name], (*pack).step)
 		case reflect.TypeFor[func(*vector)]():
 			count((*func(*vector))(f), e, c[name], (*vector).step)
+		case reflect.TypeFor[func(*vectorTile)]():
+			count((*func(*vectorTile))(f), e, c[name], (*vectorTile).step)
 		default:
 			panic("a kernel of another kind: " + name)
 		}
@@ -119,6 +121,8 @@ func (t *transform) step() [4]int { return [4]int{t.n, t.dstNext} }
 func (s *stencil) step() [4]int   { return [4]int{s.k, s.groups} }
 func (p *pack) step() [4]int      { return [4]int{p.n, int(p.dstStep)} }
 func (v *vector) step() [4]int    { return [4]int{v.n} }
+
+func (t *vectorTile) step() [4]int { return [4]int{t.n, t.rows, t.growth} }
 
 // check fails for kernels that were not called.
 func (c calledKernels) check(t *testing.T) {

@@ -67,6 +67,32 @@ func (w *worker) resetVec(n int) *vector {
 	return &w.v
 }
 
+// A tile of short rows is computed stage by stage. It has at most this many rows and, unless it is a single row, elements.
+const (
+	tileRows     = 32
+	tileElements = 3072
+)
+
+// tileHeight returns the rows of a tile whose rows have n elements.
+func tileHeight(n int) int {
+	if n*tileRows <= tileElements { // a division takes as long as a short row
+		return tileRows
+	}
+	return max(tileElements/n, 1)
+}
+
+// resetTile resets the worker's vectorTile for a kernel over rows of n elements. Those of all inputs
+// lie step elements apart.
+func (w *worker) resetTile(rows, n, step int) *vectorTile {
+	t, bytes := &w.vt, uintptr(4*step)
+	t.rows, t.n, t.growth, t.masks = rows, n, 0, w.k.masks
+	t.xStep, t.yStep, t.zStep, t.uStep = bytes, bytes, bytes, bytes
+	return t
+}
+
+// moved is unsafe.Add, for generated files that lack the import.
+func moved(p unsafe.Pointer, bytes uintptr) unsafe.Pointer { return unsafe.Add(p, bytes) }
+
 // sum32 returns the sum of x, in 16 strided partial sums.
 func (w *worker) sum32(x []float32) float32 {
 	v := w.resetVec(len(x))

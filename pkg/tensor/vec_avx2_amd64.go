@@ -131,7 +131,19 @@ func vecMaxAbs_avx2(p *vector)
 func vecExpSum_avx2(p *vector)
 
 //go:noescape
-func vecSoftmaxBack_avx2(p *vector)
+func vecRowsMax_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsExpSum_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsScale_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsDot_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsSoftmaxBack_avx2(p *vectorTile)
 
 //go:noescape
 func vecChannel_avx2(p *vector)
@@ -314,10 +326,19 @@ func vecPush16_avx2(p *vector)
 func vecPop16_avx2(p *vector)
 
 //go:noescape
-func vecTopOfA_avx2(p *vector)
+func vecRowsMul_avx2(p *vectorTile)
 
 //go:noescape
-func vecTopOfB_avx2(p *vector)
+func vecRowsTopOfPairs_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsTop_avx2(p *vectorTile)
+
+//go:noescape
+func vecRowsSquares_avx2(p *vectorTile)
+
+//go:noescape
+func vecUnits_avx2(p *vector)
 
 //go:noescape
 func vecTopsOfA_avx2(p *vector)
@@ -326,16 +347,16 @@ func vecTopsOfA_avx2(p *vector)
 func vecTopsOfB_avx2(p *vector)
 
 //go:noescape
-func vecBytesOfRow_avx2(p *vector)
+func vecRowsBytes_avx2(p *vectorTile)
 
 //go:noescape
 func vecBytesOfColumns_avx2(p *vector)
 
 //go:noescape
-func vecScaleSums_avx2(p *vector)
+func vecRowsScaleSums_avx2(p *vectorTile)
 
 //go:noescape
-func vecQuantizeSums_avx2(p *vector)
+func vecRowsQuantizeSums_avx2(p *vectorTile)
 
 //go:noescape
 func vecSignedButterflies_avx2(p *vector)
@@ -427,7 +448,11 @@ func vectors_avx2() vectors {
 		opMax:               vecMax_avx2,
 		opMaxAbs:            vecMaxAbs_avx2,
 		opExpSum:            vecExpSum_avx2,
-		opSoftmaxBack:       vecSoftmaxBack_avx2,
+		opRowsMax:           vecRowsMax_avx2,
+		opRowsExpSum:        vecRowsExpSum_avx2,
+		opRowsScale:         vecRowsScale_avx2,
+		opRowsDot:           vecRowsDot_avx2,
+		opRowsSoftmaxBack:   vecRowsSoftmaxBack_avx2,
 		opChannel:           vecChannel_avx2,
 		opSquares:           vecSquares_avx2,
 		opPixelSquares:      vecPixelSquares_avx2,
@@ -488,14 +513,17 @@ func vectors_avx2() vectors {
 		opPop8:              vecPop8_avx2,
 		opPush16:            vecPush16_avx2,
 		opPop16:             vecPop16_avx2,
-		opTopOfA:            vecTopOfA_avx2,
-		opTopOfB:            vecTopOfB_avx2,
+		opRowsMul:           vecRowsMul_avx2,
+		opRowsTopOfPairs:    vecRowsTopOfPairs_avx2,
+		opRowsTop:           vecRowsTop_avx2,
+		opRowsSquares:       vecRowsSquares_avx2,
+		opUnits:             vecUnits_avx2,
 		opTopsOfA:           vecTopsOfA_avx2,
 		opTopsOfB:           vecTopsOfB_avx2,
-		opBytesOfRow:        vecBytesOfRow_avx2,
+		opRowsBytes:         vecRowsBytes_avx2,
 		opBytesOfColumns:    vecBytesOfColumns_avx2,
-		opScaleSums:         vecScaleSums_avx2,
-		opQuantizeSums:      vecQuantizeSums_avx2,
+		opRowsScaleSums:     vecRowsScaleSums_avx2,
+		opRowsQuantizeSums:  vecRowsQuantizeSums_avx2,
 		opSignedButterflies: vecSignedButterflies_avx2,
 		opButterflies:       vecButterflies_avx2,
 		opGroupBounds:       vecGroupBounds_avx2,

@@ -5,25 +5,25 @@
 #include "textflag.h"
 
 // func vecAdd_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecAdd_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VADDPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -32,23 +32,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VADDPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -82,25 +75,25 @@ done:
 	RET
 
 // func vecSub_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecSub_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -109,23 +102,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -159,25 +145,25 @@ done:
 	RET
 
 // func vecMul_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecMul_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VMULPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -186,23 +172,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VMULPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -236,25 +215,25 @@ done:
 	RET
 
 // func vecDiv_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecDiv_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VDIVPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -263,23 +242,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VDIVPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -313,25 +285,25 @@ done:
 	RET
 
 // func vecAddInt_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecAddInt_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VPADDD     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -340,23 +312,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VPADDD     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -390,23 +355,23 @@ done:
 	RET
 
 // func vecScale_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecScale_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
 	VMULPS     Y0, Y1, Y1
-	VMOVUPS    Y1, (SI)(DX*1)
+	VMOVUPS    Y1, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -415,21 +380,14 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
 	VMULPS     Y0, Y2, Y0
 	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -463,26 +421,26 @@ done:
 	RET
 
 // func vecAxpy_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, FMA3, MMX+, POPCNT
 TEXT ·vecAxpy_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y1
-	VMOVUPS     (SI)(DX*1), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y1
+	VMOVUPS     (DI)(DX*1), Y2
 	VFMADD231PS Y1, Y0, Y2
-	VMOVUPS     Y2, (DI)(DX*1)
+	VMOVUPS     Y2, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -491,23 +449,16 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y1, Y2
-	VMASKMOVPS  (SI)(DX*1), Y1, Y3
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y1, Y2
+	VMASKMOVPS  (DI)(DX*1), Y1, Y3
 	VFMADD231PS Y2, Y0, Y3
 	VMOVMSKPS   Y1, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -541,21 +492,21 @@ done:
 	RET
 
 // func vecCopy_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecCopy_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    Y0, (SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -564,20 +515,13 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -611,13 +555,13 @@ done:
 	RET
 
 // func vecFill_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecFill_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	VBROADCASTSS 88(AX), Y0
 	MOVQ         56(AX), BX
+	VBROADCASTSS 88(AX), Y0
 	SUBQ         $0x08, CX
 	JLT          rest
 
@@ -632,13 +576,6 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       SI, SI
-	CMPQ       CX, $0x00
-	CMOVQLT    SI, CX
-	MOVQ       $0x00000008, SI
-	CMPQ       CX, SI
-	CMOVQGT    SI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
 	PREFETCHT0 2048(BX)(DX*1)
@@ -677,24 +614,24 @@ done:
 	RET
 
 // func vecExp_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecExp_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x18, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2112(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2112(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
-	VMOVUPS     64(BX)(DX*1), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
+	VMOVUPS     64(SI)(DX*1), Y2
 	VMOVUPS     constants_avx2<>+0(SB), Y3
 	VMINPS      Y0, Y3, Y0
 	VMOVUPS     constants_avx2<>+0(SB), Y3
@@ -776,9 +713,9 @@ abreast:
 	VMULPS      Y3, Y0, Y0
 	VMULPS      Y4, Y1, Y1
 	VMULPS      Y5, Y2, Y2
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
-	VMOVUPS     Y2, 64(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
+	VMOVUPS     Y2, 64(BX)(DX*1)
 	ADDQ        $0x00000060, DX
 	SUBQ        $0x18, CX
 	JGE         abreast
@@ -789,9 +726,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     constants_avx2<>+0(SB), Y1
 	VMINPS      Y0, Y1, Y0
 	VMOVUPS     constants_avx2<>+64(SB), Y1
@@ -819,7 +756,7 @@ loop:
 	VPADDD      constants_avx2<>+832(SB), Y1, Y1
 	VPSLLD      $0x17, Y1, Y1
 	VMULPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -828,18 +765,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMOVUPS     constants_avx2<>+0(SB), Y2
 	VMINPS      Y1, Y2, Y1
 	VMOVUPS     constants_avx2<>+64(SB), Y2
@@ -868,7 +798,7 @@ rest:
 	VPSLLD      $0x17, Y2, Y2
 	VMULPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -902,21 +832,21 @@ done:
 	RET
 
 // func vecLog_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecLog_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y0, Y2
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y1, Y3
 	VMULPS      constants_avx2<>+960(SB), Y0, Y4
@@ -995,8 +925,8 @@ abreast:
 	VBLENDVPS   Y7, Y1, Y9, Y1
 	VBLENDVPS   Y4, Y2, Y0, Y0
 	VBLENDVPS   Y5, Y3, Y1, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -1007,9 +937,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y0, Y1
 	VMULPS      constants_avx2<>+960(SB), Y0, Y2
 	VBLENDVPS   Y1, Y2, Y0, Y2
@@ -1049,7 +979,7 @@ loop:
 	VADDPS      Y0, Y0, Y4
 	VBLENDVPS   Y3, Y0, Y4, Y0
 	VBLENDVPS   Y2, Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -1058,18 +988,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y1, Y2
 	VMULPS      constants_avx2<>+960(SB), Y1, Y3
 	VBLENDVPS   Y2, Y3, Y1, Y3
@@ -1110,7 +1033,7 @@ rest:
 	VBLENDVPS   Y4, Y1, Y5, Y1
 	VBLENDVPS   Y3, Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -1144,21 +1067,21 @@ done:
 	RET
 
 // func vecTanh_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecTanh_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VPAND       constants_avx2<>+1984(SB), Y0, Y2
 	VPAND       constants_avx2<>+1984(SB), Y1, Y3
 	VADDPS      Y2, Y2, Y2
@@ -1213,8 +1136,8 @@ abreast:
 	VPAND       constants_avx2<>+2112(SB), Y1, Y1
 	VPOR        Y0, Y2, Y0
 	VPOR        Y1, Y3, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -1225,9 +1148,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VPAND       constants_avx2<>+1984(SB), Y0, Y1
 	VADDPS      Y1, Y1, Y1
 	VMOVUPS     constants_avx2<>+2048(SB), Y2
@@ -1255,7 +1178,7 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VPAND       constants_avx2<>+2112(SB), Y0, Y0
 	VPOR        Y0, Y1, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -1264,18 +1187,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y2
 	VADDPS      Y2, Y2, Y2
 	VMOVUPS     constants_avx2<>+2048(SB), Y3
@@ -1304,7 +1220,7 @@ rest:
 	VPAND       constants_avx2<>+2112(SB), Y1, Y1
 	VPOR        Y1, Y2, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -1338,21 +1254,21 @@ done:
 	RET
 
 // func vecSigmoid_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecSigmoid_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VMOVUPS     Y0, Y2
 	VMOVUPS     Y1, Y3
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -1423,8 +1339,8 @@ abreast:
 	VADDPS      constants_avx2<>+768(SB), Y3, Y3
 	VDIVPS      Y2, Y0, Y0
 	VDIVPS      Y3, Y1, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -1435,9 +1351,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VPXOR       constants_avx2<>+2112(SB), Y1, Y1
@@ -1473,7 +1389,7 @@ loop:
 	VBLENDVPS   Y0, Y2, Y1, Y0
 	VADDPS      constants_avx2<>+768(SB), Y1, Y1
 	VDIVPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -1482,18 +1398,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -1530,7 +1439,7 @@ rest:
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -1564,21 +1473,21 @@ done:
 	RET
 
 // func vecNormal_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecNormal_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VMOVUPS     Y0, Y2
 	VMOVUPS     Y1, Y3
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -1697,8 +1606,8 @@ abreast:
 	VSUBPS      Y2, Y5, Y5
 	VBLENDVPS   Y0, Y4, Y3, Y0
 	VBLENDVPS   Y1, Y5, Y2, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -1709,9 +1618,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VMOVUPS     constants_avx2<>+768(SB), Y2
@@ -1771,7 +1680,7 @@ loop:
 	VMOVUPS     constants_avx2<>+768(SB), Y2
 	VSUBPS      Y1, Y2, Y2
 	VBLENDVPS   Y0, Y2, Y1, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -1780,18 +1689,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VMOVUPS     constants_avx2<>+768(SB), Y3
@@ -1852,7 +1754,7 @@ rest:
 	VSUBPS      Y2, Y3, Y3
 	VBLENDVPS   Y1, Y3, Y2, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -1886,24 +1788,24 @@ done:
 	RET
 
 // func vecFromInt_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecFromInt_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
 	VCVTDQ2PS  Y1, Y1
 	VMULPS     Y0, Y1, Y1
-	VMOVUPS    Y1, (SI)(DX*1)
+	VMOVUPS    Y1, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -1912,22 +1814,15 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
 	VCVTDQ2PS  Y2, Y2
 	VMULPS     Y0, Y2, Y0
 	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -1961,28 +1856,28 @@ done:
 	RET
 
 // func vecDrain_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecDrain_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y2
 	VCVTDQ2PS  Y2, Y2
 	VMULPS     Y0, Y2, Y2
 	VMULPS     Y1, Y2, Y2
-	VMOVUPS    Y2, (SI)(DX*1)
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VMOVUPS    Y2, (BX)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMOVUPS    Y2, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -1991,23 +1886,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y2, Y3
 	VCVTDQ2PS  Y3, Y3
 	VMULPS     Y0, Y3, Y0
 	VMULPS     Y1, Y0, Y0
 	VMOVMSKPS  Y2, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -2036,7 +1924,7 @@ part194One:
 part194None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y0
 	VMOVMSKPS Y2, AX
-	LEAQ      (BX)(DX*1), CX
+	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -2075,10 +1963,10 @@ TEXT ·vecQuantize_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), DI
 	VMOVUPS      160(AX), Y1
 	VMOVUPS      192(AX), Y2
 	SUBQ         $0x10, CX
@@ -2086,26 +1974,26 @@ TEXT ·vecQuantize_avx2(SB), $0-8
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y3
 	VMOVUPS    Y3, Y4
 	VPAND      constants_avx2<>+1984(SB), Y4, Y4
 	VMOVUPS    (SI)(DX*1), Y5
 	VMULPS     Y0, Y3, Y3
 	VCVTPS2DQ  Y3, Y3
 	VPADDD     Y3, Y5, Y3
-	VMOVUPS    Y3, (DI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	VPMAXSD    Y4, Y1, Y1
 	ADDQ       $0x00000020, DX
-	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    (DI)(DX*1), Y3
 	VMOVUPS    Y3, Y4
 	VPAND      constants_avx2<>+1984(SB), Y4, Y4
 	VMOVUPS    (SI)(DX*1), Y5
 	VMULPS     Y0, Y3, Y3
 	VCVTPS2DQ  Y3, Y3
 	VPADDD     Y3, Y5, Y3
-	VMOVUPS    Y3, (DI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	VPMAXSD    Y4, Y2, Y2
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x10, CX
@@ -2116,19 +2004,15 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), R8
 	MOVQ       CX, R9
-	SUBQ       $0x00, R9
-	XORQ       R10, R10
-	CMPQ       R9, $0x00
-	CMOVQLT    R10, R9
 	MOVQ       $0x00000008, R10
 	CMPQ       R9, R10
 	CMOVQGT    R10, R9
 	MOVQ       (R8)(R9*8), R9
 	VMOVUPS    (R9), Y3
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y3, Y4
 	VMOVUPS    Y4, Y5
 	VPAND      constants_avx2<>+1984(SB), Y5, Y5
 	VMASKMOVPS (SI)(DX*1), Y3, Y6
@@ -2136,7 +2020,7 @@ rest:
 	VCVTPS2DQ  Y4, Y4
 	VPADDD     Y4, Y6, Y4
 	VMOVMSKPS  Y3, R9
-	LEAQ       (DI)(DX*1), R10
+	LEAQ       (BX)(DX*1), R10
 	VMOVAPS    Y4, Y4
 	POPCNTL    R9, R9
 	TESTL      $0x00000008, R9
@@ -2167,16 +2051,12 @@ part196None:
 	VPMAXSD    Y5, Y4, Y4
 	VBLENDVPS  Y3, Y4, Y1, Y1
 	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
 	XORQ       R9, R9
-	CMPQ       CX, $0x00
+	SUBQ       $0x08, CX
 	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (R8)(CX*8), CX
 	VMOVUPS    (CX), Y3
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VMASKMOVPS (DI)(DX*1), Y3, Y4
 	VMOVUPS    Y4, Y5
 	VPAND      constants_avx2<>+1984(SB), Y5, Y5
 	VMASKMOVPS (SI)(DX*1), Y3, Y6
@@ -2184,7 +2064,7 @@ part196None:
 	VCVTPS2DQ  Y0, Y0
 	VPADDD     Y0, Y6, Y0
 	VMOVMSKPS  Y3, CX
-	LEAQ       (DI)(DX*1), BX
+	LEAQ       (BX)(DX*1), BX
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
@@ -2223,23 +2103,23 @@ done:
 	RET
 
 // func vecReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
-	VMOVUPS    Y0, (SI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -2248,22 +2128,15 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VMAXPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -2297,25 +2170,25 @@ done:
 	RET
 
 // func vecLeaky_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecLeaky_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
 	VMULPS     Y0, Y1, Y3
 	VBLENDVPS  Y2, Y1, Y3, Y1
-	VMOVUPS    Y1, (SI)(DX*1)
+	VMOVUPS    Y1, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -2324,23 +2197,16 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
 	VMULPS     Y0, Y2, Y0
 	VBLENDVPS  Y3, Y2, Y0, Y0
 	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -2374,22 +2240,22 @@ done:
 	RET
 
 // func vecELU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecELU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y1
-	VMOVUPS     32(BX)(DX*1), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y1
+	VMOVUPS     32(SI)(DX*1), Y2
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y3
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y4
 	VMOVUPS     constants_avx2<>+3008(SB), Y5
@@ -2436,8 +2302,8 @@ abreast:
 	VMULPS      Y0, Y10, Y6
 	VBLENDVPS   Y3, Y1, Y5, Y1
 	VBLENDVPS   Y4, Y2, Y6, Y2
-	VMOVUPS     Y1, (SI)(DX*1)
-	VMOVUPS     Y2, 32(SI)(DX*1)
+	VMOVUPS     Y1, (BX)(DX*1)
+	VMOVUPS     Y2, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -2448,9 +2314,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y1
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y2
 	VMOVUPS     constants_avx2<>+3008(SB), Y3
 	VMAXPS      Y1, Y3, Y3
@@ -2474,7 +2340,7 @@ loop:
 	VFMADD231PS Y3, Y4, Y5
 	VMULPS      Y0, Y5, Y3
 	VBLENDVPS   Y2, Y1, Y3, Y1
-	VMOVUPS     Y1, (SI)(DX*1)
+	VMOVUPS     Y1, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -2483,18 +2349,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y1, Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y1, Y2
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y3
 	VMOVUPS     constants_avx2<>+3008(SB), Y4
 	VMAXPS      Y2, Y4, Y4
@@ -2519,7 +2378,7 @@ rest:
 	VMULPS      Y0, Y6, Y0
 	VBLENDVPS   Y3, Y2, Y0, Y0
 	VMOVMSKPS   Y1, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -2553,21 +2412,21 @@ done:
 	RET
 
 // func vecGELU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecGELU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VMOVUPS     Y0, Y2
 	VMOVUPS     Y1, Y3
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -2688,8 +2547,8 @@ abreast:
 	VBLENDVPS   Y5, Y7, Y2, Y2
 	VMULPS      Y3, Y0, Y0
 	VMULPS      Y2, Y1, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -2700,9 +2559,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VMOVUPS     constants_avx2<>+768(SB), Y2
@@ -2763,7 +2622,7 @@ loop:
 	VSUBPS      Y1, Y3, Y3
 	VBLENDVPS   Y2, Y3, Y1, Y1
 	VMULPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -2772,18 +2631,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VMOVUPS     constants_avx2<>+768(SB), Y3
@@ -2845,7 +2697,7 @@ rest:
 	VBLENDVPS   Y3, Y4, Y2, Y2
 	VMULPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -2879,21 +2731,21 @@ done:
 	RET
 
 // func vecSiLU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecSiLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VMOVUPS     Y0, Y2
 	VMOVUPS     Y1, Y3
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -2966,8 +2818,8 @@ abreast:
 	VDIVPS      Y3, Y5, Y3
 	VMULPS      Y2, Y0, Y0
 	VMULPS      Y3, Y1, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -2978,9 +2830,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VPXOR       constants_avx2<>+2112(SB), Y1, Y1
@@ -3017,7 +2869,7 @@ loop:
 	VADDPS      constants_avx2<>+768(SB), Y1, Y1
 	VDIVPS      Y1, Y2, Y1
 	VMULPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -3026,18 +2878,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -3075,7 +2920,7 @@ rest:
 	VDIVPS      Y2, Y3, Y2
 	VMULPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -3109,20 +2954,20 @@ done:
 	RET
 
 // func vecSoftplus_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecSoftplus_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VPXOR       constants_avx2<>+2112(SB), Y1, Y1
@@ -3200,7 +3045,7 @@ loop:
 	VMOVUPS     constants_avx2<>+1728(SB), Y2
 	VMAXPS      Y0, Y2, Y0
 	VADDPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -3209,18 +3054,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -3299,7 +3137,7 @@ rest:
 	VMAXPS      Y1, Y3, Y1
 	VADDPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -3333,27 +3171,27 @@ done:
 	RET
 
 // func vecReLUBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecReLUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VBLENDVPS  Y1, Y0, Y2, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -3362,25 +3200,18 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
 	VBLENDVPS  Y2, Y1, Y3, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -3414,28 +3245,28 @@ done:
 	RET
 
 // func vecLeakyBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecLeakyBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
-	VMOVUPS    (SI)(DX*1), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    (DI)(DX*1), Y2
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
 	VMULPS     Y0, Y1, Y3
 	VBLENDVPS  Y2, Y1, Y3, Y1
-	VMOVUPS    Y1, (DI)(DX*1)
+	VMOVUPS    Y1, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -3444,25 +3275,18 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMASKMOVPS (SI)(DX*1), Y1, Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
+	VMASKMOVPS (DI)(DX*1), Y1, Y3
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
 	VMULPS     Y0, Y2, Y0
 	VBLENDVPS  Y3, Y2, Y0, Y0
 	VMOVMSKPS  Y1, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -3496,29 +3320,29 @@ done:
 	RET
 
 // func vecELUBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecELUBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
-	VMOVUPS    (SI)(DX*1), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    (DI)(DX*1), Y2
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
 	VADDPS     Y0, Y2, Y2
 	VMULPS     Y2, Y1, Y2
 	VBLENDVPS  Y3, Y1, Y2, Y1
-	VMOVUPS    Y1, (DI)(DX*1)
+	VMOVUPS    Y1, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -3527,26 +3351,19 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMASKMOVPS (SI)(DX*1), Y1, Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
+	VMASKMOVPS (DI)(DX*1), Y1, Y3
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
 	VADDPS     Y0, Y3, Y0
 	VMULPS     Y0, Y2, Y0
 	VBLENDVPS  Y4, Y2, Y0, Y0
 	VMOVMSKPS  Y1, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -3580,28 +3397,28 @@ done:
 	RET
 
 // func vecSigmoidBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecSigmoidBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VMOVUPS    constants_avx2<>+768(SB), Y2
 	VSUBPS     Y1, Y2, Y2
 	VMULPS     Y2, Y1, Y1
 	VMULPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -3610,26 +3427,19 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VMOVUPS    constants_avx2<>+768(SB), Y3
 	VSUBPS     Y2, Y3, Y3
 	VMULPS     Y3, Y2, Y2
 	VMULPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -3663,28 +3473,28 @@ done:
 	RET
 
 // func vecTanhBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecTanhBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     (DI)(DX*1), Y1
 	VMOVUPS     Y1, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
 	VFMADD213PS constants_avx2<>+768(SB), Y1, Y2
 	VMULPS      Y2, Y0, Y0
-	VMOVUPS     Y0, (DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -3693,26 +3503,19 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
+	VMASKMOVPS  (DI)(DX*1), Y0, Y2
 	VMOVUPS     Y2, Y3
 	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
 	VFMADD213PS constants_avx2<>+768(SB), Y2, Y3
 	VMULPS      Y3, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -3746,23 +3549,23 @@ done:
 	RET
 
 // func vecGELUBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecGELUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (DI)(DX*1), Y0
+	VMOVUPS     32(DI)(DX*1), Y1
 	VMOVUPS     Y0, Y2
 	VMOVUPS     Y1, Y3
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -3889,8 +3692,8 @@ abreast:
 	VMOVUPS     32(SI)(DX*1), Y1
 	VMULPS      Y3, Y0, Y0
 	VMULPS      Y4, Y1, Y1
-	VMOVUPS     Y0, (DI)(DX*1)
-	VMOVUPS     Y1, 32(DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -3902,9 +3705,9 @@ few:
 
 loop:
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (DI)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VMOVUPS     constants_avx2<>+768(SB), Y2
@@ -3968,7 +3771,7 @@ loop:
 	VFMADD231PS Y2, Y0, Y1
 	VMOVUPS     (SI)(DX*1), Y0
 	VMULPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -3977,19 +3780,12 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (DI)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VMOVUPS     constants_avx2<>+768(SB), Y3
@@ -4054,7 +3850,7 @@ rest:
 	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMULPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -4088,25 +3884,25 @@ done:
 	RET
 
 // func vecSiLUBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecSiLUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
-	VMOVUPS     (SI)(DX*1), Y2
-	VMOVUPS     32(SI)(DX*1), Y3
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
+	VMOVUPS     (DI)(DX*1), Y2
+	VMOVUPS     32(DI)(DX*1), Y3
 	VMOVUPS     Y2, Y4
 	VMOVUPS     Y3, Y5
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
@@ -4187,8 +3983,8 @@ abreast:
 	VFMADD231PS Y7, Y3, Y5
 	VMULPS      Y4, Y0, Y0
 	VMULPS      Y5, Y1, Y1
-	VMOVUPS     Y0, (DI)(DX*1)
-	VMOVUPS     Y1, 32(DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -4199,11 +3995,11 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     (DI)(DX*1), Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -4244,7 +4040,7 @@ loop:
 	VSUBPS      Y2, Y3, Y3
 	VFMADD231PS Y3, Y1, Y2
 	VMULPS      Y2, Y0, Y0
-	VMOVUPS     Y0, (DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -4253,20 +4049,13 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
+	VMASKMOVPS  (DI)(DX*1), Y0, Y2
 	VMOVUPS     Y2, Y3
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
@@ -4308,7 +4097,7 @@ rest:
 	VFMADD231PS Y4, Y2, Y3
 	VMULPS      Y3, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -4342,25 +4131,25 @@ done:
 	RET
 
 // func vecSoftplusBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecSoftplusBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
-	VMOVUPS     (SI)(DX*1), Y2
-	VMOVUPS     32(SI)(DX*1), Y3
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
+	VMOVUPS     (DI)(DX*1), Y2
+	VMOVUPS     32(DI)(DX*1), Y3
 	VMOVUPS     Y2, Y4
 	VMOVUPS     Y3, Y5
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
@@ -4433,8 +4222,8 @@ abreast:
 	VDIVPS      Y5, Y3, Y3
 	VMULPS      Y2, Y0, Y0
 	VMULPS      Y3, Y1, Y1
-	VMOVUPS     Y0, (DI)(DX*1)
-	VMOVUPS     Y1, 32(DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -4445,11 +4234,11 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     (DI)(DX*1), Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -4486,7 +4275,7 @@ loop:
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
 	VMULPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -4495,20 +4284,13 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
+	VMASKMOVPS  (DI)(DX*1), Y0, Y2
 	VMOVUPS     Y2, Y3
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
@@ -4546,7 +4328,7 @@ rest:
 	VDIVPS      Y3, Y2, Y2
 	VMULPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -4580,25 +4362,25 @@ done:
 	RET
 
 // func vecReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecReLU6_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
 	VMOVUPS    constants_avx2<>+3136(SB), Y1
 	VMINPS     Y0, Y1, Y0
-	VMOVUPS    Y0, (SI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -4607,24 +4389,17 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VMAXPS     Y1, Y2, Y1
 	VMOVUPS    constants_avx2<>+3136(SB), Y2
 	VMINPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4658,29 +4433,29 @@ done:
 	RET
 
 // func vecReLU6Back_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecReLU6Back_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y0
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y0, Y1
 	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y0, Y0
 	VANDPS     Y1, Y0, Y0
 	VMOVUPS    (SI)(DX*1), Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VBLENDVPS  Y0, Y1, Y2, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -4689,19 +4464,12 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y0, Y1
 	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
 	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y1, Y1
 	VANDPS     Y2, Y1, Y1
@@ -4709,7 +4477,7 @@ rest:
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
 	VBLENDVPS  Y1, Y2, Y3, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4743,20 +4511,20 @@ done:
 	RET
 
 // func vecHardSwish_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecHardSwish_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
 	VMULPS     constants_avx2<>+640(SB), Y0, Y1
 	VADDPS     constants_avx2<>+704(SB), Y1, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
@@ -4764,7 +4532,7 @@ loop:
 	VMOVUPS    constants_avx2<>+768(SB), Y2
 	VMINPS     Y1, Y2, Y1
 	VMULPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (SI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -4773,18 +4541,11 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
 	VMULPS     constants_avx2<>+640(SB), Y1, Y2
 	VADDPS     constants_avx2<>+704(SB), Y2, Y2
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
@@ -4793,7 +4554,7 @@ rest:
 	VMINPS     Y2, Y3, Y2
 	VMULPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4827,27 +4588,27 @@ done:
 	RET
 
 // func vecHardSwishBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecHardSwishBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x18, CX
 	JLT  few
 
 abreast:
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2112(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    32(BX)(DX*1), Y1
-	VMOVUPS    64(BX)(DX*1), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y0
+	VMOVUPS    32(DI)(DX*1), Y1
+	VMOVUPS    64(DI)(DX*1), Y2
 	VMULPS     constants_avx2<>+640(SB), Y0, Y0
 	VMULPS     constants_avx2<>+640(SB), Y1, Y1
 	VMULPS     constants_avx2<>+640(SB), Y2, Y2
@@ -4887,9 +4648,9 @@ abreast:
 	VMULPS     Y3, Y0, Y0
 	VMULPS     Y4, Y1, Y1
 	VMULPS     Y5, Y2, Y2
-	VMOVUPS    Y0, (DI)(DX*1)
-	VMOVUPS    Y1, 32(DI)(DX*1)
-	VMOVUPS    Y2, 64(DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
+	VMOVUPS    Y1, 32(BX)(DX*1)
+	VMOVUPS    Y2, 64(BX)(DX*1)
 	ADDQ       $0x00000060, DX
 	SUBQ       $0x18, CX
 	JGE        abreast
@@ -4901,9 +4662,9 @@ few:
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y0
 	VMULPS     constants_avx2<>+640(SB), Y0, Y0
 	VADDPS     constants_avx2<>+704(SB), Y0, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
@@ -4917,7 +4678,7 @@ loop:
 	VBLENDVPS  Y2, Y0, Y1, Y0
 	VMOVUPS    (SI)(DX*1), Y1
 	VMULPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -4926,19 +4687,12 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y0, Y1
 	VMULPS     constants_avx2<>+640(SB), Y1, Y1
 	VADDPS     constants_avx2<>+704(SB), Y1, Y2
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
@@ -4953,7 +4707,7 @@ rest:
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMULPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4987,21 +4741,21 @@ done:
 	RET
 
 // func vecGELUTanh_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecGELUTanh_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
+	VMOVUPS     32(SI)(DX*1), Y1
 	VMULPS      Y0, Y0, Y2
 	VMULPS      Y1, Y1, Y3
 	VMULPS      Y0, Y2, Y2
@@ -5082,8 +4836,8 @@ abreast:
 	VDIVPS      Y5, Y3, Y3
 	VMULPS      Y2, Y0, Y0
 	VMULPS      Y3, Y1, Y1
-	VMOVUPS     Y0, (SI)(DX*1)
-	VMOVUPS     Y1, 32(SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -5094,9 +4848,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMULPS      Y0, Y0, Y1
 	VMULPS      Y0, Y1, Y1
 	VMULPS      constants_avx2<>+3200(SB), Y1, Y1
@@ -5137,7 +4891,7 @@ loop:
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
 	VMULPS      Y1, Y0, Y0
-	VMOVUPS     Y0, (SI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -5146,18 +4900,11 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMULPS      Y1, Y1, Y2
 	VMULPS      Y1, Y2, Y2
 	VMULPS      constants_avx2<>+3200(SB), Y2, Y2
@@ -5199,7 +4946,7 @@ rest:
 	VDIVPS      Y3, Y2, Y2
 	VMULPS      Y2, Y1, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -5233,23 +4980,23 @@ done:
 	RET
 
 // func vecGELUTanhBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecGELUTanhBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (DI)(DX*1), Y0
+	VMOVUPS     32(DI)(DX*1), Y1
 	VMULPS      Y0, Y0, Y2
 	VMULPS      Y1, Y1, Y3
 	VMULPS      Y0, Y2, Y4
@@ -5352,8 +5099,8 @@ abreast:
 	VADDPS      Y1, Y5, Y1
 	VMULPS      Y0, Y6, Y0
 	VMULPS      Y1, Y7, Y1
-	VMOVUPS     Y0, (DI)(DX*1)
-	VMOVUPS     Y1, 32(DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
+	VMOVUPS     Y1, 32(BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -5365,9 +5112,9 @@ few:
 
 loop:
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (DI)(DX*1), Y0
 	VMULPS      Y0, Y0, Y1
 	VMULPS      Y0, Y1, Y2
 	VMULPS      constants_avx2<>+3200(SB), Y2, Y2
@@ -5419,7 +5166,7 @@ loop:
 	VMULPS      Y1, Y0, Y0
 	VADDPS      Y0, Y2, Y0
 	VMULPS      Y0, Y3, Y0
-	VMOVUPS     Y0, (DI)(DX*1)
+	VMOVUPS     Y0, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -5428,19 +5175,12 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (DI)(DX*1), Y0, Y1
 	VMULPS      Y1, Y1, Y2
 	VMULPS      Y1, Y2, Y3
 	VMULPS      constants_avx2<>+3200(SB), Y3, Y3
@@ -5493,7 +5233,7 @@ rest:
 	VADDPS      Y1, Y3, Y1
 	VMULPS      Y1, Y4, Y1
 	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -5554,10 +5294,6 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), SI
 	MOVQ       CX, DI
-	SUBQ       $0x00, DI
-	XORQ       R8, R8
-	CMPQ       DI, $0x00
-	CMOVQLT    R8, DI
 	MOVQ       $0x00000008, R8
 	CMPQ       DI, R8
 	CMOVQGT    R8, DI
@@ -5569,13 +5305,9 @@ rest:
 	VADDPS     Y3, Y4, Y4
 	VBLENDVPS  Y2, Y4, Y0, Y0
 	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
 	XORQ       DI, DI
-	CMPQ       CX, $0x00
+	SUBQ       $0x08, CX
 	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (SI)(CX*8), CX
 	VMOVUPS    (CX), Y2
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
@@ -5622,10 +5354,6 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), DI
 	MOVQ        CX, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
 	MOVQ        $0x00000008, R9
 	CMPQ        R8, R9
 	CMOVQGT     R9, R8
@@ -5639,13 +5367,9 @@ rest:
 	VFMADD231PS Y3, Y4, Y5
 	VBLENDVPS   Y2, Y5, Y0, Y0
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        R8, R8
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	VMOVUPS     (CX), Y2
 	VMASKMOVPS  (BX)(DX*1), Y2, Y3
@@ -5689,10 +5413,6 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), SI
 	MOVQ       CX, DI
-	SUBQ       $0x00, DI
-	XORQ       R8, R8
-	CMPQ       DI, $0x00
-	CMOVQLT    R8, DI
 	MOVQ       $0x00000008, R8
 	CMPQ       DI, R8
 	CMOVQGT    R8, DI
@@ -5704,13 +5424,9 @@ rest:
 	VMAXPS     Y4, Y3, Y4
 	VBLENDVPS  Y2, Y4, Y0, Y0
 	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
 	XORQ       DI, DI
-	CMPQ       CX, $0x00
+	SUBQ       $0x08, CX
 	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (SI)(CX*8), CX
 	VMOVUPS    (CX), Y2
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
@@ -5755,10 +5471,6 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), SI
 	MOVQ       CX, DI
-	SUBQ       $0x00, DI
-	XORQ       R8, R8
-	CMPQ       DI, $0x00
-	CMOVQLT    R8, DI
 	MOVQ       $0x00000008, R8
 	CMPQ       DI, R8
 	CMOVQGT    R8, DI
@@ -5771,13 +5483,9 @@ rest:
 	VPMAXSD    Y3, Y4, Y4
 	VBLENDVPS  Y2, Y4, Y0, Y0
 	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
 	XORQ       DI, DI
-	CMPQ       CX, $0x00
+	SUBQ       $0x08, CX
 	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (SI)(CX*8), CX
 	VMOVUPS    (CX), Y2
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
@@ -5799,19 +5507,19 @@ TEXT ·vecExpSum_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
 	VMOVUPS      160(AX), Y1
 	VMOVUPS      192(AX), Y2
 	SUBQ         $0x10, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y3
-	VMOVUPS     32(BX)(DX*1), Y4
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     32(SI)(DX*1), Y4
 	VSUBPS      Y0, Y3, Y3
 	VSUBPS      Y0, Y4, Y4
 	VMOVUPS     constants_avx2<>+0(SB), Y5
@@ -5868,9 +5576,9 @@ abreast:
 	VPSLLD      $0x17, Y6, Y6
 	VMULPS      Y5, Y3, Y3
 	VMULPS      Y6, Y4, Y4
-	VMOVUPS     Y3, (SI)(DX*1)
+	VMOVUPS     Y3, (BX)(DX*1)
 	VADDPS      Y3, Y1, Y1
-	VMOVUPS     Y4, 32(SI)(DX*1)
+	VMOVUPS     Y4, 32(BX)(DX*1)
 	VADDPS      Y4, Y2, Y2
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -5882,9 +5590,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y3
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y3
 	VSUBPS      Y0, Y3, Y3
 	VMOVUPS     constants_avx2<>+0(SB), Y4
 	VMINPS      Y3, Y4, Y3
@@ -5913,10 +5621,10 @@ loop:
 	VPADDD      constants_avx2<>+832(SB), Y4, Y4
 	VPSLLD      $0x17, Y4, Y4
 	VMULPS      Y4, Y3, Y3
-	VMOVUPS     Y3, (SI)(DX*1)
+	VMOVUPS     Y3, (BX)(DX*1)
 	VADDPS      Y3, Y1, Y1
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (BX)(DX*1), Y3
+	VMOVUPS     (SI)(DX*1), Y3
 	VSUBPS      Y0, Y3, Y3
 	VMOVUPS     constants_avx2<>+0(SB), Y4
 	VMINPS      Y3, Y4, Y3
@@ -5945,7 +5653,7 @@ loop:
 	VPADDD      constants_avx2<>+832(SB), Y4, Y4
 	VPSLLD      $0x17, Y4, Y4
 	VMULPS      Y4, Y3, Y3
-	VMOVUPS     Y3, (SI)(DX*1)
+	VMOVUPS     Y3, (BX)(DX*1)
 	VADDPS      Y3, Y2, Y2
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x10, CX
@@ -5956,18 +5664,14 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), DI
 	MOVQ        CX, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
 	MOVQ        $0x00000008, R9
 	CMPQ        R8, R9
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y3
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y3, Y4
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y3, Y4
 	VSUBPS      Y0, Y4, Y4
 	VMOVUPS     constants_avx2<>+0(SB), Y5
 	VMINPS      Y4, Y5, Y4
@@ -5997,7 +5701,7 @@ rest:
 	VPSLLD      $0x17, Y5, Y5
 	VMULPS      Y5, Y4, Y4
 	VMOVMSKPS   Y3, R8
-	LEAQ        (SI)(DX*1), R9
+	LEAQ        (BX)(DX*1), R9
 	VMOVAPS     Y4, Y5
 	POPCNTL     R8, R8
 	TESTL       $0x00000008, R8
@@ -6028,16 +5732,12 @@ part218None:
 	VADDPS      Y4, Y5, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        R8, R8
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	VMOVUPS     (CX), Y3
-	VMASKMOVPS  (BX)(DX*1), Y3, Y4
+	VMASKMOVPS  (SI)(DX*1), Y3, Y4
 	VSUBPS      Y0, Y4, Y0
 	VMOVUPS     constants_avx2<>+0(SB), Y4
 	VMINPS      Y0, Y4, Y0
@@ -6067,7 +5767,7 @@ part218None:
 	VPSLLD      $0x17, Y4, Y4
 	VMULPS      Y4, Y0, Y0
 	VMOVMSKPS   Y3, CX
-	LEAQ        (SI)(DX*1), BX
+	LEAQ        (BX)(DX*1), BX
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
@@ -6105,28 +5805,431 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecSoftmaxBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecSoftmaxBack_avx2(SB), $0-8
+// func vecRowsMax_avx2(p *vectorTile)
+// Requires: AVX, CMOV, MMX+
+TEXT ·vecRowsMax_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	XORQ SI, SI
+	MOVQ CX, DI
+
+row:
+	VMOVUPS constants_avx2<>+1856(SB), Y0
+	VMOVUPS constants_avx2<>+1856(SB), Y1
+	MOVQ    DI, CX
+	XORQ    DX, DX
+	SUBQ    $0x10, CX
+	JLT     rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VMAXPS     Y0, Y2, Y0
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y2
+	VMAXPS     Y1, Y2, Y1
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R8
+	MOVQ       CX, R9
+	MOVQ       $0x00000008, R10
+	CMPQ       R9, R10
+	CMOVQGT    R10, R9
+	MOVQ       (R8)(R9*8), R9
+	VMOVUPS    (R9), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VMOVUPS    Y0, Y4
+	VMAXPS     Y4, Y3, Y4
+	VBLENDVPS  Y2, Y4, Y0, Y0
+	ADDQ       $0x00000020, DX
+	XORQ       R9, R9
+	SUBQ       $0x08, CX
+	CMOVQLT    R9, CX
+	MOVQ       (R8)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VMOVUPS    Y1, Y4
+	VMAXPS     Y4, Y3, Y4
+	VBLENDVPS  Y2, Y4, Y1, Y1
+	ADDQ       $0x00000020, DX
+
+done:
+	VMAXPS     Y1, Y0, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VMAXPS     Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VMAXPS     Y1, Y0, Y0
+	VSHUFPS    $0xb1, Y0, Y0, Y1
+	VMAXPS     Y1, Y0, Y0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(SI*4)
+	ADDQ       304(AX), BX
+	ADDQ       296(AX), DI
+	INCQ       SI
+	CMPQ       SI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsExpSum_avx2(p *vectorTile)
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecRowsExpSum_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), DI
+	XORQ         DI, DI
+	MOVQ         CX, R8
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(DI*4), Y0
+	VMOVUPS      constants_avx2<>+1728(SB), Y1
+	VMOVUPS      constants_avx2<>+1728(SB), Y2
+	MOVQ         R8, CX
+	XORQ         DX, DX
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     32(SI)(DX*1), Y4
+	VSUBPS      Y0, Y3, Y3
+	VSUBPS      Y0, Y4, Y4
+	VMOVUPS     constants_avx2<>+0(SB), Y5
+	VMINPS      Y3, Y5, Y3
+	VMOVUPS     constants_avx2<>+0(SB), Y5
+	VMINPS      Y4, Y5, Y4
+	VMOVUPS     constants_avx2<>+64(SB), Y5
+	VMAXPS      Y3, Y5, Y3
+	VMOVUPS     constants_avx2<>+64(SB), Y5
+	VMAXPS      Y4, Y5, Y4
+	VMOVUPS     constants_avx2<>+128(SB), Y5
+	VFMADD231PS constants_avx2<>+192(SB), Y3, Y5
+	VMOVUPS     constants_avx2<>+128(SB), Y6
+	VFMADD231PS constants_avx2<>+192(SB), Y4, Y6
+	VSUBPS      constants_avx2<>+128(SB), Y5, Y7
+	VSUBPS      constants_avx2<>+128(SB), Y6, Y8
+	VFMADD231PS constants_avx2<>+256(SB), Y7, Y3
+	VFMADD231PS constants_avx2<>+256(SB), Y8, Y4
+	VFMADD231PS constants_avx2<>+320(SB), Y7, Y3
+	VFMADD231PS constants_avx2<>+320(SB), Y8, Y4
+	VMOVUPS     constants_avx2<>+384(SB), Y7
+	VFMADD231PS constants_avx2<>+448(SB), Y3, Y7
+	VMOVUPS     constants_avx2<>+384(SB), Y8
+	VFMADD231PS constants_avx2<>+448(SB), Y4, Y8
+	VFMADD213PS constants_avx2<>+512(SB), Y3, Y7
+	VFMADD213PS constants_avx2<>+512(SB), Y4, Y8
+	VFMADD213PS constants_avx2<>+576(SB), Y3, Y7
+	VFMADD213PS constants_avx2<>+576(SB), Y4, Y8
+	VFMADD213PS constants_avx2<>+640(SB), Y3, Y7
+	VFMADD213PS constants_avx2<>+640(SB), Y4, Y8
+	VFMADD213PS constants_avx2<>+704(SB), Y3, Y7
+	VFMADD213PS constants_avx2<>+704(SB), Y4, Y8
+	VPSUBD      constants_avx2<>+128(SB), Y5, Y5
+	VPSUBD      constants_avx2<>+128(SB), Y6, Y6
+	VMULPS      Y3, Y3, Y9
+	VMULPS      Y4, Y4, Y10
+	VFMADD231PS Y9, Y7, Y3
+	VFMADD231PS Y10, Y8, Y4
+	VPSRAD      $0x01, Y5, Y7
+	VPSRAD      $0x01, Y6, Y8
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VADDPS      constants_avx2<>+768(SB), Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y7, Y9
+	VPADDD      constants_avx2<>+832(SB), Y8, Y10
+	VPSLLD      $0x17, Y9, Y9
+	VPSLLD      $0x17, Y10, Y10
+	VMULPS      Y9, Y3, Y3
+	VMULPS      Y10, Y4, Y4
+	VPSUBD      Y7, Y5, Y5
+	VPSUBD      Y8, Y6, Y6
+	VPADDD      constants_avx2<>+832(SB), Y5, Y5
+	VPADDD      constants_avx2<>+832(SB), Y6, Y6
+	VPSLLD      $0x17, Y5, Y5
+	VPSLLD      $0x17, Y6, Y6
+	VMULPS      Y5, Y3, Y3
+	VMULPS      Y6, Y4, Y4
+	VMOVUPS     Y3, (BX)(DX*1)
+	VADDPS      Y3, Y1, Y1
+	VMOVUPS     Y4, 32(BX)(DX*1)
+	VADDPS      Y4, Y2, Y2
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y3
+	VSUBPS      Y0, Y3, Y3
+	VMOVUPS     constants_avx2<>+0(SB), Y4
+	VMINPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+64(SB), Y4
+	VMAXPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+128(SB), Y4
+	VFMADD231PS constants_avx2<>+192(SB), Y3, Y4
+	VSUBPS      constants_avx2<>+128(SB), Y4, Y5
+	VFMADD231PS constants_avx2<>+256(SB), Y5, Y3
+	VFMADD231PS constants_avx2<>+320(SB), Y5, Y3
+	VMOVUPS     constants_avx2<>+384(SB), Y5
+	VFMADD231PS constants_avx2<>+448(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+512(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+576(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+640(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+704(SB), Y3, Y5
+	VPSUBD      constants_avx2<>+128(SB), Y4, Y4
+	VMULPS      Y3, Y3, Y6
+	VFMADD231PS Y6, Y5, Y3
+	VPSRAD      $0x01, Y4, Y5
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VPADDD      constants_avx2<>+832(SB), Y5, Y6
+	VPSLLD      $0x17, Y6, Y6
+	VMULPS      Y6, Y3, Y3
+	VPSUBD      Y5, Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y4, Y4
+	VPSLLD      $0x17, Y4, Y4
+	VMULPS      Y4, Y3, Y3
+	VMOVUPS     Y3, (BX)(DX*1)
+	VADDPS      Y3, Y1, Y1
+	ADDQ        $0x00000020, DX
+	VMOVUPS     (SI)(DX*1), Y3
+	VSUBPS      Y0, Y3, Y3
+	VMOVUPS     constants_avx2<>+0(SB), Y4
+	VMINPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+64(SB), Y4
+	VMAXPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+128(SB), Y4
+	VFMADD231PS constants_avx2<>+192(SB), Y3, Y4
+	VSUBPS      constants_avx2<>+128(SB), Y4, Y5
+	VFMADD231PS constants_avx2<>+256(SB), Y5, Y3
+	VFMADD231PS constants_avx2<>+320(SB), Y5, Y3
+	VMOVUPS     constants_avx2<>+384(SB), Y5
+	VFMADD231PS constants_avx2<>+448(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+512(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+576(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+640(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+704(SB), Y3, Y5
+	VPSUBD      constants_avx2<>+128(SB), Y4, Y4
+	VMULPS      Y3, Y3, Y6
+	VFMADD231PS Y6, Y5, Y3
+	VPSRAD      $0x01, Y4, Y5
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VPADDD      constants_avx2<>+832(SB), Y5, Y6
+	VPSLLD      $0x17, Y6, Y6
+	VMULPS      Y6, Y3, Y3
+	VPSUBD      Y5, Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y4, Y4
+	VPSLLD      $0x17, Y4, Y4
+	VMULPS      Y4, Y3, Y3
+	VMOVUPS     Y3, (BX)(DX*1)
+	VADDPS      Y3, Y2, Y2
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), R9
+	MOVQ        CX, R10
+	MOVQ        $0x00000008, R11
+	CMPQ        R10, R11
+	CMOVQGT     R11, R10
+	MOVQ        (R9)(R10*8), R10
+	VMOVUPS     (R10), Y3
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y3, Y4
+	VSUBPS      Y0, Y4, Y4
+	VMOVUPS     constants_avx2<>+0(SB), Y5
+	VMINPS      Y4, Y5, Y4
+	VMOVUPS     constants_avx2<>+64(SB), Y5
+	VMAXPS      Y4, Y5, Y4
+	VMOVUPS     constants_avx2<>+128(SB), Y5
+	VFMADD231PS constants_avx2<>+192(SB), Y4, Y5
+	VSUBPS      constants_avx2<>+128(SB), Y5, Y6
+	VFMADD231PS constants_avx2<>+256(SB), Y6, Y4
+	VFMADD231PS constants_avx2<>+320(SB), Y6, Y4
+	VMOVUPS     constants_avx2<>+384(SB), Y6
+	VFMADD231PS constants_avx2<>+448(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+512(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+576(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+640(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+704(SB), Y4, Y6
+	VPSUBD      constants_avx2<>+128(SB), Y5, Y5
+	VMULPS      Y4, Y4, Y7
+	VFMADD231PS Y7, Y6, Y4
+	VPSRAD      $0x01, Y5, Y6
+	VADDPS      constants_avx2<>+768(SB), Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y6, Y7
+	VPSLLD      $0x17, Y7, Y7
+	VMULPS      Y7, Y4, Y4
+	VPSUBD      Y6, Y5, Y5
+	VPADDD      constants_avx2<>+832(SB), Y5, Y5
+	VPSLLD      $0x17, Y5, Y5
+	VMULPS      Y5, Y4, Y4
+	VMOVMSKPS   Y3, R10
+	LEAQ        (BX)(DX*1), R11
+	VMOVAPS     Y4, Y5
+	POPCNTL     R10, R10
+	TESTL       $0x00000008, R10
+	JEQ         part220Four
+	VMOVUPS     Y5, (R11)
+
+part220Four:
+	TESTL      $0x00000004, R10
+	JEQ        part220Two
+	VMOVUPS    X5, (R11)
+	VPERM2F128 $0x11, Y5, Y5, Y5
+	ADDQ       $0x10, R11
+
+part220Two:
+	TESTL     $0x00000002, R10
+	JEQ       part220One
+	VMOVLPS   X5, (R11)
+	VPERMILPS $0x0e, Y5, Y5
+	ADDQ      $0x08, R11
+
+part220One:
+	TESTL  $0x00000001, R10
+	JEQ    part220None
+	VMOVSS X5, (R11)
+
+part220None:
+	VMOVUPS     Y1, Y5
+	VADDPS      Y4, Y5, Y5
+	VBLENDVPS   Y3, Y5, Y1, Y1
+	ADDQ        $0x00000020, DX
+	XORQ        R10, R10
+	SUBQ        $0x08, CX
+	CMOVQLT     R10, CX
+	MOVQ        (R9)(CX*8), CX
+	VMOVUPS     (CX), Y3
+	VMASKMOVPS  (SI)(DX*1), Y3, Y4
+	VSUBPS      Y0, Y4, Y0
+	VMOVUPS     constants_avx2<>+0(SB), Y4
+	VMINPS      Y0, Y4, Y0
+	VMOVUPS     constants_avx2<>+64(SB), Y4
+	VMAXPS      Y0, Y4, Y0
+	VMOVUPS     constants_avx2<>+128(SB), Y4
+	VFMADD231PS constants_avx2<>+192(SB), Y0, Y4
+	VSUBPS      constants_avx2<>+128(SB), Y4, Y5
+	VFMADD231PS constants_avx2<>+256(SB), Y5, Y0
+	VFMADD231PS constants_avx2<>+320(SB), Y5, Y0
+	VMOVUPS     constants_avx2<>+384(SB), Y5
+	VFMADD231PS constants_avx2<>+448(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+512(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+576(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+640(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+704(SB), Y0, Y5
+	VPSUBD      constants_avx2<>+128(SB), Y4, Y4
+	VMULPS      Y0, Y0, Y6
+	VFMADD231PS Y6, Y5, Y0
+	VPSRAD      $0x01, Y4, Y5
+	VADDPS      constants_avx2<>+768(SB), Y0, Y0
+	VPADDD      constants_avx2<>+832(SB), Y5, Y6
+	VPSLLD      $0x17, Y6, Y6
+	VMULPS      Y6, Y0, Y0
+	VPSUBD      Y5, Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y4, Y4
+	VPSLLD      $0x17, Y4, Y4
+	VMULPS      Y4, Y0, Y0
+	VMOVMSKPS   Y3, CX
+	LEAQ        (BX)(DX*1), R9
+	VMOVAPS     Y0, Y4
+	POPCNTL     CX, CX
+	TESTL       $0x00000008, CX
+	JEQ         part221Four
+	VMOVUPS     Y4, (R9)
+
+part221Four:
+	TESTL      $0x00000004, CX
+	JEQ        part221Two
+	VMOVUPS    X4, (R9)
+	VPERM2F128 $0x11, Y4, Y4, Y4
+	ADDQ       $0x10, R9
+
+part221Two:
+	TESTL     $0x00000002, CX
+	JEQ       part221One
+	VMOVLPS   X4, (R9)
+	VPERMILPS $0x0e, Y4, Y4
+	ADDQ      $0x08, R9
+
+part221One:
+	TESTL  $0x00000001, CX
+	JEQ    part221None
+	VMOVSS X4, (R9)
+
+part221None:
+	VMOVUPS   Y2, Y4
+	VADDPS    Y0, Y4, Y4
+	VBLENDVPS Y3, Y4, Y2, Y2
+	ADDQ      $0x00000020, DX
+
+done:
+	VADDPS     Y2, Y1, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y0
+	VADDPS     Y0, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y0
+	VADDPS     Y0, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y0
+	VADDPS     Y0, Y1, Y1
+	MOVQ       360(AX), CX
+	VMOVSS     X1, (CX)(DI*4)
+	ADDQ       336(AX), BX
+	ADDQ       304(AX), SI
+	ADDQ       296(AX), R8
+	INCQ       DI
+	CMPQ       DI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsScale_avx2(p *vectorTile)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRowsScale_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Y0
+	XORQ         DI, DI
+	MOVQ         CX, R8
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(DI*4), Y0
+	MOVQ         R8, CX
+	XORQ         DX, DX
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
-	VMOVUPS    (SI)(DX*1), Y2
-	VSUBPS     Y0, Y2, Y2
-	VMULPS     Y2, Y1, Y1
-	VMOVUPS    Y1, (DI)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    Y1, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -6134,77 +6237,243 @@ loop:
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
+	MOVQ       80(AX), R9
+	MOVQ       (R9)(CX*8), CX
 	VMOVUPS    (CX), Y1
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMASKMOVPS (SI)(DX*1), Y1, Y3
-	VSUBPS     Y0, Y3, Y0
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
 	VMULPS     Y0, Y2, Y0
-	VMOVMSKPS  Y1, AX
-	LEAQ       (DI)(DX*1), CX
+	VMOVMSKPS  Y1, CX
+	LEAQ       (BX)(DX*1), R9
 	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part220Four
-	VMOVUPS    Y0, (CX)
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part222Four
+	VMOVUPS    Y0, (R9)
 
-part220Four:
-	TESTL      $0x00000004, AX
-	JEQ        part220Two
-	VMOVUPS    X0, (CX)
+part222Four:
+	TESTL      $0x00000004, CX
+	JEQ        part222Two
+	VMOVUPS    X0, (R9)
 	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
+	ADDQ       $0x10, R9
 
-part220Two:
-	TESTL     $0x00000002, AX
-	JEQ       part220One
-	VMOVLPS   X0, (CX)
+part222Two:
+	TESTL     $0x00000002, CX
+	JEQ       part222One
+	VMOVLPS   X0, (R9)
 	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
+	ADDQ      $0x08, R9
 
-part220One:
-	TESTL  $0x00000001, AX
-	JEQ    part220None
-	VMOVSS X0, (CX)
+part222One:
+	TESTL  $0x00000001, CX
+	JEQ    part222None
+	VMOVSS X0, (R9)
 
-part220None:
+part222None:
 	ADDQ $0x00000020, DX
 
 done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 296(AX), R8
+	INCQ DI
+	CMPQ DI, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsDot_avx2(p *vectorTile)
+// Requires: AVX, CMOV, FMA3, MMX+
+TEXT ·vecRowsDot_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	XORQ DI, DI
+	MOVQ CX, R8
+
+row:
+	VMOVUPS constants_avx2<>+1728(SB), Y0
+	VMOVUPS constants_avx2<>+1728(SB), Y1
+	MOVQ    R8, CX
+	XORQ    DX, DX
+	SUBQ    $0x10, CX
+	JLT     rest
+
+loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VFMADD231PS Y2, Y3, Y0
+	ADDQ        $0x00000020, DX
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VFMADD231PS Y2, Y3, Y1
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), R9
+	MOVQ        CX, R10
+	MOVQ        $0x00000008, R11
+	CMPQ        R10, R11
+	CMOVQGT     R11, R10
+	MOVQ        (R9)(R10*8), R10
+	VMOVUPS     (R10), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VMASKMOVPS  (SI)(DX*1), Y2, Y4
+	VMOVUPS     Y0, Y5
+	VFMADD231PS Y3, Y4, Y5
+	VBLENDVPS   Y2, Y5, Y0, Y0
+	ADDQ        $0x00000020, DX
+	XORQ        R10, R10
+	SUBQ        $0x08, CX
+	CMOVQLT     R10, CX
+	MOVQ        (R9)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VMASKMOVPS  (SI)(DX*1), Y2, Y4
+	VMOVUPS     Y1, Y5
+	VFMADD231PS Y3, Y4, Y5
+	VBLENDVPS   Y2, Y5, Y1, Y1
+	ADDQ        $0x00000020, DX
+
+done:
+	VADDPS     Y1, Y0, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	VSHUFPS    $0xb1, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(DI*4)
+	ADDQ       304(AX), BX
+	ADDQ       312(AX), SI
+	ADDQ       296(AX), R8
+	INCQ       DI
+	CMPQ       DI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsSoftmaxBack_avx2(p *vectorTile)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRowsSoftmaxBack_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	VBROADCASTSS 88(AX), Y0
+	XORQ         R8, R8
+	MOVQ         CX, R9
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R8*4), Y0
+	MOVQ         R9, CX
+	XORQ         DX, DX
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VSUBPS     Y0, Y2, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    Y1, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R10
+	MOVQ       (R10)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y1, Y2
+	VMASKMOVPS (SI)(DX*1), Y1, Y3
+	VSUBPS     Y0, Y3, Y0
+	VMULPS     Y0, Y2, Y0
+	VMOVMSKPS  Y1, CX
+	LEAQ       (BX)(DX*1), R10
+	VMOVAPS    Y0, Y0
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part223Four
+	VMOVUPS    Y0, (R10)
+
+part223Four:
+	TESTL      $0x00000004, CX
+	JEQ        part223Two
+	VMOVUPS    X0, (R10)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R10
+
+part223Two:
+	TESTL     $0x00000002, CX
+	JEQ       part223One
+	VMOVLPS   X0, (R10)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R10
+
+part223One:
+	TESTL  $0x00000001, CX
+	JEQ    part223None
+	VMOVSS X0, (R10)
+
+part223None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 312(AX), DI
+	ADDQ 296(AX), R9
+	INCQ R8
+	CMPQ R8, 288(AX)
+	JLT  row
 	VZEROUPPER
 	RET
 
 // func vecChannel_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecChannel_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y2
 	VMULPS     Y0, Y2, Y2
 	VSUBPS     Y1, Y2, Y2
-	VMOVUPS    Y2, (SI)(DX*1)
+	VMOVUPS    Y2, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -6213,48 +6482,41 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y2, Y3
 	VMULPS     Y0, Y3, Y0
 	VSUBPS     Y1, Y0, Y0
 	VMOVMSKPS  Y2, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part221Four
+	JEQ        part224Four
 	VMOVUPS    Y0, (CX)
 
-part221Four:
+part224Four:
 	TESTL      $0x00000004, AX
-	JEQ        part221Two
+	JEQ        part224Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part221Two:
+part224Two:
 	TESTL     $0x00000002, AX
-	JEQ       part221One
+	JEQ       part224One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part221One:
+part224One:
 	TESTL  $0x00000001, AX
-	JEQ    part221None
+	JEQ    part224None
 	VMOVSS X0, (CX)
 
-part221None:
+part224None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6292,10 +6554,6 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), SI
 	MOVQ        CX, DI
-	SUBQ        $0x00, DI
-	XORQ        R8, R8
-	CMPQ        DI, $0x00
-	CMOVQLT     R8, DI
 	MOVQ        $0x00000008, R8
 	CMPQ        DI, R8
 	CMOVQGT     R8, DI
@@ -6308,13 +6566,9 @@ rest:
 	VFMADD231PS Y4, Y4, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        DI, DI
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (SI)(CX*8), CX
 	VMOVUPS     (CX), Y3
 	VMASKMOVPS  (BX)(DX*1), Y3, Y4
@@ -6331,27 +6585,27 @@ done:
 	RET
 
 // func vecPixelSquares_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, FMA3, MMX+, POPCNT
 TEXT ·vecPixelSquares_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 24(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
-	VSUBPS      Y1, Y0, Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y0
 	VMOVUPS     (DI)(DX*1), Y1
+	VSUBPS      Y1, Y0, Y0
+	VMOVUPS     (BX)(DX*1), Y1
 	VFMADD231PS Y0, Y0, Y1
-	VMOVUPS     Y1, (DI)(DX*1)
+	VMOVUPS     Y1, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -6360,238 +6614,23 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
-	VSUBPS      Y2, Y1, Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y0, Y1
 	VMASKMOVPS  (DI)(DX*1), Y0, Y2
+	VSUBPS      Y2, Y1, Y1
+	VMASKMOVPS  (BX)(DX*1), Y0, Y2
 	VFMADD231PS Y1, Y1, Y2
 	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y2, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part222Four
+	JEQ         part225Four
 	VMOVUPS     Y0, (CX)
-
-part222Four:
-	TESTL      $0x00000004, AX
-	JEQ        part222Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part222Two:
-	TESTL     $0x00000002, AX
-	JEQ       part222One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part222One:
-	TESTL  $0x00000001, AX
-	JEQ    part222None
-	VMOVSS X0, (CX)
-
-part222None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixelMax_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelMax_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         56(AX), SI
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         64(AX), DI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
-	VMOVUPS    (SI)(DX*1), Y2
-	VCMPPS     $0x16, Y2, Y1, Y3
-	VCMPPS     $0x00, Y2, Y2, Y4
-	VANDPS     Y3, Y4, Y3
-	VBLENDVPS  Y3, Y1, Y2, Y1
-	VMOVUPS    (DI)(DX*1), Y2
-	VBLENDVPS  Y3, Y0, Y2, Y2
-	VMOVUPS    Y1, (SI)(DX*1)
-	VMOVUPS    Y2, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMASKMOVPS (SI)(DX*1), Y1, Y3
-	VCMPPS     $0x16, Y3, Y2, Y4
-	VCMPPS     $0x00, Y3, Y3, Y5
-	VANDPS     Y4, Y5, Y4
-	VBLENDVPS  Y4, Y2, Y3, Y2
-	VMASKMOVPS (DI)(DX*1), Y1, Y3
-	VBLENDVPS  Y4, Y0, Y3, Y0
-	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y2, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part223Four
-	VMOVUPS    Y2, (CX)
-
-part223Four:
-	TESTL      $0x00000004, AX
-	JEQ        part223Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part223Two:
-	TESTL     $0x00000002, AX
-	JEQ       part223One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part223One:
-	TESTL  $0x00000001, AX
-	JEQ    part223None
-	VMOVSS X2, (CX)
-
-part223None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part224Four
-	VMOVUPS   Y0, (CX)
-
-part224Four:
-	TESTL      $0x00000004, AX
-	JEQ        part224Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part224Two:
-	TESTL     $0x00000002, AX
-	JEQ       part224One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part224One:
-	TESTL  $0x00000001, AX
-	JEQ    part224None
-	VMOVSS X0, (CX)
-
-part224None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixel_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixel_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    (R8)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part225Four
-	VMOVUPS    Y0, (CX)
 
 part225Four:
 	TESTL      $0x00000004, AX
@@ -6619,38 +6658,33 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelPlus_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelPlus_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
-	SUBQ $0x08, CX
-	JLT  rest
+// func vecPixelMax_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelMax_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	VBROADCASTSS 88(AX), Y0
+	SUBQ         $0x08, CX
+	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    (R8)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (R9)(DX*1), Y1
-	VADDPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VCMPPS     $0x16, Y2, Y1, Y3
+	VCMPPS     $0x00, Y2, Y2, Y4
+	VANDPS     Y3, Y4, Y3
+	VBLENDVPS  Y3, Y1, Y2, Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VBLENDVPS  Y3, Y0, Y2, Y2
+	VMOVUPS    Y1, (BX)(DX*1)
+	VMOVUPS    Y2, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -6659,159 +6693,138 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (CX), Y1
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
-	VADDPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
-	VMOVAPS    Y1, Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y1, Y2
+	VMASKMOVPS (BX)(DX*1), Y1, Y3
+	VCMPPS     $0x16, Y3, Y2, Y4
+	VCMPPS     $0x00, Y3, Y3, Y5
+	VANDPS     Y4, Y5, Y4
+	VBLENDVPS  Y4, Y2, Y3, Y2
+	VMASKMOVPS (SI)(DX*1), Y1, Y3
+	VBLENDVPS  Y4, Y0, Y3, Y0
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part226Four
-	VMOVUPS    Y0, (CX)
+	VMOVUPS    Y2, (CX)
 
 part226Four:
 	TESTL      $0x00000004, AX
 	JEQ        part226Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part226Two:
 	TESTL     $0x00000002, AX
 	JEQ       part226One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part226One:
 	TESTL  $0x00000001, AX
 	JEQ    part226None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part226None:
+	VMOVMSKPS Y1, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part227Four
+	VMOVUPS   Y0, (CX)
+
+part227Four:
+	TESTL      $0x00000004, AX
+	JEQ        part227Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part227Two:
+	TESTL     $0x00000002, AX
+	JEQ       part227One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part227One:
+	TESTL  $0x00000001, AX
+	JEQ    part227None
+	VMOVSS X0, (CX)
+
+part227None:
 	ADDQ $0x00000020, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecPixelSums_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecPixelSums_avx2(SB), $0-8
+// func vecPixel_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixel_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
+	MOVQ 40(AX), BX
 	MOVQ 56(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 24(AX), R8
-	MOVQ 64(AX), R9
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 24(AX), R9
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
-	VADDPS      Y0, Y1, Y1
-	VMOVUPS     (DI)(DX*1), Y2
-	VMOVUPS     (R8)(DX*1), Y3
-	VSUBPS      Y3, Y2, Y2
-	VMOVUPS     (R9)(DX*1), Y3
-	VFMADD231PS Y2, Y0, Y3
-	VMOVUPS     Y1, (SI)(DX*1)
-	VMOVUPS     Y3, (R9)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (BX)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R10, R10
-	CMPQ        CX, $0x00
-	CMOVQLT     R10, CX
-	MOVQ        $0x00000008, R10
-	CMPQ        CX, R10
-	CMOVQGT     R10, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
-	VADDPS      Y1, Y2, Y2
-	VMASKMOVPS  (DI)(DX*1), Y0, Y3
-	VMASKMOVPS  (R8)(DX*1), Y0, Y4
-	VSUBPS      Y4, Y3, Y3
-	VMASKMOVPS  (R9)(DX*1), Y0, Y4
-	VFMADD231PS Y3, Y1, Y4
-	VMOVMSKPS   Y0, AX
-	LEAQ        (SI)(DX*1), CX
-	VMOVAPS     Y2, Y1
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part227Four
-	VMOVUPS     Y1, (CX)
-
-part227Four:
-	TESTL      $0x00000004, AX
-	JEQ        part227Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part227Two:
-	TESTL     $0x00000002, AX
-	JEQ       part227One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part227One:
-	TESTL  $0x00000001, AX
-	JEQ    part227None
-	VMOVSS X1, (CX)
-
-part227None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part228Four
-	VMOVUPS   Y0, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part228Four
+	VMOVUPS    Y0, (CX)
 
 part228Four:
 	TESTL      $0x00000004, AX
@@ -6839,42 +6852,38 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelBack_avx2(SB), $0-8
+// func vecPixelPlus_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelPlus_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 8(AX), R8
-	MOVQ 48(AX), R9
-	MOVQ 64(AX), R10
-	MOVQ 56(AX), R11
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
 	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMOVUPS    (R8)(DX*1), Y2
-	VMULPS     Y2, Y1, Y1
-	VMOVUPS    (R9)(DX*1), Y2
-	VMULPS     Y0, Y2, Y0
-	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (R8)(DX*1), Y0
 	VMOVUPS    (R10)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R11)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (BX)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -6883,35 +6892,25 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R12, R12
-	CMPQ       CX, $0x00
-	CMOVQLT    R12, CX
-	MOVQ       $0x00000008, R12
-	CMPQ       CX, R12
-	CMOVQGT    R12, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
 	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMASKMOVPS (R8)(DX*1), Y0, Y3
-	VMULPS     Y3, Y2, Y2
-	VMASKMOVPS (R9)(DX*1), Y0, Y3
-	VMULPS     Y1, Y3, Y1
-	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
 	VMASKMOVPS (R10)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R11)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -6944,176 +6943,94 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelReLU_avx2(SB), $0-8
+// func vecPixelSums_avx2(p *vector)
+// Requires: AVX, FMA3, MMX+, POPCNT
+TEXT ·vecPixelSums_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    (R8)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y1
-	VMAXPS     Y0, Y1, Y0
-	VMOVUPS    Y0, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (DI)(DX*1), Y0
+	VMOVUPS     (BX)(DX*1), Y1
+	VADDPS      Y0, Y1, Y1
+	VMOVUPS     (R8)(DX*1), Y2
+	VMOVUPS     (R9)(DX*1), Y3
+	VSUBPS      Y3, Y2, Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VFMADD231PS Y2, Y0, Y3
+	VMOVUPS     Y1, (BX)(DX*1)
+	VMOVUPS     Y3, (SI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part230Four
-	VMOVUPS    Y0, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMASKMOVPS  (DI)(DX*1), Y0, Y1
+	VMASKMOVPS  (BX)(DX*1), Y0, Y2
+	VADDPS      Y1, Y2, Y2
+	VMASKMOVPS  (R8)(DX*1), Y0, Y3
+	VMASKMOVPS  (R9)(DX*1), Y0, Y4
+	VSUBPS      Y4, Y3, Y3
+	VMASKMOVPS  (SI)(DX*1), Y0, Y4
+	VFMADD231PS Y3, Y1, Y4
+	VMOVMSKPS   Y0, AX
+	LEAQ        (BX)(DX*1), CX
+	VMOVAPS     Y2, Y1
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part230Four
+	VMOVUPS     Y1, (CX)
 
 part230Four:
 	TESTL      $0x00000004, AX
 	JEQ        part230Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part230Two:
 	TESTL     $0x00000002, AX
 	JEQ       part230One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part230One:
 	TESTL  $0x00000001, AX
 	JEQ    part230None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part230None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixelPlusReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelPlusReLU_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    (R8)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (R9)(DX*1), Y1
-	VADDPS     Y1, Y0, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y1
-	VMAXPS     Y0, Y1, Y0
-	VMOVUPS    Y0, (R10)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
-	VADDPS     Y2, Y1, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part231Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part231Four
+	VMOVUPS   Y0, (CX)
 
 part231Four:
 	TESTL      $0x00000004, AX
@@ -7141,121 +7058,165 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelSumsReLU_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecPixelSumsReLU_avx2(SB), $0-8
+// func vecPixelBack_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
+	MOVQ 48(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 32(AX), R8
 	MOVQ 8(AX), R9
-	MOVQ 56(AX), R10
-	MOVQ 64(AX), R11
+	MOVQ 16(AX), R10
+	MOVQ 24(AX), R11
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
-	VSUBPS      Y1, Y0, Y0
-	VMOVUPS     (DI)(DX*1), Y1
-	VMULPS      Y1, Y0, Y1
-	VMOVUPS     (R8)(DX*1), Y2
-	VSUBPS      Y2, Y1, Y1
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y1
-	VMOVUPS     (R9)(DX*1), Y2
-	VMOVUPS     constants_avx2<>+1728(SB), Y3
-	VBLENDVPS   Y1, Y2, Y3, Y1
-	VMOVUPS     (R10)(DX*1), Y2
-	VADDPS      Y1, Y2, Y2
-	VMOVUPS     (R11)(DX*1), Y3
-	VFMADD231PS Y0, Y1, Y3
-	VMOVUPS     Y2, (R10)(DX*1)
-	VMOVUPS     Y3, (R11)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (R10)(DX*1), Y0
+	VMOVUPS    (R11)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VMOVUPS    (R9)(DX*1), Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    (BX)(DX*1), Y2
+	VMULPS     Y0, Y2, Y0
+	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R12, R12
-	CMPQ        CX, $0x00
-	CMOVQLT     R12, CX
-	MOVQ        $0x00000008, R12
-	CMPQ        CX, R12
-	CMOVQGT     R12, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
-	VSUBPS      Y2, Y1, Y1
-	VMASKMOVPS  (DI)(DX*1), Y0, Y2
-	VMULPS      Y2, Y1, Y2
-	VMASKMOVPS  (R8)(DX*1), Y0, Y3
-	VSUBPS      Y3, Y2, Y2
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y2
-	VMASKMOVPS  (R9)(DX*1), Y0, Y3
-	VMOVUPS     constants_avx2<>+1728(SB), Y4
-	VBLENDVPS   Y2, Y3, Y4, Y2
-	VMASKMOVPS  (R10)(DX*1), Y0, Y3
-	VADDPS      Y2, Y3, Y3
-	VMASKMOVPS  (R11)(DX*1), Y0, Y4
-	VFMADD231PS Y1, Y2, Y4
-	VMOVMSKPS   Y0, AX
-	LEAQ        (R10)(DX*1), CX
-	VMOVAPS     Y3, Y1
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part232Four
-	VMOVUPS     Y1, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (R10)(DX*1), Y0, Y1
+	VMASKMOVPS (R11)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VMASKMOVPS (R9)(DX*1), Y0, Y3
+	VMULPS     Y3, Y2, Y2
+	VMASKMOVPS (BX)(DX*1), Y0, Y3
+	VMULPS     Y1, Y3, Y1
+	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part232Four
+	VMOVUPS    Y0, (CX)
 
 part232Four:
 	TESTL      $0x00000004, AX
 	JEQ        part232Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
 part232Two:
 	TESTL     $0x00000002, AX
 	JEQ       part232One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
 part232One:
 	TESTL  $0x00000001, AX
 	JEQ    part232None
-	VMOVSS X1, (CX)
+	VMOVSS X0, (CX)
 
 part232None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part233Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPixelReLU_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelReLU_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 24(AX), R9
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (BX)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part233Four
+	VMOVUPS    Y0, (CX)
 
 part233Four:
 	TESTL      $0x00000004, AX
@@ -7283,130 +7244,40 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelBackReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelBackReLU_avx2(SB), $0-8
+// func vecPixelPlusReLU_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelPlusReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 56(AX), R12
-	SUBQ $0x18, CX
-	JLT  few
-
-abreast:
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2112(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2112(R10)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2112(R12)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2112(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    32(BX)(DX*1), Y1
-	VMOVUPS    64(BX)(DX*1), Y2
-	VMOVUPS    (SI)(DX*1), Y3
-	VMOVUPS    32(SI)(DX*1), Y4
-	VMOVUPS    64(SI)(DX*1), Y5
-	VSUBPS     Y3, Y0, Y0
-	VSUBPS     Y4, Y1, Y1
-	VSUBPS     Y5, Y2, Y2
-	VMOVUPS    (DI)(DX*1), Y3
-	VMOVUPS    32(DI)(DX*1), Y4
-	VMOVUPS    64(DI)(DX*1), Y5
-	VMULPS     Y3, Y0, Y6
-	VMULPS     Y4, Y1, Y7
-	VMULPS     Y5, Y2, Y8
-	VMOVUPS    (R8)(DX*1), Y9
-	VMOVUPS    32(R8)(DX*1), Y10
-	VMOVUPS    64(R8)(DX*1), Y11
-	VSUBPS     Y9, Y6, Y6
-	VSUBPS     Y10, Y7, Y7
-	VSUBPS     Y11, Y8, Y8
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y6
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y7, Y7
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y8
-	VMOVUPS    (R9)(DX*1), Y9
-	VMOVUPS    32(R9)(DX*1), Y10
-	VMOVUPS    64(R9)(DX*1), Y11
-	VMOVUPS    constants_avx2<>+1728(SB), Y12
-	VBLENDVPS  Y6, Y9, Y12, Y6
-	VMOVUPS    constants_avx2<>+1728(SB), Y9
-	VBLENDVPS  Y7, Y10, Y9, Y7
-	VMOVUPS    constants_avx2<>+1728(SB), Y9
-	VBLENDVPS  Y8, Y11, Y9, Y8
-	VMULPS     Y6, Y3, Y3
-	VMULPS     Y7, Y4, Y4
-	VMULPS     Y8, Y5, Y5
-	VMOVUPS    (R10)(DX*1), Y6
-	VMOVUPS    32(R10)(DX*1), Y7
-	VMOVUPS    64(R10)(DX*1), Y8
-	VMULPS     Y0, Y6, Y0
-	VMULPS     Y1, Y7, Y1
-	VMULPS     Y2, Y8, Y2
-	VSUBPS     Y0, Y3, Y0
-	VSUBPS     Y1, Y4, Y1
-	VSUBPS     Y2, Y5, Y2
-	VMOVUPS    (R11)(DX*1), Y3
-	VMOVUPS    32(R11)(DX*1), Y4
-	VMOVUPS    64(R11)(DX*1), Y5
-	VSUBPS     Y3, Y0, Y0
-	VSUBPS     Y4, Y1, Y1
-	VSUBPS     Y5, Y2, Y2
-	VMOVUPS    Y0, (R12)(DX*1)
-	VMOVUPS    Y1, 32(R12)(DX*1)
-	VMOVUPS    Y2, 64(R12)(DX*1)
-	ADDQ       $0x00000060, DX
-	SUBQ       $0x18, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x18, CX
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    (R8)(DX*1), Y0
+	VMOVUPS    (R10)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
 	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y2
-	VMOVUPS    (R8)(DX*1), Y3
-	VSUBPS     Y3, Y2, Y2
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
-	VMOVUPS    (R9)(DX*1), Y3
-	VMOVUPS    constants_avx2<>+1728(SB), Y4
-	VBLENDVPS  Y2, Y3, Y4, Y2
-	VMULPS     Y2, Y1, Y1
-	VMOVUPS    (R10)(DX*1), Y2
-	VMULPS     Y0, Y2, Y0
-	VSUBPS     Y0, Y1, Y0
-	VMOVUPS    (R11)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (BX)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R12)(DX*1)
+	VMOVUPS    (R9)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -7415,42 +7286,27 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R13, R13
-	CMPQ       CX, $0x00
-	CMOVQLT    R13, CX
-	MOVQ       $0x00000008, R13
-	CMPQ       CX, R13
-	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
+	VMASKMOVPS (R10)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VSUBPS     Y4, Y3, Y3
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
-	VMASKMOVPS (R9)(DX*1), Y0, Y4
-	VMOVUPS    constants_avx2<>+1728(SB), Y5
-	VBLENDVPS  Y3, Y4, Y5, Y3
-	VMULPS     Y3, Y2, Y2
-	VMASKMOVPS (R10)(DX*1), Y0, Y3
-	VMULPS     Y1, Y3, Y1
-	VSUBPS     Y1, Y2, Y1
-	VMASKMOVPS (R11)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R12)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -7483,184 +7339,114 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelReLU6_avx2(SB), $0-8
+// func vecPixelSumsReLU_avx2(p *vector)
+// Requires: AVX, FMA3, MMX+, POPCNT
+TEXT ·vecPixelSumsReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 32(AX), R8
+	MOVQ 8(AX), R9
+	MOVQ 16(AX), R10
+	MOVQ 24(AX), R11
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    (R8)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y1
-	VMAXPS     Y0, Y1, Y0
-	VMOVUPS    constants_avx2<>+3136(SB), Y1
-	VMINPS     Y0, Y1, Y0
-	VMOVUPS    Y0, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	VMOVUPS     (R10)(DX*1), Y0
+	VMOVUPS     (R11)(DX*1), Y1
+	VSUBPS      Y1, Y0, Y0
+	VMOVUPS     (R8)(DX*1), Y1
+	VMULPS      Y1, Y0, Y1
+	VMOVUPS     (BX)(DX*1), Y2
+	VSUBPS      Y2, Y1, Y1
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y1
+	VMOVUPS     (R9)(DX*1), Y2
+	VMOVUPS     constants_avx2<>+1728(SB), Y3
+	VBLENDVPS   Y1, Y2, Y3, Y1
+	VMOVUPS     (SI)(DX*1), Y2
+	VADDPS      Y1, Y2, Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VFMADD231PS Y0, Y1, Y3
+	VMOVUPS     Y2, (SI)(DX*1)
+	VMOVUPS     Y3, (DI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
-	VMOVUPS    constants_avx2<>+3136(SB), Y2
-	VMINPS     Y1, Y2, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part235Four
-	VMOVUPS    Y0, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	VMASKMOVPS  (R10)(DX*1), Y0, Y1
+	VMASKMOVPS  (R11)(DX*1), Y0, Y2
+	VSUBPS      Y2, Y1, Y1
+	VMASKMOVPS  (R8)(DX*1), Y0, Y2
+	VMULPS      Y2, Y1, Y2
+	VMASKMOVPS  (BX)(DX*1), Y0, Y3
+	VSUBPS      Y3, Y2, Y2
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y2
+	VMASKMOVPS  (R9)(DX*1), Y0, Y3
+	VMOVUPS     constants_avx2<>+1728(SB), Y4
+	VBLENDVPS   Y2, Y3, Y4, Y2
+	VMASKMOVPS  (SI)(DX*1), Y0, Y3
+	VADDPS      Y2, Y3, Y3
+	VMASKMOVPS  (DI)(DX*1), Y0, Y4
+	VFMADD231PS Y1, Y2, Y4
+	VMOVMSKPS   Y0, AX
+	LEAQ        (SI)(DX*1), CX
+	VMOVAPS     Y3, Y1
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part235Four
+	VMOVUPS     Y1, (CX)
 
 part235Four:
 	TESTL      $0x00000004, AX
 	JEQ        part235Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part235Two:
 	TESTL     $0x00000002, AX
 	JEQ       part235One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part235One:
 	TESTL  $0x00000001, AX
 	JEQ    part235None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part235None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixelPlusReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelPlusReLU6_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    (R8)(DX*1), Y1
-	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (R9)(DX*1), Y1
-	VADDPS     Y1, Y0, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y1
-	VMAXPS     Y0, Y1, Y0
-	VMOVUPS    constants_avx2<>+3136(SB), Y1
-	VMINPS     Y0, Y1, Y0
-	VMOVUPS    Y0, (R10)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
-	VADDPS     Y2, Y1, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
-	VMOVUPS    constants_avx2<>+3136(SB), Y2
-	VMINPS     Y1, Y2, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part236Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part236Four
+	VMOVUPS   Y0, (CX)
 
 part236Four:
 	TESTL      $0x00000004, AX
@@ -7688,97 +7474,97 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelSumsReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecPixelSumsReLU6_avx2(SB), $0-8
+// func vecPixelBackReLU_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelBackReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 56(AX), R10
-	MOVQ 64(AX), R11
+	MOVQ 40(AX), BX
+	MOVQ 48(AX), SI
+	MOVQ 56(AX), DI
+	MOVQ 64(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x18, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2112(R9)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2112(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2112(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2112(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2112(R8)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2112(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	PREFETCHT0  2112(R11)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
-	VMOVUPS     64(BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     32(SI)(DX*1), Y4
-	VMOVUPS     64(SI)(DX*1), Y5
-	VSUBPS      Y3, Y0, Y0
-	VSUBPS      Y4, Y1, Y1
-	VSUBPS      Y5, Y2, Y2
-	VMOVUPS     (DI)(DX*1), Y3
-	VMOVUPS     32(DI)(DX*1), Y4
-	VMOVUPS     64(DI)(DX*1), Y5
-	VMULPS      Y3, Y0, Y3
-	VMULPS      Y4, Y1, Y4
-	VMULPS      Y5, Y2, Y5
-	VMOVUPS     (R8)(DX*1), Y6
-	VMOVUPS     32(R8)(DX*1), Y7
-	VMOVUPS     64(R8)(DX*1), Y8
-	VSUBPS      Y6, Y3, Y3
-	VSUBPS      Y7, Y4, Y4
-	VSUBPS      Y8, Y5, Y5
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y3, Y6
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y4, Y7
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y5, Y8
-	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y3, Y3
-	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y4, Y4
-	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y5, Y5
-	VANDPS      Y6, Y3, Y3
-	VANDPS      Y7, Y4, Y4
-	VANDPS      Y8, Y5, Y5
-	VMOVUPS     (R9)(DX*1), Y6
-	VMOVUPS     32(R9)(DX*1), Y7
-	VMOVUPS     64(R9)(DX*1), Y8
-	VMOVUPS     constants_avx2<>+1728(SB), Y9
-	VBLENDVPS   Y3, Y6, Y9, Y3
-	VMOVUPS     constants_avx2<>+1728(SB), Y6
-	VBLENDVPS   Y4, Y7, Y6, Y4
-	VMOVUPS     constants_avx2<>+1728(SB), Y6
-	VBLENDVPS   Y5, Y8, Y6, Y5
-	VMOVUPS     (R10)(DX*1), Y6
-	VMOVUPS     32(R10)(DX*1), Y7
-	VMOVUPS     64(R10)(DX*1), Y8
-	VADDPS      Y3, Y6, Y6
-	VADDPS      Y4, Y7, Y7
-	VADDPS      Y5, Y8, Y8
-	VMOVUPS     (R11)(DX*1), Y9
-	VMOVUPS     32(R11)(DX*1), Y10
-	VMOVUPS     64(R11)(DX*1), Y11
-	VFMADD231PS Y0, Y3, Y9
-	VFMADD231PS Y1, Y4, Y10
-	VFMADD231PS Y2, Y5, Y11
-	VMOVUPS     Y6, (R10)(DX*1)
-	VMOVUPS     Y9, (R11)(DX*1)
-	VMOVUPS     Y7, 32(R10)(DX*1)
-	VMOVUPS     Y10, 32(R11)(DX*1)
-	VMOVUPS     Y8, 64(R10)(DX*1)
-	VMOVUPS     Y11, 64(R11)(DX*1)
-	ADDQ        $0x00000060, DX
-	SUBQ        $0x18, CX
-	JGE         abreast
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2112(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2112(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2112(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	VMOVUPS    (R11)(DX*1), Y0
+	VMOVUPS    32(R11)(DX*1), Y1
+	VMOVUPS    64(R11)(DX*1), Y2
+	VMOVUPS    (R12)(DX*1), Y3
+	VMOVUPS    32(R12)(DX*1), Y4
+	VMOVUPS    64(R12)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    32(R9)(DX*1), Y4
+	VMOVUPS    64(R9)(DX*1), Y5
+	VMULPS     Y3, Y0, Y6
+	VMULPS     Y4, Y1, Y7
+	VMULPS     Y5, Y2, Y8
+	VMOVUPS    (BX)(DX*1), Y9
+	VMOVUPS    32(BX)(DX*1), Y10
+	VMOVUPS    64(BX)(DX*1), Y11
+	VSUBPS     Y9, Y6, Y6
+	VSUBPS     Y10, Y7, Y7
+	VSUBPS     Y11, Y8, Y8
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y6
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y7, Y7
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y8
+	VMOVUPS    (R10)(DX*1), Y9
+	VMOVUPS    32(R10)(DX*1), Y10
+	VMOVUPS    64(R10)(DX*1), Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y6, Y9, Y12, Y6
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y7, Y10, Y9, Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y8, Y11, Y9, Y8
+	VMULPS     Y6, Y3, Y3
+	VMULPS     Y7, Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMOVUPS    32(SI)(DX*1), Y7
+	VMOVUPS    64(SI)(DX*1), Y8
+	VMULPS     Y0, Y6, Y0
+	VMULPS     Y1, Y7, Y1
+	VMULPS     Y2, Y8, Y2
+	VSUBPS     Y0, Y3, Y0
+	VSUBPS     Y1, Y4, Y1
+	VSUBPS     Y2, Y5, Y2
+	VMOVUPS    (R8)(DX*1), Y3
+	VMOVUPS    32(R8)(DX*1), Y4
+	VMOVUPS    64(R8)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y1, 32(DI)(DX*1)
+	VMOVUPS    Y2, 64(DI)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
 
 few:
 	ADDQ $0x18, CX
@@ -7786,108 +7572,166 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
-	VSUBPS      Y1, Y0, Y0
-	VMOVUPS     (DI)(DX*1), Y1
-	VMULPS      Y1, Y0, Y1
-	VMOVUPS     (R8)(DX*1), Y2
-	VSUBPS      Y2, Y1, Y1
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y2
-	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y1, Y1
-	VANDPS      Y2, Y1, Y1
-	VMOVUPS     (R9)(DX*1), Y2
-	VMOVUPS     constants_avx2<>+1728(SB), Y3
-	VBLENDVPS   Y1, Y2, Y3, Y1
-	VMOVUPS     (R10)(DX*1), Y2
-	VADDPS      Y1, Y2, Y2
-	VMOVUPS     (R11)(DX*1), Y3
-	VFMADD231PS Y0, Y1, Y3
-	VMOVUPS     Y2, (R10)(DX*1)
-	VMOVUPS     Y3, (R11)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (R11)(DX*1), Y0
+	VMOVUPS    (R12)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VMULPS     Y1, Y0, Y2
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y3, Y2, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
+	VMOVUPS    (R10)(DX*1), Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VBLENDVPS  Y2, Y3, Y4, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VMULPS     Y0, Y2, Y0
+	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R12, R12
-	CMPQ        CX, $0x00
-	CMOVQLT     R12, CX
-	MOVQ        $0x00000008, R12
-	CMPQ        CX, R12
-	CMOVQGT     R12, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
-	VSUBPS      Y2, Y1, Y1
-	VMASKMOVPS  (DI)(DX*1), Y0, Y2
-	VMULPS      Y2, Y1, Y2
-	VMASKMOVPS  (R8)(DX*1), Y0, Y3
-	VSUBPS      Y3, Y2, Y2
-	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y3
-	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y2, Y2
-	VANDPS      Y3, Y2, Y2
-	VMASKMOVPS  (R9)(DX*1), Y0, Y3
-	VMOVUPS     constants_avx2<>+1728(SB), Y4
-	VBLENDVPS   Y2, Y3, Y4, Y2
-	VMASKMOVPS  (R10)(DX*1), Y0, Y3
-	VADDPS      Y2, Y3, Y3
-	VMASKMOVPS  (R11)(DX*1), Y0, Y4
-	VFMADD231PS Y1, Y2, Y4
-	VMOVMSKPS   Y0, AX
-	LEAQ        (R10)(DX*1), CX
-	VMOVAPS     Y3, Y1
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part237Four
-	VMOVUPS     Y1, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMASKMOVPS (R11)(DX*1), Y0, Y1
+	VMASKMOVPS (R12)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y3
+	VMASKMOVPS (BX)(DX*1), Y0, Y4
+	VSUBPS     Y4, Y3, Y3
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
+	VMASKMOVPS (R10)(DX*1), Y0, Y4
+	VMOVUPS    constants_avx2<>+1728(SB), Y5
+	VBLENDVPS  Y3, Y4, Y5, Y3
+	VMULPS     Y3, Y2, Y2
+	VMASKMOVPS (SI)(DX*1), Y0, Y3
+	VMULPS     Y1, Y3, Y1
+	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part237Four
+	VMOVUPS    Y0, (CX)
 
 part237Four:
 	TESTL      $0x00000004, AX
 	JEQ        part237Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
 part237Two:
 	TESTL     $0x00000002, AX
 	JEQ       part237One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
 part237One:
 	TESTL  $0x00000001, AX
 	JEQ    part237None
-	VMOVSS X1, (CX)
+	VMOVSS X0, (CX)
 
 part237None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part238Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPixelReLU6_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelReLU6_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 24(AX), R9
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (BX)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+3136(SB), Y2
+	VMINPS     Y1, Y2, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part238Four
+	VMOVUPS    Y0, (CX)
 
 part238Four:
 	TESTL      $0x00000004, AX
@@ -7915,138 +7759,42 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelBackReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPixelBackReLU6_avx2(SB), $0-8
+// func vecPixelPlusReLU6_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelPlusReLU6_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 56(AX), R12
-	SUBQ $0x18, CX
-	JLT  few
-
-abreast:
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2112(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2112(R10)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2112(R12)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2112(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    32(BX)(DX*1), Y1
-	VMOVUPS    64(BX)(DX*1), Y2
-	VMOVUPS    (SI)(DX*1), Y3
-	VMOVUPS    32(SI)(DX*1), Y4
-	VMOVUPS    64(SI)(DX*1), Y5
-	VSUBPS     Y3, Y0, Y0
-	VSUBPS     Y4, Y1, Y1
-	VSUBPS     Y5, Y2, Y2
-	VMOVUPS    (DI)(DX*1), Y3
-	VMOVUPS    32(DI)(DX*1), Y4
-	VMOVUPS    64(DI)(DX*1), Y5
-	VMULPS     Y3, Y0, Y6
-	VMULPS     Y4, Y1, Y7
-	VMULPS     Y5, Y2, Y8
-	VMOVUPS    (R8)(DX*1), Y9
-	VMOVUPS    32(R8)(DX*1), Y10
-	VMOVUPS    64(R8)(DX*1), Y11
-	VSUBPS     Y9, Y6, Y6
-	VSUBPS     Y10, Y7, Y7
-	VSUBPS     Y11, Y8, Y8
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y9
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y7, Y10
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y11
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y6, Y6
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y7, Y7
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y8, Y8
-	VANDPS     Y9, Y6, Y6
-	VANDPS     Y10, Y7, Y7
-	VANDPS     Y11, Y8, Y8
-	VMOVUPS    (R9)(DX*1), Y9
-	VMOVUPS    32(R9)(DX*1), Y10
-	VMOVUPS    64(R9)(DX*1), Y11
-	VMOVUPS    constants_avx2<>+1728(SB), Y12
-	VBLENDVPS  Y6, Y9, Y12, Y6
-	VMOVUPS    constants_avx2<>+1728(SB), Y9
-	VBLENDVPS  Y7, Y10, Y9, Y7
-	VMOVUPS    constants_avx2<>+1728(SB), Y9
-	VBLENDVPS  Y8, Y11, Y9, Y8
-	VMULPS     Y6, Y3, Y3
-	VMULPS     Y7, Y4, Y4
-	VMULPS     Y8, Y5, Y5
-	VMOVUPS    (R10)(DX*1), Y6
-	VMOVUPS    32(R10)(DX*1), Y7
-	VMOVUPS    64(R10)(DX*1), Y8
-	VMULPS     Y0, Y6, Y0
-	VMULPS     Y1, Y7, Y1
-	VMULPS     Y2, Y8, Y2
-	VSUBPS     Y0, Y3, Y0
-	VSUBPS     Y1, Y4, Y1
-	VSUBPS     Y2, Y5, Y2
-	VMOVUPS    (R11)(DX*1), Y3
-	VMOVUPS    32(R11)(DX*1), Y4
-	VMOVUPS    64(R11)(DX*1), Y5
-	VSUBPS     Y3, Y0, Y0
-	VSUBPS     Y4, Y1, Y1
-	VSUBPS     Y5, Y2, Y2
-	VMOVUPS    Y0, (R12)(DX*1)
-	VMOVUPS    Y1, 32(R12)(DX*1)
-	VMOVUPS    Y2, 64(R12)(DX*1)
-	ADDQ       $0x00000060, DX
-	SUBQ       $0x18, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x18, CX
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    (R8)(DX*1), Y0
+	VMOVUPS    (R10)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
 	VMOVUPS    (DI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y2
-	VMOVUPS    (R8)(DX*1), Y3
-	VSUBPS     Y3, Y2, Y2
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y2, Y2
-	VANDPS     Y3, Y2, Y2
-	VMOVUPS    (R9)(DX*1), Y3
-	VMOVUPS    constants_avx2<>+1728(SB), Y4
-	VBLENDVPS  Y2, Y3, Y4, Y2
-	VMULPS     Y2, Y1, Y1
-	VMOVUPS    (R10)(DX*1), Y2
-	VMULPS     Y0, Y2, Y0
-	VSUBPS     Y0, Y1, Y0
-	VMOVUPS    (R11)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (BX)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R12)(DX*1)
+	VMOVUPS    (R9)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -8055,44 +7803,29 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R13, R13
-	CMPQ       CX, $0x00
-	CMOVQLT    R13, CX
-	MOVQ       $0x00000008, R13
-	CMPQ       CX, R13
-	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMASKMOVPS (R8)(DX*1), Y0, Y1
+	VMASKMOVPS (R10)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VSUBPS     Y4, Y3, Y3
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y3, Y3
-	VANDPS     Y4, Y3, Y3
-	VMASKMOVPS (R9)(DX*1), Y0, Y4
-	VMOVUPS    constants_avx2<>+1728(SB), Y5
-	VBLENDVPS  Y3, Y4, Y5, Y3
-	VMULPS     Y3, Y2, Y2
-	VMASKMOVPS (R10)(DX*1), Y0, Y3
-	VMULPS     Y1, Y3, Y1
-	VSUBPS     Y1, Y2, Y1
-	VMASKMOVPS (R11)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+3136(SB), Y2
+	VMINPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R12)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -8125,144 +7858,199 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPlane_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPlane_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
+// func vecPixelSumsReLU6_avx2(p *vector)
+// Requires: AVX, FMA3, MMX+, POPCNT
+TEXT ·vecPixelSumsReLU6_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 32(AX), R8
+	MOVQ 8(AX), R9
+	MOVQ 16(AX), R10
+	MOVQ 24(AX), R11
+	SUBQ $0x18, CX
+	JLT  few
+
+abreast:
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2112(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2112(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2112(R11)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2112(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2112(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2112(DI)(DX*1)
+	VMOVUPS     (R10)(DX*1), Y0
+	VMOVUPS     32(R10)(DX*1), Y1
+	VMOVUPS     64(R10)(DX*1), Y2
+	VMOVUPS     (R11)(DX*1), Y3
+	VMOVUPS     32(R11)(DX*1), Y4
+	VMOVUPS     64(R11)(DX*1), Y5
+	VSUBPS      Y3, Y0, Y0
+	VSUBPS      Y4, Y1, Y1
+	VSUBPS      Y5, Y2, Y2
+	VMOVUPS     (R8)(DX*1), Y3
+	VMOVUPS     32(R8)(DX*1), Y4
+	VMOVUPS     64(R8)(DX*1), Y5
+	VMULPS      Y3, Y0, Y3
+	VMULPS      Y4, Y1, Y4
+	VMULPS      Y5, Y2, Y5
+	VMOVUPS     (BX)(DX*1), Y6
+	VMOVUPS     32(BX)(DX*1), Y7
+	VMOVUPS     64(BX)(DX*1), Y8
+	VSUBPS      Y6, Y3, Y3
+	VSUBPS      Y7, Y4, Y4
+	VSUBPS      Y8, Y5, Y5
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y3, Y6
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y4, Y7
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y5, Y8
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y3, Y3
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y4, Y4
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y5, Y5
+	VANDPS      Y6, Y3, Y3
+	VANDPS      Y7, Y4, Y4
+	VANDPS      Y8, Y5, Y5
+	VMOVUPS     (R9)(DX*1), Y6
+	VMOVUPS     32(R9)(DX*1), Y7
+	VMOVUPS     64(R9)(DX*1), Y8
+	VMOVUPS     constants_avx2<>+1728(SB), Y9
+	VBLENDVPS   Y3, Y6, Y9, Y3
+	VMOVUPS     constants_avx2<>+1728(SB), Y6
+	VBLENDVPS   Y4, Y7, Y6, Y4
+	VMOVUPS     constants_avx2<>+1728(SB), Y6
+	VBLENDVPS   Y5, Y8, Y6, Y5
+	VMOVUPS     (SI)(DX*1), Y6
+	VMOVUPS     32(SI)(DX*1), Y7
+	VMOVUPS     64(SI)(DX*1), Y8
+	VADDPS      Y3, Y6, Y6
+	VADDPS      Y4, Y7, Y7
+	VADDPS      Y5, Y8, Y8
+	VMOVUPS     (DI)(DX*1), Y9
+	VMOVUPS     32(DI)(DX*1), Y10
+	VMOVUPS     64(DI)(DX*1), Y11
+	VFMADD231PS Y0, Y3, Y9
+	VFMADD231PS Y1, Y4, Y10
+	VFMADD231PS Y2, Y5, Y11
+	VMOVUPS     Y6, (SI)(DX*1)
+	VMOVUPS     Y9, (DI)(DX*1)
+	VMOVUPS     Y7, 32(SI)(DX*1)
+	VMOVUPS     Y10, 32(DI)(DX*1)
+	VMOVUPS     Y8, 64(SI)(DX*1)
+	VMOVUPS     Y11, 64(DI)(DX*1)
+	ADDQ        $0x00000060, DX
+	SUBQ        $0x18, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x18, CX
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
-	VSUBPS     Y0, Y3, Y3
-	VMULPS     Y1, Y3, Y3
-	VSUBPS     Y2, Y3, Y3
-	VMOVUPS    Y3, (SI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	VMOVUPS     (R10)(DX*1), Y0
+	VMOVUPS     (R11)(DX*1), Y1
+	VSUBPS      Y1, Y0, Y0
+	VMOVUPS     (R8)(DX*1), Y1
+	VMULPS      Y1, Y0, Y1
+	VMOVUPS     (BX)(DX*1), Y2
+	VSUBPS      Y2, Y1, Y1
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y1, Y1
+	VANDPS      Y2, Y1, Y1
+	VMOVUPS     (R9)(DX*1), Y2
+	VMOVUPS     constants_avx2<>+1728(SB), Y3
+	VBLENDVPS   Y1, Y2, Y3, Y1
+	VMOVUPS     (SI)(DX*1), Y2
+	VADDPS      Y1, Y2, Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VFMADD231PS Y0, Y1, Y3
+	VMOVUPS     Y2, (SI)(DX*1)
+	VMOVUPS     Y3, (DI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VSUBPS     Y0, Y4, Y0
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y2, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part240Four
-	VMOVUPS    Y0, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	VMASKMOVPS  (R10)(DX*1), Y0, Y1
+	VMASKMOVPS  (R11)(DX*1), Y0, Y2
+	VSUBPS      Y2, Y1, Y1
+	VMASKMOVPS  (R8)(DX*1), Y0, Y2
+	VMULPS      Y2, Y1, Y2
+	VMASKMOVPS  (BX)(DX*1), Y0, Y3
+	VSUBPS      Y3, Y2, Y2
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y2, Y2
+	VANDPS      Y3, Y2, Y2
+	VMASKMOVPS  (R9)(DX*1), Y0, Y3
+	VMOVUPS     constants_avx2<>+1728(SB), Y4
+	VBLENDVPS   Y2, Y3, Y4, Y2
+	VMASKMOVPS  (SI)(DX*1), Y0, Y3
+	VADDPS      Y2, Y3, Y3
+	VMASKMOVPS  (DI)(DX*1), Y0, Y4
+	VFMADD231PS Y1, Y2, Y4
+	VMOVMSKPS   Y0, AX
+	LEAQ        (SI)(DX*1), CX
+	VMOVAPS     Y3, Y1
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part240Four
+	VMOVUPS     Y1, (CX)
 
 part240Four:
 	TESTL      $0x00000004, AX
 	JEQ        part240Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part240Two:
 	TESTL     $0x00000002, AX
 	JEQ       part240One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part240One:
 	TESTL  $0x00000001, AX
 	JEQ    part240None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part240None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPlanePlus_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecPlanePlus_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
-	VSUBPS     Y0, Y3, Y3
-	VMULPS     Y1, Y3, Y3
-	VSUBPS     Y2, Y3, Y3
-	VMOVUPS    (SI)(DX*1), Y4
-	VADDPS     Y4, Y3, Y3
-	VMOVUPS    Y3, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VSUBPS     Y0, Y4, Y0
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y2, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y1
-	VADDPS     Y1, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part241Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part241Four
+	VMOVUPS   Y0, (CX)
 
 part241Four:
 	TESTL      $0x00000004, AX
@@ -8284,6 +8072,360 @@ part241One:
 	VMOVSS X0, (CX)
 
 part241None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPixelBackReLU6_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPixelBackReLU6_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 40(AX), BX
+	MOVQ 48(AX), SI
+	MOVQ 56(AX), DI
+	MOVQ 64(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
+	SUBQ $0x18, CX
+	JLT  few
+
+abreast:
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2112(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2112(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2112(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	VMOVUPS    (R11)(DX*1), Y0
+	VMOVUPS    32(R11)(DX*1), Y1
+	VMOVUPS    64(R11)(DX*1), Y2
+	VMOVUPS    (R12)(DX*1), Y3
+	VMOVUPS    32(R12)(DX*1), Y4
+	VMOVUPS    64(R12)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    32(R9)(DX*1), Y4
+	VMOVUPS    64(R9)(DX*1), Y5
+	VMULPS     Y3, Y0, Y6
+	VMULPS     Y4, Y1, Y7
+	VMULPS     Y5, Y2, Y8
+	VMOVUPS    (BX)(DX*1), Y9
+	VMOVUPS    32(BX)(DX*1), Y10
+	VMOVUPS    64(BX)(DX*1), Y11
+	VSUBPS     Y9, Y6, Y6
+	VSUBPS     Y10, Y7, Y7
+	VSUBPS     Y11, Y8, Y8
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y9
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y7, Y10
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y11
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y6, Y6
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y7, Y7
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y8, Y8
+	VANDPS     Y9, Y6, Y6
+	VANDPS     Y10, Y7, Y7
+	VANDPS     Y11, Y8, Y8
+	VMOVUPS    (R10)(DX*1), Y9
+	VMOVUPS    32(R10)(DX*1), Y10
+	VMOVUPS    64(R10)(DX*1), Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y6, Y9, Y12, Y6
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y7, Y10, Y9, Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y8, Y11, Y9, Y8
+	VMULPS     Y6, Y3, Y3
+	VMULPS     Y7, Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMOVUPS    32(SI)(DX*1), Y7
+	VMOVUPS    64(SI)(DX*1), Y8
+	VMULPS     Y0, Y6, Y0
+	VMULPS     Y1, Y7, Y1
+	VMULPS     Y2, Y8, Y2
+	VSUBPS     Y0, Y3, Y0
+	VSUBPS     Y1, Y4, Y1
+	VSUBPS     Y2, Y5, Y2
+	VMOVUPS    (R8)(DX*1), Y3
+	VMOVUPS    32(R8)(DX*1), Y4
+	VMOVUPS    64(R8)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y1, 32(DI)(DX*1)
+	VMOVUPS    Y2, 64(DI)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x18, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (R11)(DX*1), Y0
+	VMOVUPS    (R12)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VMULPS     Y1, Y0, Y2
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y3, Y2, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y2, Y2
+	VANDPS     Y3, Y2, Y2
+	VMOVUPS    (R10)(DX*1), Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VBLENDVPS  Y2, Y3, Y4, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VMULPS     Y0, Y2, Y0
+	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMASKMOVPS (R11)(DX*1), Y0, Y1
+	VMASKMOVPS (R12)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y3
+	VMASKMOVPS (BX)(DX*1), Y0, Y4
+	VSUBPS     Y4, Y3, Y3
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y3, Y3
+	VANDPS     Y4, Y3, Y3
+	VMASKMOVPS (R10)(DX*1), Y0, Y4
+	VMOVUPS    constants_avx2<>+1728(SB), Y5
+	VBLENDVPS  Y3, Y4, Y5, Y3
+	VMULPS     Y3, Y2, Y2
+	VMASKMOVPS (SI)(DX*1), Y0, Y3
+	VMULPS     Y1, Y3, Y1
+	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part242Four
+	VMOVUPS    Y0, (CX)
+
+part242Four:
+	TESTL      $0x00000004, AX
+	JEQ        part242Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part242Two:
+	TESTL     $0x00000002, AX
+	JEQ       part242One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part242One:
+	TESTL  $0x00000001, AX
+	JEQ    part242None
+	VMOVSS X0, (CX)
+
+part242None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlane_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPlane_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    Y3, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part243Four
+	VMOVUPS    Y0, (CX)
+
+part243Four:
+	TESTL      $0x00000004, AX
+	JEQ        part243Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part243Two:
+	TESTL     $0x00000002, AX
+	JEQ       part243One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part243One:
+	TESTL  $0x00000001, AX
+	JEQ    part243None
+	VMOVSS X0, (CX)
+
+part243None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlanePlus_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecPlanePlus_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    (DI)(DX*1), Y4
+	VADDPS     Y4, Y3, Y3
+	VMOVUPS    Y3, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMASKMOVPS (DI)(DX*1), Y3, Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part244Four
+	VMOVUPS    Y0, (CX)
+
+part244Four:
+	TESTL      $0x00000004, AX
+	JEQ        part244Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part244Two:
+	TESTL     $0x00000002, AX
+	JEQ       part244One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part244One:
+	TESTL  $0x00000001, AX
+	JEQ    part244None
+	VMOVSS X0, (CX)
+
+part244None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8329,10 +8471,6 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), DI
 	MOVQ        CX, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
 	MOVQ        $0x00000008, R9
 	CMPQ        R8, R9
 	CMOVQGT     R9, R8
@@ -8350,13 +8488,9 @@ rest:
 	VFMADD231PS Y6, Y7, Y8
 	VBLENDVPS   Y5, Y8, Y3, Y3
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        R8, R8
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	VMOVUPS     (CX), Y5
 	VMASKMOVPS  (BX)(DX*1), Y5, Y6
@@ -8379,33 +8513,33 @@ done:
 	RET
 
 // func vecPlaneBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlaneBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         8(AX), SI
 	VBROADCASTSS 104(AX), Y2
 	VBROADCASTSS 112(AX), Y3
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y4
 	VSUBPS     Y0, Y4, Y4
 	VMOVUPS    (SI)(DX*1), Y5
 	VMULPS     Y5, Y1, Y5
 	VMULPS     Y4, Y2, Y4
 	VSUBPS     Y4, Y5, Y4
 	VSUBPS     Y3, Y4, Y4
-	VMOVUPS    Y4, (DI)(DX*1)
+	VMOVUPS    Y4, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -8414,19 +8548,12 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y4
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y4, Y5
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
 	VSUBPS     Y0, Y5, Y0
 	VMASKMOVPS (SI)(DX*1), Y4, Y5
 	VMULPS     Y5, Y1, Y1
@@ -8434,33 +8561,33 @@ rest:
 	VSUBPS     Y0, Y1, Y0
 	VSUBPS     Y3, Y0, Y0
 	VMOVMSKPS  Y4, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part242Four
+	JEQ        part245Four
 	VMOVUPS    Y0, (CX)
 
-part242Four:
+part245Four:
 	TESTL      $0x00000004, AX
-	JEQ        part242Two
+	JEQ        part245Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part242Two:
+part245Two:
 	TESTL     $0x00000002, AX
-	JEQ       part242One
+	JEQ       part245One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part242One:
+part245One:
 	TESTL  $0x00000001, AX
-	JEQ    part242None
+	JEQ    part245None
 	VMOVSS X0, (CX)
 
-part242None:
+part245None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8468,29 +8595,29 @@ done:
 	RET
 
 // func vecPlaneReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlaneReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
 	VSUBPS     Y0, Y3, Y3
 	VMULPS     Y1, Y3, Y3
 	VSUBPS     Y2, Y3, Y3
 	VMOVUPS    constants_avx2<>+1728(SB), Y4
 	VMAXPS     Y3, Y4, Y3
-	VMOVUPS    Y3, (SI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -8499,51 +8626,44 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part243Four
+	JEQ        part246Four
 	VMOVUPS    Y0, (CX)
 
-part243Four:
+part246Four:
 	TESTL      $0x00000004, AX
-	JEQ        part243Two
+	JEQ        part246Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part243Two:
+part246Two:
 	TESTL     $0x00000002, AX
-	JEQ       part243One
+	JEQ       part246One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part243One:
+part246One:
 	TESTL  $0x00000001, AX
-	JEQ    part243None
+	JEQ    part246None
 	VMOVSS X0, (CX)
 
-part243None:
+part246None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8551,33 +8671,33 @@ done:
 	RET
 
 // func vecPlanePlusReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlanePlusReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
 	VSUBPS     Y0, Y3, Y3
 	VMULPS     Y1, Y3, Y3
 	VSUBPS     Y2, Y3, Y3
-	VMOVUPS    (SI)(DX*1), Y4
+	VMOVUPS    (DI)(DX*1), Y4
 	VADDPS     Y4, Y3, Y3
 	VMOVUPS    constants_avx2<>+1728(SB), Y4
 	VMAXPS     Y3, Y4, Y3
-	VMOVUPS    Y3, (DI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -8586,54 +8706,47 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y1
+	VMASKMOVPS (DI)(DX*1), Y3, Y1
 	VADDPS     Y1, Y0, Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part244Four
+	JEQ        part247Four
 	VMOVUPS    Y0, (CX)
 
-part244Four:
+part247Four:
 	TESTL      $0x00000004, AX
-	JEQ        part244Two
+	JEQ        part247Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part244Two:
+part247Two:
 	TESTL     $0x00000002, AX
-	JEQ       part244One
+	JEQ       part247One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part244One:
+part247One:
 	TESTL  $0x00000001, AX
-	JEQ    part244None
+	JEQ    part247None
 	VMOVSS X0, (CX)
 
-part244None:
+part247None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8646,11 +8759,11 @@ TEXT ·vecPlaneSumsReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         8(AX), SI
 	VMOVUPS      160(AX), Y3
 	VMOVUPS      192(AX), Y4
 	VMOVUPS      224(AX), Y5
@@ -8659,25 +8772,25 @@ TEXT ·vecPlaneSumsReLU_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y7
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y7
 	VSUBPS      Y0, Y7, Y7
 	VMULPS      Y1, Y7, Y8
 	VSUBPS      Y2, Y8, Y8
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y8, Y8
-	VMOVUPS     (SI)(DX*1), Y9
+	VMOVUPS     (BX)(DX*1), Y9
 	VMOVUPS     constants_avx2<>+1728(SB), Y10
 	VBLENDVPS   Y8, Y9, Y10, Y8
 	VADDPS      Y8, Y3, Y3
 	VFMADD231PS Y8, Y7, Y5
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (BX)(DX*1), Y7
+	VMOVUPS     (SI)(DX*1), Y7
 	VSUBPS      Y0, Y7, Y7
 	VMULPS      Y1, Y7, Y8
 	VSUBPS      Y2, Y8, Y8
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y8, Y8
-	VMOVUPS     (SI)(DX*1), Y9
+	VMOVUPS     (BX)(DX*1), Y9
 	VMOVUPS     constants_avx2<>+1728(SB), Y10
 	VBLENDVPS   Y8, Y9, Y10, Y8
 	VADDPS      Y8, Y4, Y4
@@ -8691,23 +8804,19 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), DI
 	MOVQ        CX, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
 	MOVQ        $0x00000008, R9
 	CMPQ        R8, R9
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y7
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y7, Y8
+	PREFETCHT0  2048(SI)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y7, Y8
 	VSUBPS      Y0, Y8, Y8
 	VMULPS      Y1, Y8, Y9
 	VSUBPS      Y2, Y9, Y9
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y9, Y9
-	VMASKMOVPS  (SI)(DX*1), Y7, Y10
+	VMASKMOVPS  (BX)(DX*1), Y7, Y10
 	VMOVUPS     constants_avx2<>+1728(SB), Y11
 	VBLENDVPS   Y9, Y10, Y11, Y9
 	VMOVUPS     Y3, Y10
@@ -8717,21 +8826,17 @@ rest:
 	VFMADD231PS Y9, Y8, Y10
 	VBLENDVPS   Y7, Y10, Y5, Y5
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        R8, R8
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	VMOVUPS     (CX), Y7
-	VMASKMOVPS  (BX)(DX*1), Y7, Y8
+	VMASKMOVPS  (SI)(DX*1), Y7, Y8
 	VSUBPS      Y0, Y8, Y0
 	VMULPS      Y1, Y0, Y1
 	VSUBPS      Y2, Y1, Y1
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y1
-	VMASKMOVPS  (SI)(DX*1), Y7, Y2
+	VMASKMOVPS  (BX)(DX*1), Y7, Y2
 	VMOVUPS     constants_avx2<>+1728(SB), Y8
 	VBLENDVPS   Y1, Y2, Y8, Y1
 	VMOVUPS     Y4, Y2
@@ -8751,32 +8856,32 @@ done:
 	RET
 
 // func vecPlaneBackReLU_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlaneBackReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 120(AX), Y2
-	MOVQ         8(AX), SI
 	VBROADCASTSS 104(AX), Y3
 	VBROADCASTSS 112(AX), Y4
-	MOVQ         56(AX), DI
 	SUBQ         $0x18, CX
 	JLT          few
 
 abreast:
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2112(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y5
-	VMOVUPS    32(BX)(DX*1), Y6
-	VMOVUPS    64(BX)(DX*1), Y7
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y5
+	VMOVUPS    32(DI)(DX*1), Y6
+	VMOVUPS    64(DI)(DX*1), Y7
 	VSUBPS     Y0, Y5, Y5
 	VSUBPS     Y0, Y6, Y6
 	VSUBPS     Y0, Y7, Y7
@@ -8810,9 +8915,9 @@ abreast:
 	VSUBPS     Y4, Y5, Y5
 	VSUBPS     Y4, Y6, Y6
 	VSUBPS     Y4, Y7, Y7
-	VMOVUPS    Y5, (DI)(DX*1)
-	VMOVUPS    Y6, 32(DI)(DX*1)
-	VMOVUPS    Y7, 64(DI)(DX*1)
+	VMOVUPS    Y5, (BX)(DX*1)
+	VMOVUPS    Y6, 32(BX)(DX*1)
+	VMOVUPS    Y7, 64(BX)(DX*1)
 	ADDQ       $0x00000060, DX
 	SUBQ       $0x18, CX
 	JGE        abreast
@@ -8824,9 +8929,9 @@ few:
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y5
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y5
 	VSUBPS     Y0, Y5, Y5
 	VMULPS     Y1, Y5, Y6
 	VSUBPS     Y2, Y6, Y6
@@ -8838,7 +8943,7 @@ loop:
 	VMULPS     Y5, Y3, Y5
 	VSUBPS     Y5, Y6, Y5
 	VSUBPS     Y4, Y5, Y5
-	VMOVUPS    Y5, (DI)(DX*1)
+	VMOVUPS    Y5, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -8847,19 +8952,12 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y5
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y5, Y6
 	VSUBPS     Y0, Y6, Y0
 	VMULPS     Y1, Y0, Y6
 	VSUBPS     Y2, Y6, Y2
@@ -8872,33 +8970,33 @@ rest:
 	VSUBPS     Y0, Y1, Y0
 	VSUBPS     Y4, Y0, Y0
 	VMOVMSKPS  Y5, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part245Four
+	JEQ        part248Four
 	VMOVUPS    Y0, (CX)
 
-part245Four:
+part248Four:
 	TESTL      $0x00000004, AX
-	JEQ        part245Two
+	JEQ        part248Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part245Two:
+part248Two:
 	TESTL     $0x00000002, AX
-	JEQ       part245One
+	JEQ       part248One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part245One:
+part248One:
 	TESTL  $0x00000001, AX
-	JEQ    part245None
+	JEQ    part248None
 	VMOVSS X0, (CX)
 
-part245None:
+part248None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8906,23 +9004,23 @@ done:
 	RET
 
 // func vecPlaneReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlaneReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
 	VSUBPS     Y0, Y3, Y3
 	VMULPS     Y1, Y3, Y3
 	VSUBPS     Y2, Y3, Y3
@@ -8930,7 +9028,7 @@ loop:
 	VMAXPS     Y3, Y4, Y3
 	VMOVUPS    constants_avx2<>+3136(SB), Y4
 	VMINPS     Y3, Y4, Y3
-	VMOVUPS    Y3, (SI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -8939,18 +9037,11 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
@@ -8959,33 +9050,33 @@ rest:
 	VMOVUPS    constants_avx2<>+3136(SB), Y1
 	VMINPS     Y0, Y1, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part246Four
+	JEQ        part249Four
 	VMOVUPS    Y0, (CX)
 
-part246Four:
+part249Four:
 	TESTL      $0x00000004, AX
-	JEQ        part246Two
+	JEQ        part249Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part246Two:
+part249Two:
 	TESTL     $0x00000002, AX
-	JEQ       part246One
+	JEQ       part249One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part246One:
+part249One:
 	TESTL  $0x00000001, AX
-	JEQ    part246None
+	JEQ    part249None
 	VMOVSS X0, (CX)
 
-part246None:
+part249None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8993,35 +9084,35 @@ done:
 	RET
 
 // func vecPlanePlusReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlanePlusReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
 	VSUBPS     Y0, Y3, Y3
 	VMULPS     Y1, Y3, Y3
 	VSUBPS     Y2, Y3, Y3
-	VMOVUPS    (SI)(DX*1), Y4
+	VMOVUPS    (DI)(DX*1), Y4
 	VADDPS     Y4, Y3, Y3
 	VMOVUPS    constants_avx2<>+1728(SB), Y4
 	VMAXPS     Y3, Y4, Y3
 	VMOVUPS    constants_avx2<>+3136(SB), Y4
 	VMINPS     Y3, Y4, Y3
-	VMOVUPS    Y3, (DI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -9030,56 +9121,49 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y1
+	VMASKMOVPS (DI)(DX*1), Y3, Y1
 	VADDPS     Y1, Y0, Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
 	VMOVUPS    constants_avx2<>+3136(SB), Y1
 	VMINPS     Y0, Y1, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part247Four
+	JEQ        part250Four
 	VMOVUPS    Y0, (CX)
 
-part247Four:
+part250Four:
 	TESTL      $0x00000004, AX
-	JEQ        part247Two
+	JEQ        part250Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part247Two:
+part250Two:
 	TESTL     $0x00000002, AX
-	JEQ       part247One
+	JEQ       part250One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part247One:
+part250One:
 	TESTL  $0x00000001, AX
-	JEQ    part247None
+	JEQ    part250None
 	VMOVSS X0, (CX)
 
-part247None:
+part250None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9092,11 +9176,11 @@ TEXT ·vecPlaneSumsReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         8(AX), SI
 	VMOVUPS      160(AX), Y3
 	VMOVUPS      192(AX), Y4
 	VMOVUPS      224(AX), Y5
@@ -9105,29 +9189,29 @@ TEXT ·vecPlaneSumsReLU6_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y7
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y7
 	VSUBPS      Y0, Y7, Y7
 	VMULPS      Y1, Y7, Y8
 	VSUBPS      Y2, Y8, Y8
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y8, Y9
 	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y8, Y8
 	VANDPS      Y9, Y8, Y8
-	VMOVUPS     (SI)(DX*1), Y9
+	VMOVUPS     (BX)(DX*1), Y9
 	VMOVUPS     constants_avx2<>+1728(SB), Y10
 	VBLENDVPS   Y8, Y9, Y10, Y8
 	VADDPS      Y8, Y3, Y3
 	VFMADD231PS Y8, Y7, Y5
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (BX)(DX*1), Y7
+	VMOVUPS     (SI)(DX*1), Y7
 	VSUBPS      Y0, Y7, Y7
 	VMULPS      Y1, Y7, Y8
 	VSUBPS      Y2, Y8, Y8
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y8, Y9
 	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y8, Y8
 	VANDPS      Y9, Y8, Y8
-	VMOVUPS     (SI)(DX*1), Y9
+	VMOVUPS     (BX)(DX*1), Y9
 	VMOVUPS     constants_avx2<>+1728(SB), Y10
 	VBLENDVPS   Y8, Y9, Y10, Y8
 	VADDPS      Y8, Y4, Y4
@@ -9141,25 +9225,21 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), DI
 	MOVQ        CX, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
 	MOVQ        $0x00000008, R9
 	CMPQ        R8, R9
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y7
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y7, Y8
+	PREFETCHT0  2048(SI)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y7, Y8
 	VSUBPS      Y0, Y8, Y8
 	VMULPS      Y1, Y8, Y9
 	VSUBPS      Y2, Y9, Y9
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y9, Y10
 	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y9, Y9
 	VANDPS      Y10, Y9, Y9
-	VMASKMOVPS  (SI)(DX*1), Y7, Y10
+	VMASKMOVPS  (BX)(DX*1), Y7, Y10
 	VMOVUPS     constants_avx2<>+1728(SB), Y11
 	VBLENDVPS   Y9, Y10, Y11, Y9
 	VMOVUPS     Y3, Y10
@@ -9169,23 +9249,19 @@ rest:
 	VFMADD231PS Y9, Y8, Y10
 	VBLENDVPS   Y7, Y10, Y5, Y5
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        R8, R8
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	VMOVUPS     (CX), Y7
-	VMASKMOVPS  (BX)(DX*1), Y7, Y8
+	VMASKMOVPS  (SI)(DX*1), Y7, Y8
 	VSUBPS      Y0, Y8, Y0
 	VMULPS      Y1, Y0, Y1
 	VSUBPS      Y2, Y1, Y1
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y2
 	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y1, Y1
 	VANDPS      Y2, Y1, Y1
-	VMASKMOVPS  (SI)(DX*1), Y7, Y2
+	VMASKMOVPS  (BX)(DX*1), Y7, Y2
 	VMOVUPS     constants_avx2<>+1728(SB), Y8
 	VBLENDVPS   Y1, Y2, Y8, Y1
 	VMOVUPS     Y4, Y2
@@ -9205,32 +9281,32 @@ done:
 	RET
 
 // func vecPlaneBackReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecPlaneBackReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 120(AX), Y2
-	MOVQ         8(AX), SI
 	VBROADCASTSS 104(AX), Y3
 	VBROADCASTSS 112(AX), Y4
-	MOVQ         56(AX), DI
 	SUBQ         $0x18, CX
 	JLT          few
 
 abreast:
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2112(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y5
-	VMOVUPS    32(BX)(DX*1), Y6
-	VMOVUPS    64(BX)(DX*1), Y7
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y5
+	VMOVUPS    32(DI)(DX*1), Y6
+	VMOVUPS    64(DI)(DX*1), Y7
 	VSUBPS     Y0, Y5, Y5
 	VSUBPS     Y0, Y6, Y6
 	VSUBPS     Y0, Y7, Y7
@@ -9270,9 +9346,9 @@ abreast:
 	VSUBPS     Y4, Y5, Y5
 	VSUBPS     Y4, Y6, Y6
 	VSUBPS     Y4, Y7, Y7
-	VMOVUPS    Y5, (DI)(DX*1)
-	VMOVUPS    Y6, 32(DI)(DX*1)
-	VMOVUPS    Y7, 64(DI)(DX*1)
+	VMOVUPS    Y5, (BX)(DX*1)
+	VMOVUPS    Y6, 32(BX)(DX*1)
+	VMOVUPS    Y7, 64(BX)(DX*1)
 	ADDQ       $0x00000060, DX
 	SUBQ       $0x18, CX
 	JGE        abreast
@@ -9284,9 +9360,9 @@ few:
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y5
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y5
 	VSUBPS     Y0, Y5, Y5
 	VMULPS     Y1, Y5, Y6
 	VSUBPS     Y2, Y6, Y6
@@ -9300,7 +9376,7 @@ loop:
 	VMULPS     Y5, Y3, Y5
 	VSUBPS     Y5, Y6, Y5
 	VSUBPS     Y4, Y5, Y5
-	VMOVUPS    Y5, (DI)(DX*1)
+	VMOVUPS    Y5, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -9309,19 +9385,12 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y5
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y5, Y6
 	VSUBPS     Y0, Y6, Y0
 	VMULPS     Y1, Y0, Y6
 	VSUBPS     Y2, Y6, Y2
@@ -9336,33 +9405,33 @@ rest:
 	VSUBPS     Y0, Y1, Y0
 	VSUBPS     Y4, Y0, Y0
 	VMOVMSKPS  Y5, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part248Four
+	JEQ        part251Four
 	VMOVUPS    Y0, (CX)
 
-part248Four:
+part251Four:
 	TESTL      $0x00000004, AX
-	JEQ        part248Two
+	JEQ        part251Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part248Two:
+part251Two:
 	TESTL     $0x00000002, AX
-	JEQ       part248One
+	JEQ       part251One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part248One:
+part251One:
 	TESTL  $0x00000001, AX
-	JEQ    part248None
+	JEQ    part251None
 	VMOVSS X0, (CX)
 
-part248None:
+part251None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9370,29 +9439,29 @@ done:
 	RET
 
 // func vecChannels_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecChannels_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 56(AX), R8
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 24(AX), R8
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VMULPS     Y1, Y0, Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
 	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R8)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -9401,52 +9470,45 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R8)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part249Four
+	JEQ        part252Four
 	VMOVUPS    Y0, (CX)
 
-part249Four:
+part252Four:
 	TESTL      $0x00000004, AX
-	JEQ        part249Two
+	JEQ        part252Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part249Two:
+part252Two:
 	TESTL     $0x00000002, AX
-	JEQ       part249One
+	JEQ       part252One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part249One:
+part252One:
 	TESTL  $0x00000001, AX
-	JEQ    part249None
+	JEQ    part252None
 	VMOVSS X0, (CX)
 
-part249None:
+part252None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9454,37 +9516,37 @@ done:
 	RET
 
 // func vecChannelsBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecChannelsBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 24(AX), BX
-	MOVQ 8(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R10)(DX*1), Y0
+	VMOVUPS    (R8)(DX*1), Y1
 	VMULPS     Y1, Y0, Y0
 	VMOVUPS    (DI)(DX*1), Y1
-	VMOVUPS    (R8)(DX*1), Y2
+	VMOVUPS    (R9)(DX*1), Y2
 	VMULPS     Y2, Y1, Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    (R9)(DX*1), Y1
+	VMOVUPS    (BX)(DX*1), Y1
 	VSUBPS     Y1, Y0, Y0
-	VMOVUPS    Y0, (R10)(DX*1)
+	VMOVUPS    Y0, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -9493,254 +9555,26 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R10)(DX*1), Y0, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
 	VMULPS     Y2, Y1, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y3
 	VMULPS     Y3, Y2, Y2
 	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part250Four
-	VMOVUPS    Y0, (CX)
-
-part250Four:
-	TESTL      $0x00000004, AX
-	JEQ        part250Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part250Two:
-	TESTL     $0x00000002, AX
-	JEQ       part250One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part250One:
-	TESTL  $0x00000001, AX
-	JEQ    part250None
-	VMOVSS X0, (CX)
-
-part250None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecCentre_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecCentre_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
-	VMOVUPS      160(AX), Y1
-	VMOVUPS      192(AX), Y2
-	SUBQ         $0x10, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y3
-	VSUBPS      Y0, Y3, Y3
-	VMOVUPS     Y3, (SI)(DX*1)
-	VFMADD231PS Y3, Y3, Y1
-	ADDQ        $0x00000020, DX
-	VMOVUPS     (BX)(DX*1), Y3
-	VSUBPS      Y0, Y3, Y3
-	VMOVUPS     Y3, (SI)(DX*1)
-	VFMADD231PS Y3, Y3, Y2
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x10, CX
-	JGE         loop
-
-rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), DI
-	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (DI)(R8*8), R8
-	VMOVUPS    (R8), Y3
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VSUBPS     Y0, Y4, Y4
-	VMOVMSKPS  Y3, R8
-	LEAQ       (SI)(DX*1), R9
-	VMOVAPS    Y4, Y5
-	POPCNTL    R8, R8
-	TESTL      $0x00000008, R8
-	JEQ        part251Four
-	VMOVUPS    Y5, (R9)
-
-part251Four:
-	TESTL      $0x00000004, R8
-	JEQ        part251Two
-	VMOVUPS    X5, (R9)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, R9
-
-part251Two:
-	TESTL     $0x00000002, R8
-	JEQ       part251One
-	VMOVLPS   X5, (R9)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, R9
-
-part251One:
-	TESTL  $0x00000001, R8
-	JEQ    part251None
-	VMOVSS X5, (R9)
-
-part251None:
-	VMOVUPS     Y1, Y5
-	VFMADD231PS Y4, Y4, Y5
-	VBLENDVPS   Y3, Y5, Y1, Y1
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
-	MOVQ        (DI)(CX*8), CX
-	VMOVUPS     (CX), Y3
-	VMASKMOVPS  (BX)(DX*1), Y3, Y4
-	VSUBPS      Y0, Y4, Y0
-	VMOVMSKPS   Y3, CX
-	LEAQ        (SI)(DX*1), BX
-	VMOVAPS     Y0, Y4
-	POPCNTL     CX, CX
-	TESTL       $0x00000008, CX
-	JEQ         part252Four
-	VMOVUPS     Y4, (BX)
-
-part252Four:
-	TESTL      $0x00000004, CX
-	JEQ        part252Two
-	VMOVUPS    X4, (BX)
-	VPERM2F128 $0x11, Y4, Y4, Y4
-	ADDQ       $0x10, BX
-
-part252Two:
-	TESTL     $0x00000002, CX
-	JEQ       part252One
-	VMOVLPS   X4, (BX)
-	VPERMILPS $0x0e, Y4, Y4
-	ADDQ      $0x08, BX
-
-part252One:
-	TESTL  $0x00000001, CX
-	JEQ    part252None
-	VMOVSS X4, (BX)
-
-part252None:
-	VMOVUPS     Y2, Y4
-	VFMADD231PS Y0, Y0, Y4
-	VBLENDVPS   Y3, Y4, Y2, Y2
-	ADDQ        $0x00000020, DX
-
-done:
-	VMOVUPS Y1, 160(AX)
-	VMOVUPS Y2, 192(AX)
-	VZEROUPPER
-	RET
-
-// func vecNormalize_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecNormalize_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	MOVQ         24(AX), DI
-	MOVQ         56(AX), R8
-	MOVQ         64(AX), R9
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
-	VMULPS     Y0, Y1, Y1
-	VMOVUPS    (SI)(DX*1), Y2
-	VMULPS     Y2, Y1, Y2
-	VMOVUPS    (DI)(DX*1), Y3
-	VADDPS     Y3, Y2, Y2
-	VMOVUPS    Y1, (R8)(DX*1)
-	VMOVUPS    Y2, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMULPS     Y0, Y2, Y0
-	VMASKMOVPS (SI)(DX*1), Y1, Y2
-	VMULPS     Y2, Y0, Y2
-	VMASKMOVPS (DI)(DX*1), Y1, Y3
-	VADDPS     Y3, Y2, Y2
-	VMOVMSKPS  Y1, AX
-	LEAQ       (R8)(DX*1), CX
-	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part253Four
@@ -9766,34 +9600,240 @@ part253One:
 	VMOVSS X0, (CX)
 
 part253None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part254Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecCentre_avx2(p *vector)
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecCentre_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Y0
+	VMOVUPS      160(AX), Y1
+	VMOVUPS      192(AX), Y2
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y3
+	VSUBPS      Y0, Y3, Y3
+	VMOVUPS     Y3, (BX)(DX*1)
+	VFMADD231PS Y3, Y3, Y1
+	ADDQ        $0x00000020, DX
+	VMOVUPS     (SI)(DX*1), Y3
+	VSUBPS      Y0, Y3, Y3
+	VMOVUPS     Y3, (BX)(DX*1)
+	VFMADD231PS Y3, Y3, Y2
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), DI
+	MOVQ       CX, R8
+	MOVQ       $0x00000008, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (DI)(R8*8), R8
+	VMOVUPS    (R8), Y3
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y4
+	VMOVMSKPS  Y3, R8
+	LEAQ       (BX)(DX*1), R9
+	VMOVAPS    Y4, Y5
+	POPCNTL    R8, R8
+	TESTL      $0x00000008, R8
+	JEQ        part254Four
+	VMOVUPS    Y5, (R9)
 
 part254Four:
-	TESTL      $0x00000004, AX
+	TESTL      $0x00000004, R8
 	JEQ        part254Two
+	VMOVUPS    X5, (R9)
+	VPERM2F128 $0x11, Y5, Y5, Y5
+	ADDQ       $0x10, R9
+
+part254Two:
+	TESTL     $0x00000002, R8
+	JEQ       part254One
+	VMOVLPS   X5, (R9)
+	VPERMILPS $0x0e, Y5, Y5
+	ADDQ      $0x08, R9
+
+part254One:
+	TESTL  $0x00000001, R8
+	JEQ    part254None
+	VMOVSS X5, (R9)
+
+part254None:
+	VMOVUPS     Y1, Y5
+	VFMADD231PS Y4, Y4, Y5
+	VBLENDVPS   Y3, Y5, Y1, Y1
+	ADDQ        $0x00000020, DX
+	XORQ        R8, R8
+	SUBQ        $0x08, CX
+	CMOVQLT     R8, CX
+	MOVQ        (DI)(CX*8), CX
+	VMOVUPS     (CX), Y3
+	VMASKMOVPS  (SI)(DX*1), Y3, Y4
+	VSUBPS      Y0, Y4, Y0
+	VMOVMSKPS   Y3, CX
+	LEAQ        (BX)(DX*1), BX
+	VMOVAPS     Y0, Y4
+	POPCNTL     CX, CX
+	TESTL       $0x00000008, CX
+	JEQ         part255Four
+	VMOVUPS     Y4, (BX)
+
+part255Four:
+	TESTL      $0x00000004, CX
+	JEQ        part255Two
+	VMOVUPS    X4, (BX)
+	VPERM2F128 $0x11, Y4, Y4, Y4
+	ADDQ       $0x10, BX
+
+part255Two:
+	TESTL     $0x00000002, CX
+	JEQ       part255One
+	VMOVLPS   X4, (BX)
+	VPERMILPS $0x0e, Y4, Y4
+	ADDQ      $0x08, BX
+
+part255One:
+	TESTL  $0x00000001, CX
+	JEQ    part255None
+	VMOVSS X4, (BX)
+
+part255None:
+	VMOVUPS     Y2, Y4
+	VFMADD231PS Y0, Y0, Y4
+	VBLENDVPS   Y3, Y4, Y2, Y2
+	ADDQ        $0x00000020, DX
+
+done:
+	VMOVUPS Y1, 160(AX)
+	VMOVUPS Y2, 192(AX)
+	VZEROUPPER
+	RET
+
+// func vecNormalize_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecNormalize_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 88(AX), Y0
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    (R8)(DX*1), Y2
+	VMULPS     Y2, Y1, Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVUPS    Y1, (BX)(DX*1)
+	VMOVUPS    Y2, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y1, Y2
+	VMULPS     Y0, Y2, Y0
+	VMASKMOVPS (R8)(DX*1), Y1, Y2
+	VMULPS     Y2, Y0, Y2
+	VMASKMOVPS (R9)(DX*1), Y1, Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part256Four
+	VMOVUPS    Y0, (CX)
+
+part256Four:
+	TESTL      $0x00000004, AX
+	JEQ        part256Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part254Two:
+part256Two:
 	TESTL     $0x00000002, AX
-	JEQ       part254One
+	JEQ       part256One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part254One:
+part256One:
 	TESTL  $0x00000001, AX
-	JEQ    part254None
+	JEQ    part256None
 	VMOVSS X0, (CX)
 
-part254None:
+part256None:
+	VMOVMSKPS Y1, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part257Four
+	VMOVUPS   Y0, (CX)
+
+part257Four:
+	TESTL      $0x00000004, AX
+	JEQ        part257Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part257Two:
+	TESTL     $0x00000002, AX
+	JEQ       part257One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part257One:
+	TESTL  $0x00000001, AX
+	JEQ    part257None
+	VMOVSS X0, (CX)
+
+part257None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9842,10 +9882,6 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), R8
 	MOVQ        CX, R9
-	SUBQ        $0x00, R9
-	XORQ        R10, R10
-	CMPQ        R9, $0x00
-	CMOVQLT     R10, R9
 	MOVQ        $0x00000008, R10
 	CMPQ        R9, R10
 	CMOVQGT     R10, R9
@@ -9865,13 +9901,9 @@ rest:
 	VFMADD231PS Y5, Y6, Y7
 	VBLENDVPS   Y4, Y7, Y2, Y2
 	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
 	XORQ        R9, R9
-	CMPQ        CX, $0x00
+	SUBQ        $0x08, CX
 	CMOVQLT     R9, CX
-	MOVQ        $0x00000008, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
 	MOVQ        (R8)(CX*8), CX
 	VMOVUPS     (CX), Y4
 	VMASKMOVPS  (BX)(DX*1), Y4, Y5
@@ -9895,35 +9927,35 @@ done:
 	RET
 
 // func vecNormBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecNormBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         24(AX), DI
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), R8
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
-	VMOVUPS    (SI)(DX*1), Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y3
+	VMOVUPS    (DI)(DX*1), Y4
 	VMULPS     Y4, Y3, Y3
 	VSUBPS     Y0, Y3, Y3
-	VMOVUPS    (DI)(DX*1), Y4
+	VMOVUPS    (R8)(DX*1), Y4
 	VMULPS     Y1, Y4, Y4
 	VSUBPS     Y4, Y3, Y3
 	VMULPS     Y2, Y3, Y3
-	VMOVUPS    Y3, (R8)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -9932,55 +9964,48 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VMASKMOVPS (SI)(DX*1), Y3, Y5
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
+	VMASKMOVPS (DI)(DX*1), Y3, Y5
 	VMULPS     Y5, Y4, Y4
 	VSUBPS     Y0, Y4, Y0
-	VMASKMOVPS (DI)(DX*1), Y3, Y4
+	VMASKMOVPS (R8)(DX*1), Y3, Y4
 	VMULPS     Y1, Y4, Y1
 	VSUBPS     Y1, Y0, Y0
 	VMULPS     Y2, Y0, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part255Four
+	JEQ        part258Four
 	VMOVUPS    Y0, (CX)
 
-part255Four:
+part258Four:
 	TESTL      $0x00000004, AX
-	JEQ        part255Two
+	JEQ        part258Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part255Two:
+part258Two:
 	TESTL     $0x00000002, AX
-	JEQ       part255One
+	JEQ       part258One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part255One:
+part258One:
 	TESTL  $0x00000001, AX
-	JEQ    part255None
+	JEQ    part258None
 	VMOVSS X0, (CX)
 
-part255None:
+part258None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9988,7 +10013,7 @@ done:
 	RET
 
 // func vecNormBackAdd_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecNormBackAdd_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -9996,8 +10021,8 @@ TEXT ·vecNormBackAdd_avx2(SB), $0-8
 	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	MOVQ         16(AX), DI
-	VBROADCASTSS 88(AX), Y0
 	MOVQ         24(AX), R8
+	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
 	SUBQ         $0x08, CX
@@ -10027,13 +10052,6 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
 	PREFETCHT0 2048(SI)(DX*1)
@@ -10055,208 +10073,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part256Four
+	JEQ        part259Four
 	VMOVUPS    Y0, (CX)
-
-part256Four:
-	TESTL      $0x00000004, AX
-	JEQ        part256Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part256Two:
-	TESTL     $0x00000002, AX
-	JEQ       part256One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part256One:
-	TESTL  $0x00000001, AX
-	JEQ    part256None
-	VMOVSS X0, (CX)
-
-part256None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRootNorm_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecRootNorm_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y1
-	VMULPS     Y0, Y1, Y1
-	VMOVUPS    (SI)(DX*1), Y2
-	VMULPS     Y2, Y1, Y2
-	VMOVUPS    Y1, (DI)(DX*1)
-	VMOVUPS    Y2, (R8)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMULPS     Y0, Y2, Y0
-	VMASKMOVPS (SI)(DX*1), Y1, Y2
-	VMULPS     Y2, Y0, Y2
-	VMOVMSKPS  Y1, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part257Four
-	VMOVUPS    Y0, (CX)
-
-part257Four:
-	TESTL      $0x00000004, AX
-	JEQ        part257Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part257Two:
-	TESTL     $0x00000002, AX
-	JEQ       part257One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part257One:
-	TESTL  $0x00000001, AX
-	JEQ    part257None
-	VMOVSS X0, (CX)
-
-part257None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part258Four
-	VMOVUPS   Y0, (CX)
-
-part258Four:
-	TESTL      $0x00000004, AX
-	JEQ        part258Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part258Two:
-	TESTL     $0x00000002, AX
-	JEQ       part258One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part258One:
-	TESTL  $0x00000001, AX
-	JEQ    part258None
-	VMOVSS X0, (CX)
-
-part258None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRootNormBack_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecRootNormBack_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         24(AX), BX
-	MOVQ         8(AX), SI
-	MOVQ         16(AX), DI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), R8
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     (DI)(DX*1), Y4
-	VMULPS      Y4, Y3, Y3
-	VFMADD231PS Y2, Y0, Y3
-	VMULPS      Y1, Y3, Y2
-	VMOVUPS     Y2, (R8)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
-
-rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000008, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y2
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VMASKMOVPS  (SI)(DX*1), Y2, Y4
-	VMASKMOVPS  (DI)(DX*1), Y2, Y5
-	VMULPS      Y5, Y4, Y4
-	VFMADD231PS Y3, Y0, Y4
-	VMULPS      Y1, Y4, Y0
-	VMOVMSKPS   Y2, AX
-	LEAQ        (R8)(DX*1), CX
-	VMOVAPS     Y0, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part259Four
-	VMOVUPS     Y0, (CX)
 
 part259Four:
 	TESTL      $0x00000004, AX
@@ -10284,71 +10102,56 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecRootNormBackAdd_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecRootNormBackAdd_avx2(SB), $0-8
+// func vecRootNorm_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRootNorm_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
 	MOVQ         56(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         24(AX), SI
+	MOVQ         64(AX), SI
 	MOVQ         8(AX), DI
 	MOVQ         16(AX), R8
-	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 88(AX), Y0
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     (R8)(DX*1), Y5
-	VMULPS      Y5, Y4, Y4
-	VFMADD231PS Y3, Y0, Y4
-	VMULPS      Y1, Y4, Y3
-	VADDPS      Y3, Y2, Y2
-	VMOVUPS     Y2, (BX)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    (R8)(DX*1), Y2
+	VMULPS     Y2, Y1, Y2
+	VMOVUPS    Y1, (BX)(DX*1)
+	VMOVUPS    Y2, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000008, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y2
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VMASKMOVPS  (SI)(DX*1), Y2, Y4
-	VMASKMOVPS  (DI)(DX*1), Y2, Y5
-	VMASKMOVPS  (R8)(DX*1), Y2, Y6
-	VMULPS      Y6, Y5, Y5
-	VFMADD231PS Y4, Y0, Y5
-	VMULPS      Y1, Y5, Y0
-	VADDPS      Y0, Y3, Y0
-	VMOVMSKPS   Y2, AX
-	LEAQ        (BX)(DX*1), CX
-	VMOVAPS     Y0, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part260Four
-	VMOVUPS     Y0, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y1, Y2
+	VMULPS     Y0, Y2, Y0
+	VMASKMOVPS (R8)(DX*1), Y1, Y2
+	VMULPS     Y2, Y0, Y2
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part260Four
+	VMOVUPS    Y0, (CX)
 
 part260Four:
 	TESTL      $0x00000004, AX
@@ -10370,70 +10173,13 @@ part260One:
 	VMOVSS X0, (CX)
 
 part260None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecSGD_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecSGD_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), DI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y2
-	VMOVUPS    (SI)(DX*1), Y3
-	VMULPS     Y2, Y1, Y4
-	VADDPS     Y4, Y3, Y3
-	VMULPS     Y3, Y0, Y3
-	VSUBPS     Y3, Y2, Y2
-	VMOVUPS    Y2, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
-	VMASKMOVPS (SI)(DX*1), Y2, Y4
-	VMULPS     Y3, Y1, Y1
-	VADDPS     Y1, Y4, Y1
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y0, Y3, Y0
-	VMOVMSKPS  Y2, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part261Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y1, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part261Four
+	VMOVUPS   Y0, (CX)
 
 part261Four:
 	TESTL      $0x00000004, AX
@@ -10461,106 +10207,145 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecMomentum_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecMomentum_avx2(SB), $0-8
+// func vecRootNormBack_avx2(p *vector)
+// Requires: AVX, FMA3, MMX+, POPCNT
+TEXT ·vecRootNormBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         24(AX), DI
-	MOVQ         64(AX), R8
-	MOVQ         56(AX), R9
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
-	VMOVUPS    (SI)(DX*1), Y4
-	VMULPS     Y3, Y1, Y5
-	VADDPS     Y5, Y4, Y4
-	VMOVUPS    (DI)(DX*1), Y5
-	VMULPS     Y5, Y2, Y5
-	VADDPS     Y4, Y5, Y4
-	VMULPS     Y4, Y0, Y5
-	VSUBPS     Y5, Y3, Y3
-	VMOVUPS    Y4, (R8)(DX*1)
-	VMOVUPS    Y3, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (R8)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMULPS      Y4, Y3, Y3
+	VFMADD231PS Y2, Y0, Y3
+	VMULPS      Y1, Y3, Y2
+	VMOVUPS     Y2, (BX)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VMASKMOVPS (SI)(DX*1), Y3, Y5
-	VMULPS     Y4, Y1, Y1
-	VADDPS     Y1, Y5, Y1
-	VMASKMOVPS (DI)(DX*1), Y3, Y5
-	VMULPS     Y5, Y2, Y2
-	VADDPS     Y1, Y2, Y1
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y0, Y4, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*1), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part262Four
-	VMOVUPS    Y1, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (R8)(DX*1), Y2, Y3
+	VMASKMOVPS  (SI)(DX*1), Y2, Y4
+	VMASKMOVPS  (DI)(DX*1), Y2, Y5
+	VMULPS      Y5, Y4, Y4
+	VFMADD231PS Y3, Y0, Y4
+	VMULPS      Y1, Y4, Y0
+	VMOVMSKPS   Y2, AX
+	LEAQ        (BX)(DX*1), CX
+	VMOVAPS     Y0, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part262Four
+	VMOVUPS     Y0, (CX)
 
 part262Four:
 	TESTL      $0x00000004, AX
 	JEQ        part262Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
 part262Two:
 	TESTL     $0x00000002, AX
 	JEQ       part262One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
 part262One:
 	TESTL  $0x00000001, AX
 	JEQ    part262None
-	VMOVSS X1, (CX)
+	VMOVSS X0, (CX)
 
 part262None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part263Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRootNormBackAdd_avx2(p *vector)
+// Requires: AVX, FMA3, MMX+, POPCNT
+TEXT ·vecRootNormBackAdd_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     (R8)(DX*1), Y3
+	VMOVUPS     (SI)(DX*1), Y4
+	VMOVUPS     (DI)(DX*1), Y5
+	VMULPS      Y5, Y4, Y4
+	VFMADD231PS Y3, Y0, Y4
+	VMULPS      Y1, Y4, Y3
+	VADDPS      Y3, Y2, Y2
+	VMOVUPS     Y2, (BX)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VMASKMOVPS  (R8)(DX*1), Y2, Y4
+	VMASKMOVPS  (SI)(DX*1), Y2, Y5
+	VMASKMOVPS  (DI)(DX*1), Y2, Y6
+	VMULPS      Y6, Y5, Y5
+	VFMADD231PS Y4, Y0, Y5
+	VMULPS      Y1, Y5, Y0
+	VADDPS      Y0, Y3, Y0
+	VMOVMSKPS   Y2, AX
+	LEAQ        (BX)(DX*1), CX
+	VMOVAPS     Y0, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part263Four
+	VMOVUPS     Y0, (CX)
 
 part263Four:
 	TESTL      $0x00000004, AX
@@ -10588,42 +10373,31 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecNesterov_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecNesterov_avx2(SB), $0-8
+// func vecSGD_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecSGD_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         24(AX), DI
-	MOVQ         64(AX), R8
-	MOVQ         56(AX), R9
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
-	VMOVUPS    (SI)(DX*1), Y4
-	VMULPS     Y3, Y1, Y5
-	VADDPS     Y5, Y4, Y4
-	VMOVUPS    (DI)(DX*1), Y5
-	VMULPS     Y5, Y2, Y5
-	VADDPS     Y4, Y5, Y5
-	VMULPS     Y5, Y2, Y6
-	VADDPS     Y6, Y4, Y4
-	VMULPS     Y4, Y0, Y4
-	VSUBPS     Y4, Y3, Y3
-	VMOVUPS    Y5, (R8)(DX*1)
-	VMOVUPS    Y3, (R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y2
+	VMOVUPS    (DI)(DX*1), Y3
+	VMULPS     Y2, Y1, Y4
+	VADDPS     Y4, Y3, Y3
+	VMULPS     Y3, Y0, Y3
+	VSUBPS     Y3, Y2, Y2
+	VMOVUPS    Y2, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -10632,25 +10406,227 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (CX), Y2
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y2, Y3
+	VMASKMOVPS (DI)(DX*1), Y2, Y4
+	VMULPS     Y3, Y1, Y1
+	VADDPS     Y1, Y4, Y1
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y0, Y3, Y0
+	VMOVMSKPS  Y2, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part264Four
+	VMOVUPS    Y0, (CX)
+
+part264Four:
+	TESTL      $0x00000004, AX
+	JEQ        part264Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part264Two:
+	TESTL     $0x00000002, AX
+	JEQ       part264One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part264One:
+	TESTL  $0x00000001, AX
+	JEQ    part264None
+	VMOVSS X0, (CX)
+
+part264None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecMomentum_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecMomentum_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VMASKMOVPS (SI)(DX*1), Y3, Y5
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y3
+	VMOVUPS    (R8)(DX*1), Y4
+	VMULPS     Y3, Y1, Y5
+	VADDPS     Y5, Y4, Y4
+	VMOVUPS    (R9)(DX*1), Y5
+	VMULPS     Y5, Y2, Y5
+	VADDPS     Y4, Y5, Y4
+	VMULPS     Y4, Y0, Y5
+	VSUBPS     Y5, Y3, Y3
+	VMOVUPS    Y4, (SI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y3, Y4
+	VMASKMOVPS (R8)(DX*1), Y3, Y5
 	VMULPS     Y4, Y1, Y1
 	VADDPS     Y1, Y5, Y1
-	VMASKMOVPS (DI)(DX*1), Y3, Y5
+	VMASKMOVPS (R9)(DX*1), Y3, Y5
+	VMULPS     Y5, Y2, Y2
+	VADDPS     Y1, Y2, Y1
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y0, Y4, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part265Four
+	VMOVUPS    Y1, (CX)
+
+part265Four:
+	TESTL      $0x00000004, AX
+	JEQ        part265Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part265Two:
+	TESTL     $0x00000002, AX
+	JEQ       part265One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part265One:
+	TESTL  $0x00000001, AX
+	JEQ    part265None
+	VMOVSS X1, (CX)
+
+part265None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part266Four
+	VMOVUPS   Y0, (CX)
+
+part266Four:
+	TESTL      $0x00000004, AX
+	JEQ        part266Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part266Two:
+	TESTL     $0x00000002, AX
+	JEQ       part266One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part266One:
+	TESTL  $0x00000001, AX
+	JEQ    part266None
+	VMOVSS X0, (CX)
+
+part266None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecNesterov_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecNesterov_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y3
+	VMOVUPS    (R8)(DX*1), Y4
+	VMULPS     Y3, Y1, Y5
+	VADDPS     Y5, Y4, Y4
+	VMOVUPS    (R9)(DX*1), Y5
+	VMULPS     Y5, Y2, Y5
+	VADDPS     Y4, Y5, Y5
+	VMULPS     Y5, Y2, Y6
+	VADDPS     Y6, Y4, Y4
+	VMULPS     Y4, Y0, Y4
+	VSUBPS     Y4, Y3, Y3
+	VMOVUPS    Y5, (SI)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y3, Y4
+	VMASKMOVPS (R8)(DX*1), Y3, Y5
+	VMULPS     Y4, Y1, Y1
+	VADDPS     Y1, Y5, Y1
+	VMASKMOVPS (R9)(DX*1), Y3, Y5
 	VMULPS     Y5, Y2, Y5
 	VADDPS     Y1, Y5, Y5
 	VMULPS     Y5, Y2, Y2
@@ -10658,202 +10634,12 @@ rest:
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y0, Y4, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y5, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part264Four
+	JEQ        part267Four
 	VMOVUPS    Y1, (CX)
-
-part264Four:
-	TESTL      $0x00000004, AX
-	JEQ        part264Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part264Two:
-	TESTL     $0x00000002, AX
-	JEQ       part264One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part264One:
-	TESTL  $0x00000001, AX
-	JEQ    part264None
-	VMOVSS X1, (CX)
-
-part264None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part265Four
-	VMOVUPS   Y0, (CX)
-
-part265Four:
-	TESTL      $0x00000004, AX
-	JEQ        part265Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part265Two:
-	TESTL     $0x00000002, AX
-	JEQ       part265One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part265One:
-	TESTL  $0x00000001, AX
-	JEQ    part265None
-	VMOVSS X0, (CX)
-
-part265None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecAdam_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecAdam_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 104(AX), Y2
-	VBROADCASTSS 112(AX), Y3
-	MOVQ         32(AX), R8
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 144(AX), Y5
-	VBROADCASTSS 152(AX), Y6
-	VBROADCASTSS 128(AX), Y7
-	VBROADCASTSS 136(AX), Y8
-	MOVQ         56(AX), R9
-	MOVQ         64(AX), R10
-	MOVQ         72(AX), R11
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y9
-	VMOVUPS    (SI)(DX*1), Y10
-	VMULPS     Y9, Y0, Y11
-	VADDPS     Y11, Y10, Y10
-	VMOVUPS    (DI)(DX*1), Y11
-	VMULPS     Y11, Y1, Y11
-	VMULPS     Y10, Y2, Y12
-	VADDPS     Y12, Y11, Y11
-	VMOVUPS    (R8)(DX*1), Y12
-	VMULPS     Y12, Y3, Y12
-	VMULPS     Y10, Y10, Y10
-	VMULPS     Y10, Y4, Y10
-	VADDPS     Y10, Y12, Y10
-	VSQRTPS    Y10, Y12
-	VMULPS     Y5, Y12, Y12
-	VADDPS     Y6, Y12, Y12
-	VMULPS     Y9, Y7, Y9
-	VMULPS     Y11, Y8, Y13
-	VDIVPS     Y12, Y13, Y12
-	VSUBPS     Y12, Y9, Y9
-	VMOVUPS    Y9, (R9)(DX*1)
-	VMOVUPS    Y11, (R10)(DX*1)
-	VMOVUPS    Y10, (R11)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R12, R12
-	CMPQ       CX, $0x00
-	CMOVQLT    R12, CX
-	MOVQ       $0x00000008, R12
-	CMPQ       CX, R12
-	CMOVQGT    R12, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y9
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y9, Y10
-	VMASKMOVPS (SI)(DX*1), Y9, Y11
-	VMULPS     Y10, Y0, Y0
-	VADDPS     Y0, Y11, Y0
-	VMASKMOVPS (DI)(DX*1), Y9, Y11
-	VMULPS     Y11, Y1, Y1
-	VMULPS     Y0, Y2, Y2
-	VADDPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y9, Y2
-	VMULPS     Y2, Y3, Y2
-	VMULPS     Y0, Y0, Y0
-	VMULPS     Y0, Y4, Y0
-	VADDPS     Y0, Y2, Y0
-	VSQRTPS    Y0, Y2
-	VMULPS     Y5, Y2, Y2
-	VADDPS     Y6, Y2, Y2
-	VMULPS     Y10, Y7, Y3
-	VMULPS     Y1, Y8, Y4
-	VDIVPS     Y2, Y4, Y2
-	VSUBPS     Y2, Y3, Y2
-	VMOVMSKPS  Y9, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y2, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part266Four
-	VMOVUPS    Y2, (CX)
-
-part266Four:
-	TESTL      $0x00000004, AX
-	JEQ        part266Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part266Two:
-	TESTL     $0x00000002, AX
-	JEQ       part266One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part266One:
-	TESTL  $0x00000001, AX
-	JEQ    part266None
-	VMOVSS X2, (CX)
-
-part266None:
-	VMOVMSKPS Y9, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part267Four
-	VMOVUPS   Y1, (CX)
 
 part267Four:
 	TESTL      $0x00000004, AX
@@ -10875,8 +10661,8 @@ part267One:
 	VMOVSS X1, (CX)
 
 part267None:
-	VMOVMSKPS Y9, AX
-	LEAQ      (R11)(DX*1), CX
+	VMOVMSKPS Y3, AX
+	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -10909,30 +10695,62 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecKeep_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecKeep_avx2(SB), $0-8
+// func vecAdam_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecAdam_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         72(AX), DI
+	MOVQ         32(AX), R8
+	MOVQ         8(AX), R9
+	MOVQ         16(AX), R10
+	MOVQ         24(AX), R11
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), SI
+	VBROADCASTSS 104(AX), Y2
+	VBROADCASTSS 112(AX), Y3
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 144(AX), Y5
+	VBROADCASTSS 152(AX), Y6
+	VBROADCASTSS 128(AX), Y7
+	VBROADCASTSS 136(AX), Y8
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y2
-	VPSRLD     $0x08, Y2, Y2
-	VCVTDQ2PS  Y2, Y2
-	VMULPS     constants_avx2<>+3392(SB), Y2, Y2
-	VCMPPS     $0x11, Y0, Y2, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VBLENDVPS  Y2, Y1, Y3, Y2
-	VMOVUPS    Y2, (SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (R9)(DX*1), Y9
+	VMOVUPS    (R10)(DX*1), Y10
+	VMULPS     Y9, Y0, Y11
+	VADDPS     Y11, Y10, Y10
+	VMOVUPS    (R11)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y10, Y2, Y12
+	VADDPS     Y12, Y11, Y11
+	VMOVUPS    (R8)(DX*1), Y12
+	VMULPS     Y12, Y3, Y12
+	VMULPS     Y10, Y10, Y10
+	VMULPS     Y10, Y4, Y10
+	VADDPS     Y10, Y12, Y10
+	VSQRTPS    Y10, Y12
+	VMULPS     Y5, Y12, Y12
+	VADDPS     Y6, Y12, Y12
+	VMULPS     Y9, Y7, Y9
+	VMULPS     Y11, Y8, Y13
+	VDIVPS     Y12, Y13, Y12
+	VSUBPS     Y12, Y9, Y9
+	VMOVUPS    Y9, (BX)(DX*1)
+	VMOVUPS    Y11, (SI)(DX*1)
+	VMOVUPS    Y10, (DI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -10941,18 +10759,162 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
+	VMOVUPS    (CX), Y9
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (R9)(DX*1), Y9, Y10
+	VMASKMOVPS (R10)(DX*1), Y9, Y11
+	VMULPS     Y10, Y0, Y0
+	VADDPS     Y0, Y11, Y0
+	VMASKMOVPS (R11)(DX*1), Y9, Y11
+	VMULPS     Y11, Y1, Y1
+	VMULPS     Y0, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y9, Y2
+	VMULPS     Y2, Y3, Y2
+	VMULPS     Y0, Y0, Y0
+	VMULPS     Y0, Y4, Y0
+	VADDPS     Y0, Y2, Y0
+	VSQRTPS    Y0, Y2
+	VMULPS     Y5, Y2, Y2
+	VADDPS     Y6, Y2, Y2
+	VMULPS     Y10, Y7, Y3
+	VMULPS     Y1, Y8, Y4
+	VDIVPS     Y2, Y4, Y2
+	VSUBPS     Y2, Y3, Y2
+	VMOVMSKPS  Y9, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y2, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part269Four
+	VMOVUPS    Y2, (CX)
+
+part269Four:
+	TESTL      $0x00000004, AX
+	JEQ        part269Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part269Two:
+	TESTL     $0x00000002, AX
+	JEQ       part269One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part269One:
+	TESTL  $0x00000001, AX
+	JEQ    part269None
+	VMOVSS X2, (CX)
+
+part269None:
+	VMOVMSKPS Y9, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part270Four
+	VMOVUPS   Y1, (CX)
+
+part270Four:
+	TESTL      $0x00000004, AX
+	JEQ        part270Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part270Two:
+	TESTL     $0x00000002, AX
+	JEQ       part270One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part270One:
+	TESTL  $0x00000001, AX
+	JEQ    part270None
+	VMOVSS X1, (CX)
+
+part270None:
+	VMOVMSKPS Y9, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part271Four
+	VMOVUPS   Y0, (CX)
+
+part271Four:
+	TESTL      $0x00000004, AX
+	JEQ        part271Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part271Two:
+	TESTL     $0x00000002, AX
+	JEQ       part271One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part271One:
+	TESTL  $0x00000001, AX
+	JEQ    part271None
+	VMOVSS X0, (CX)
+
+part271None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecKeep_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecKeep_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y2
+	VPSRLD     $0x08, Y2, Y2
+	VCVTDQ2PS  Y2, Y2
+	VMULPS     constants_avx2<>+3392(SB), Y2, Y2
+	VCMPPS     $0x11, Y0, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y1, Y3, Y2
+	VMOVUPS    Y2, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y2, Y3
 	VPSRLD     $0x08, Y3, Y3
 	VCVTDQ2PS  Y3, Y3
 	VMULPS     constants_avx2<>+3392(SB), Y3, Y3
@@ -10960,33 +10922,33 @@ rest:
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
 	VBLENDVPS  Y0, Y1, Y3, Y0
 	VMOVMSKPS  Y2, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part269Four
+	JEQ        part272Four
 	VMOVUPS    Y0, (CX)
 
-part269Four:
+part272Four:
 	TESTL      $0x00000004, AX
-	JEQ        part269Two
+	JEQ        part272Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part269Two:
+part272Two:
 	TESTL     $0x00000002, AX
-	JEQ       part269One
+	JEQ       part272One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part269One:
+part272One:
 	TESTL  $0x00000001, AX
-	JEQ    part269None
+	JEQ    part272None
 	VMOVSS X0, (CX)
 
-part269None:
+part272None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10994,27 +10956,27 @@ done:
 	RET
 
 // func vecUniform_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecUniform_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Y2
 	VPSRLD      $0x08, Y2, Y2
 	VCVTDQ2PS   Y2, Y2
 	VMULPS      constants_avx2<>+3392(SB), Y2, Y2
 	VFMADD213PS Y1, Y0, Y2
-	VMOVUPS     Y2, (SI)(DX*1)
+	VMOVUPS     Y2, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -11023,50 +10985,43 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y2
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (SI)(DX*1), Y2, Y3
 	VPSRLD      $0x08, Y3, Y3
 	VCVTDQ2PS   Y3, Y3
 	VMULPS      constants_avx2<>+3392(SB), Y3, Y3
 	VFMADD213PS Y1, Y0, Y3
 	VMOVMSKPS   Y2, AX
-	LEAQ        (SI)(DX*1), CX
+	LEAQ        (BX)(DX*1), CX
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part270Four
+	JEQ         part273Four
 	VMOVUPS     Y0, (CX)
 
-part270Four:
+part273Four:
 	TESTL      $0x00000004, AX
-	JEQ        part270Two
+	JEQ        part273Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part270Two:
+part273Two:
 	TESTL     $0x00000002, AX
-	JEQ       part270One
+	JEQ       part273One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part270One:
+part273One:
 	TESTL  $0x00000001, AX
-	JEQ    part270None
+	JEQ    part273None
 	VMOVSS X0, (CX)
 
-part270None:
+part273None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11079,28 +11034,28 @@ TEXT ·vecMaxPool_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*2)
-	PREFETCHT0   2048(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	VMOVUPS      (BX)(DX*2), Y2
-	VMOVUPS      32(BX)(DX*2), Y3
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (DI)(DX*2), Y2
+	VMOVUPS      32(DI)(DX*2), Y3
 	VSHUFPS      $0x88, Y3, Y2, Y4
 	VPERMPD      $0xd8, Y4, Y4
 	VSHUFPS      $0xdd, Y3, Y2, Y2
 	VPERMPD      $0xd8, Y2, Y2
-	VMOVUPS      (SI)(DX*2), Y3
-	VMOVUPS      32(SI)(DX*2), Y5
+	VMOVUPS      (R8)(DX*2), Y3
+	VMOVUPS      32(R8)(DX*2), Y5
 	VSHUFPS      $0x88, Y5, Y3, Y6
 	VPERMPD      $0xd8, Y6, Y6
 	VSHUFPS      $0xdd, Y5, Y3, Y3
@@ -11130,8 +11085,8 @@ loop:
 	VANDPS       Y5, Y6, Y5
 	VBLENDVPS    Y5, Y3, Y2, Y2
 	VBLENDVPS    Y5, Y9, Y4, Y3
-	VMOVUPS      Y2, (DI)(DX*1)
-	VMOVUPS      Y3, (R8)(DX*1)
+	VMOVUPS      Y2, (BX)(DX*1)
+	VMOVUPS      Y3, (SI)(DX*1)
 	ADDQ         $0x00000020, DX
 	SUBQ         $0x08, CX
 	JGE          loop
@@ -11141,48 +11096,33 @@ rest:
 	JEQ          done
 	MOVQ         80(AX), AX
 	MOVQ         CX, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
-	MOVQ         $0x00000008, R10
-	CMPQ         R9, R10
-	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	VMOVUPS      (R9), Y2
 	MOVQ         CX, R9
 	ADDQ         R9, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
 	MOVQ         $0x00000008, R10
 	CMPQ         R9, R10
 	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	VMOVUPS      (R9), Y3
 	ADDQ         CX, CX
-	SUBQ         $0x08, CX
 	XORQ         R9, R9
-	CMPQ         CX, $0x00
+	SUBQ         $0x08, CX
 	CMOVQLT      R9, CX
-	MOVQ         $0x00000008, R9
-	CMPQ         CX, R9
-	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	VMOVUPS      (CX), Y4
-	PREFETCHT0   2048(BX)(DX*2)
-	PREFETCHT0   2048(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	VMASKMOVPS   (BX)(DX*2), Y3, Y5
-	VMASKMOVPS   32(BX)(DX*2), Y4, Y6
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMASKMOVPS   (DI)(DX*2), Y3, Y5
+	VMASKMOVPS   32(DI)(DX*2), Y4, Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
 	VPERMPD      $0xd8, Y7, Y7
 	VSHUFPS      $0xdd, Y6, Y5, Y5
 	VPERMPD      $0xd8, Y5, Y5
-	VMASKMOVPS   (SI)(DX*2), Y3, Y3
-	VMASKMOVPS   32(SI)(DX*2), Y4, Y4
+	VMASKMOVPS   (R8)(DX*2), Y3, Y3
+	VMASKMOVPS   32(R8)(DX*2), Y4, Y4
 	VSHUFPS      $0x88, Y4, Y3, Y6
 	VPERMPD      $0xd8, Y6, Y6
 	VSHUFPS      $0xdd, Y4, Y3, Y3
@@ -11213,61 +11153,61 @@ rest:
 	VBLENDVPS    Y1, Y3, Y5, Y3
 	VBLENDVPS    Y1, Y8, Y0, Y0
 	VMOVMSKPS    Y2, AX
-	LEAQ         (DI)(DX*1), CX
+	LEAQ         (BX)(DX*1), CX
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part271Four
+	JEQ          part274Four
 	VMOVUPS      Y1, (CX)
 
-part271Four:
+part274Four:
 	TESTL      $0x00000004, AX
-	JEQ        part271Two
+	JEQ        part274Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part271Two:
+part274Two:
 	TESTL     $0x00000002, AX
-	JEQ       part271One
+	JEQ       part274One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part271One:
+part274One:
 	TESTL  $0x00000001, AX
-	JEQ    part271None
+	JEQ    part274None
 	VMOVSS X1, (CX)
 
-part271None:
+part274None:
 	VMOVMSKPS Y2, AX
-	LEAQ      (R8)(DX*1), CX
+	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part272Four
+	JEQ       part275Four
 	VMOVUPS   Y0, (CX)
 
-part272Four:
+part275Four:
 	TESTL      $0x00000004, AX
-	JEQ        part272Two
+	JEQ        part275Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part272Two:
+part275Two:
 	TESTL     $0x00000002, AX
-	JEQ       part272One
+	JEQ       part275One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part272One:
+part275One:
 	TESTL  $0x00000001, AX
-	JEQ    part272None
+	JEQ    part275None
 	VMOVSS X0, (CX)
 
-part272None:
+part275None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11280,28 +11220,28 @@ TEXT ·vecMaxPool3_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
+	MOVQ         40(AX), BX
+	MOVQ         48(AX), SI
+	MOVQ         56(AX), DI
+	MOVQ         64(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	MOVQ         32(AX), R8
-	MOVQ         40(AX), R9
-	MOVQ         48(AX), R10
-	MOVQ         56(AX), R11
-	MOVQ         64(AX), R12
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*2)
+	PREFETCHT0   2048(R12)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
 	PREFETCHT0   2048(BX)(DX*2)
 	PREFETCHT0   2048(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	PREFETCHT0   2048(R9)(DX*2)
-	PREFETCHT0   2048(R10)(DX*2)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	MOVQ         DX, R13
 	SHRQ         $0x02, R13
 	VMOVD        R13, X2
@@ -11309,14 +11249,14 @@ loop:
 	VPADDD       constants_avx2<>+3456(SB), Y2, Y2
 	VPADDD       Y2, Y2, Y2
 	VPADDD       Y2, Y0, Y2
-	VMOVUPS      (BX)(DX*2), Y3
-	VMOVUPS      32(BX)(DX*2), Y4
+	VMOVUPS      (R10)(DX*2), Y3
+	VMOVUPS      32(R10)(DX*2), Y4
 	VSHUFPS      $0x88, Y4, Y3, Y5
 	VPERMPD      $0xd8, Y5, Y5
 	VSHUFPS      $0xdd, Y4, Y3, Y3
 	VPERMPD      $0xd8, Y3, Y3
-	VMOVUPS      (SI)(DX*2), Y3
-	VMOVUPS      32(SI)(DX*2), Y4
+	VMOVUPS      (R11)(DX*2), Y3
+	VMOVUPS      32(R11)(DX*2), Y4
 	VSHUFPS      $0x88, Y4, Y3, Y6
 	VPERMPD      $0xd8, Y6, Y6
 	VSHUFPS      $0xdd, Y4, Y3, Y3
@@ -11334,8 +11274,8 @@ loop:
 	VBLENDVPS    Y7, Y3, Y5, Y3
 	VBLENDVPS    Y7, Y6, Y4, Y4
 	VPADDD       Y1, Y2, Y2
-	VMOVUPS      (DI)(DX*2), Y5
-	VMOVUPS      32(DI)(DX*2), Y6
+	VMOVUPS      (R12)(DX*2), Y5
+	VMOVUPS      32(R12)(DX*2), Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
 	VPERMPD      $0xd8, Y7, Y7
 	VSHUFPS      $0xdd, Y6, Y5, Y5
@@ -11345,8 +11285,8 @@ loop:
 	VANDPS       Y5, Y6, Y5
 	VBLENDVPS    Y5, Y7, Y3, Y3
 	VBLENDVPS    Y5, Y2, Y4, Y4
-	VMOVUPS      (R8)(DX*2), Y5
-	VMOVUPS      32(R8)(DX*2), Y6
+	VMOVUPS      (R9)(DX*2), Y5
+	VMOVUPS      32(R9)(DX*2), Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
 	VPERMPD      $0xd8, Y7, Y7
 	VSHUFPS      $0xdd, Y6, Y5, Y5
@@ -11364,8 +11304,8 @@ loop:
 	VBLENDVPS    Y7, Y5, Y3, Y3
 	VBLENDVPS    Y7, Y6, Y4, Y4
 	VPADDD       Y1, Y2, Y2
-	VMOVUPS      (R9)(DX*2), Y5
-	VMOVUPS      32(R9)(DX*2), Y6
+	VMOVUPS      (BX)(DX*2), Y5
+	VMOVUPS      32(BX)(DX*2), Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
 	VPERMPD      $0xd8, Y7, Y7
 	VSHUFPS      $0xdd, Y6, Y5, Y5
@@ -11375,8 +11315,8 @@ loop:
 	VANDPS       Y5, Y6, Y5
 	VBLENDVPS    Y5, Y7, Y3, Y3
 	VBLENDVPS    Y5, Y2, Y4, Y4
-	VMOVUPS      (R10)(DX*2), Y5
-	VMOVUPS      32(R10)(DX*2), Y6
+	VMOVUPS      (SI)(DX*2), Y5
+	VMOVUPS      32(SI)(DX*2), Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
 	VPERMPD      $0xd8, Y7, Y7
 	VSHUFPS      $0xdd, Y6, Y5, Y5
@@ -11393,8 +11333,8 @@ loop:
 	VANDPS       Y6, Y7, Y6
 	VBLENDVPS    Y6, Y5, Y3, Y3
 	VBLENDVPS    Y6, Y2, Y4, Y2
-	VMOVUPS      Y3, (R11)(DX*1)
-	VMOVUPS      Y2, (R12)(DX*1)
+	VMOVUPS      Y3, (DI)(DX*1)
+	VMOVUPS      Y2, (R8)(DX*1)
 	ADDQ         $0x00000020, DX
 	SUBQ         $0x08, CX
 	JGE          loop
@@ -11404,44 +11344,29 @@ rest:
 	JEQ          done
 	MOVQ         80(AX), AX
 	MOVQ         CX, R13
-	SUBQ         $0x00, R13
-	XORQ         R14, R14
-	CMPQ         R13, $0x00
-	CMOVQLT      R14, R13
-	MOVQ         $0x00000008, R14
-	CMPQ         R13, R14
-	CMOVQGT      R14, R13
 	MOVQ         (AX)(R13*8), R13
 	VMOVUPS      (R13), Y2
 	MOVQ         CX, R13
 	ADDQ         R13, R13
-	SUBQ         $0x00, R13
-	XORQ         R14, R14
-	CMPQ         R13, $0x00
-	CMOVQLT      R14, R13
 	MOVQ         $0x00000008, R14
 	CMPQ         R13, R14
 	CMOVQGT      R14, R13
 	MOVQ         (AX)(R13*8), R13
 	VMOVUPS      (R13), Y3
 	ADDQ         CX, CX
-	SUBQ         $0x08, CX
 	XORQ         R13, R13
-	CMPQ         CX, $0x00
+	SUBQ         $0x08, CX
 	CMOVQLT      R13, CX
-	MOVQ         $0x00000008, R13
-	CMPQ         CX, R13
-	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	VMOVUPS      (CX), Y4
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*2)
+	PREFETCHT0   2048(R12)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
 	PREFETCHT0   2048(BX)(DX*2)
 	PREFETCHT0   2048(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	PREFETCHT0   2048(R9)(DX*2)
-	PREFETCHT0   2048(R10)(DX*2)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X5
@@ -11449,14 +11374,14 @@ rest:
 	VPADDD       constants_avx2<>+3456(SB), Y5, Y5
 	VPADDD       Y5, Y5, Y5
 	VPADDD       Y5, Y0, Y0
-	VMASKMOVPS   (BX)(DX*2), Y3, Y5
-	VMASKMOVPS   32(BX)(DX*2), Y4, Y6
+	VMASKMOVPS   (R10)(DX*2), Y3, Y5
+	VMASKMOVPS   32(R10)(DX*2), Y4, Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
 	VPERMPD      $0xd8, Y7, Y7
 	VSHUFPS      $0xdd, Y6, Y5, Y5
 	VPERMPD      $0xd8, Y5, Y5
-	VMASKMOVPS   (SI)(DX*2), Y3, Y5
-	VMASKMOVPS   32(SI)(DX*2), Y4, Y6
+	VMASKMOVPS   (R11)(DX*2), Y3, Y5
+	VMASKMOVPS   32(R11)(DX*2), Y4, Y6
 	VSHUFPS      $0x88, Y6, Y5, Y8
 	VPERMPD      $0xd8, Y8, Y8
 	VSHUFPS      $0xdd, Y6, Y5, Y5
@@ -11474,8 +11399,8 @@ rest:
 	VBLENDVPS    Y9, Y5, Y7, Y5
 	VBLENDVPS    Y9, Y8, Y6, Y6
 	VPADDD       Y1, Y0, Y0
-	VMASKMOVPS   (DI)(DX*2), Y3, Y7
-	VMASKMOVPS   32(DI)(DX*2), Y4, Y8
+	VMASKMOVPS   (R12)(DX*2), Y3, Y7
+	VMASKMOVPS   32(R12)(DX*2), Y4, Y8
 	VSHUFPS      $0x88, Y8, Y7, Y9
 	VPERMPD      $0xd8, Y9, Y9
 	VSHUFPS      $0xdd, Y8, Y7, Y7
@@ -11485,8 +11410,8 @@ rest:
 	VANDPS       Y7, Y8, Y7
 	VBLENDVPS    Y7, Y9, Y5, Y5
 	VBLENDVPS    Y7, Y0, Y6, Y6
-	VMASKMOVPS   (R8)(DX*2), Y3, Y7
-	VMASKMOVPS   32(R8)(DX*2), Y4, Y8
+	VMASKMOVPS   (R9)(DX*2), Y3, Y7
+	VMASKMOVPS   32(R9)(DX*2), Y4, Y8
 	VSHUFPS      $0x88, Y8, Y7, Y9
 	VPERMPD      $0xd8, Y9, Y9
 	VSHUFPS      $0xdd, Y8, Y7, Y7
@@ -11504,8 +11429,8 @@ rest:
 	VBLENDVPS    Y9, Y7, Y5, Y5
 	VBLENDVPS    Y9, Y8, Y6, Y6
 	VPADDD       Y1, Y0, Y0
-	VMASKMOVPS   (R9)(DX*2), Y3, Y1
-	VMASKMOVPS   32(R9)(DX*2), Y4, Y7
+	VMASKMOVPS   (BX)(DX*2), Y3, Y1
+	VMASKMOVPS   32(BX)(DX*2), Y4, Y7
 	VSHUFPS      $0x88, Y7, Y1, Y8
 	VPERMPD      $0xd8, Y8, Y8
 	VSHUFPS      $0xdd, Y7, Y1, Y1
@@ -11515,8 +11440,8 @@ rest:
 	VANDPS       Y1, Y7, Y1
 	VBLENDVPS    Y1, Y8, Y5, Y5
 	VBLENDVPS    Y1, Y0, Y6, Y1
-	VMASKMOVPS   (R10)(DX*2), Y3, Y3
-	VMASKMOVPS   32(R10)(DX*2), Y4, Y4
+	VMASKMOVPS   (SI)(DX*2), Y3, Y3
+	VMASKMOVPS   32(SI)(DX*2), Y4, Y4
 	VSHUFPS      $0x88, Y4, Y3, Y6
 	VPERMPD      $0xd8, Y6, Y6
 	VSHUFPS      $0xdd, Y4, Y3, Y3
@@ -11534,61 +11459,61 @@ rest:
 	VBLENDVPS    Y4, Y3, Y5, Y3
 	VBLENDVPS    Y4, Y0, Y1, Y0
 	VMOVMSKPS    Y2, AX
-	LEAQ         (R11)(DX*1), CX
+	LEAQ         (DI)(DX*1), CX
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part273Four
+	JEQ          part276Four
 	VMOVUPS      Y1, (CX)
 
-part273Four:
+part276Four:
 	TESTL      $0x00000004, AX
-	JEQ        part273Two
+	JEQ        part276Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part273Two:
+part276Two:
 	TESTL     $0x00000002, AX
-	JEQ       part273One
+	JEQ       part276One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part273One:
+part276One:
 	TESTL  $0x00000001, AX
-	JEQ    part273None
+	JEQ    part276None
 	VMOVSS X1, (CX)
 
-part273None:
+part276None:
 	VMOVMSKPS Y2, AX
-	LEAQ      (R12)(DX*1), CX
+	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part274Four
+	JEQ       part277Four
 	VMOVUPS   Y0, (CX)
 
-part274Four:
+part277Four:
 	TESTL      $0x00000004, AX
-	JEQ        part274Two
+	JEQ        part277Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part274Two:
+part277Two:
 	TESTL     $0x00000002, AX
-	JEQ       part274One
+	JEQ       part277One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part274One:
+part277One:
 	TESTL  $0x00000001, AX
-	JEQ    part274None
+	JEQ    part277None
 	VMOVSS X0, (CX)
 
-part274None:
+part277None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11601,22 +11526,22 @@ TEXT ·vecMaxPoolBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	VMOVUPS      (BX)(DX*1), Y2
-	VMOVUPS      (SI)(DX*1), Y3
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	VMOVUPS      (DI)(DX*1), Y2
+	VMOVUPS      (R8)(DX*1), Y3
 	MOVQ         DX, R9
 	SHRQ         $0x02, R9
 	VMOVD        R9, X4
@@ -11643,14 +11568,14 @@ loop:
 	VUNPCKHPS    Y4, Y6, Y5
 	VPERM2F128   $0x20, Y5, Y3, Y4
 	VPERM2F128   $0x31, Y5, Y3, Y3
-	VMOVUPS      Y4, (DI)(DX*2)
-	VMOVUPS      Y3, 32(DI)(DX*2)
+	VMOVUPS      Y4, (BX)(DX*2)
+	VMOVUPS      Y3, 32(BX)(DX*2)
 	VUNPCKLPS    Y2, Y7, Y3
 	VUNPCKHPS    Y2, Y7, Y4
 	VPERM2F128   $0x20, Y4, Y3, Y2
 	VPERM2F128   $0x31, Y4, Y3, Y3
-	VMOVUPS      Y2, (R8)(DX*2)
-	VMOVUPS      Y3, 32(R8)(DX*2)
+	VMOVUPS      Y2, (SI)(DX*2)
+	VMOVUPS      Y3, 32(SI)(DX*2)
 	ADDQ         $0x00000020, DX
 	SUBQ         $0x08, CX
 	JGE          loop
@@ -11660,42 +11585,27 @@ rest:
 	JEQ          done
 	MOVQ         80(AX), AX
 	MOVQ         CX, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
-	MOVQ         $0x00000008, R10
-	CMPQ         R9, R10
-	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	VMOVUPS      (R9), Y2
 	MOVQ         CX, R9
 	ADDQ         R9, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
 	MOVQ         $0x00000008, R10
 	CMPQ         R9, R10
 	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	VMOVUPS      (R9), Y3
 	ADDQ         CX, CX
-	SUBQ         $0x08, CX
 	XORQ         R9, R9
-	CMPQ         CX, $0x00
+	SUBQ         $0x08, CX
 	CMOVQLT      R9, CX
-	MOVQ         $0x00000008, R9
-	CMPQ         CX, R9
-	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	VMOVUPS      (CX), Y4
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	VMASKMOVPS   (BX)(DX*1), Y2, Y5
-	VMASKMOVPS   (SI)(DX*1), Y2, Y2
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	VMASKMOVPS   (DI)(DX*1), Y2, Y5
+	VMASKMOVPS   (R8)(DX*1), Y2, Y2
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X6
@@ -11723,100 +11633,12 @@ rest:
 	VPERM2F128   $0x20, Y5, Y2, Y0
 	VPERM2F128   $0x31, Y5, Y2, Y2
 	VMOVMSKPS    Y3, AX
-	LEAQ         (DI)(DX*2), CX
+	LEAQ         (BX)(DX*2), CX
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part275Four
+	JEQ          part278Four
 	VMOVUPS      Y0, (CX)
-
-part275Four:
-	TESTL      $0x00000004, AX
-	JEQ        part275Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part275Two:
-	TESTL     $0x00000002, AX
-	JEQ       part275One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part275One:
-	TESTL  $0x00000001, AX
-	JEQ    part275None
-	VMOVSS X0, (CX)
-
-part275None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part276Four
-	VMOVUPS   Y0, (CX)
-
-part276Four:
-	TESTL      $0x00000004, AX
-	JEQ        part276Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part276Two:
-	TESTL     $0x00000002, AX
-	JEQ       part276One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part276One:
-	TESTL  $0x00000001, AX
-	JEQ    part276None
-	VMOVSS X0, (CX)
-
-part276None:
-	VUNPCKLPS  Y1, Y7, Y0
-	VUNPCKHPS  Y1, Y7, Y2
-	VPERM2F128 $0x20, Y2, Y0, Y1
-	VPERM2F128 $0x31, Y2, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*2), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part277Four
-	VMOVUPS    Y1, (CX)
-
-part277Four:
-	TESTL      $0x00000004, AX
-	JEQ        part277Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part277Two:
-	TESTL     $0x00000002, AX
-	JEQ       part277One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part277One:
-	TESTL  $0x00000001, AX
-	JEQ    part277None
-	VMOVSS X1, (CX)
-
-part277None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(R8)(DX*2), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part278Four
-	VMOVUPS   Y0, (CX)
 
 part278Four:
 	TESTL      $0x00000004, AX
@@ -11838,110 +11660,13 @@ part278One:
 	VMOVSS X0, (CX)
 
 part278None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecAvgPool_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecAvgPool_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*2)
-	PREFETCHT0 2048(SI)(DX*2)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*2), Y0
-	VMOVUPS    32(BX)(DX*2), Y1
-	VSHUFPS    $0x88, Y1, Y0, Y2
-	VPERMPD    $0xd8, Y2, Y2
-	VSHUFPS    $0xdd, Y1, Y0, Y0
-	VPERMPD    $0xd8, Y0, Y0
-	VMOVUPS    (SI)(DX*2), Y1
-	VMOVUPS    32(SI)(DX*2), Y3
-	VSHUFPS    $0x88, Y3, Y1, Y4
-	VPERMPD    $0xd8, Y4, Y4
-	VSHUFPS    $0xdd, Y3, Y1, Y1
-	VPERMPD    $0xd8, Y1, Y1
-	VADDPS     Y0, Y2, Y0
-	VADDPS     Y4, Y0, Y0
-	VADDPS     Y1, Y0, Y0
-	VMULPS     constants_avx2<>+3648(SB), Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (AX)(R8*8), R8
-	VMOVUPS    (R8), Y0
-	MOVQ       CX, R8
-	ADDQ       R8, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (AX)(R8*8), R8
-	VMOVUPS    (R8), Y1
-	ADDQ       CX, CX
-	SUBQ       $0x08, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	PREFETCHT0 2048(BX)(DX*2)
-	PREFETCHT0 2048(SI)(DX*2)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*2), Y1, Y3
-	VMASKMOVPS 32(BX)(DX*2), Y2, Y4
-	VSHUFPS    $0x88, Y4, Y3, Y5
-	VPERMPD    $0xd8, Y5, Y5
-	VSHUFPS    $0xdd, Y4, Y3, Y3
-	VPERMPD    $0xd8, Y3, Y3
-	VMASKMOVPS (SI)(DX*2), Y1, Y1
-	VMASKMOVPS 32(SI)(DX*2), Y2, Y2
-	VSHUFPS    $0x88, Y2, Y1, Y4
-	VPERMPD    $0xd8, Y4, Y4
-	VSHUFPS    $0xdd, Y2, Y1, Y1
-	VPERMPD    $0xd8, Y1, Y1
-	VADDPS     Y3, Y5, Y2
-	VADDPS     Y4, Y2, Y2
-	VADDPS     Y1, Y2, Y1
-	VMULPS     constants_avx2<>+3648(SB), Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part279Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y4, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part279Four
+	VMOVUPS   Y0, (CX)
 
 part279Four:
 	TESTL      $0x00000004, AX
@@ -11963,115 +11688,41 @@ part279One:
 	VMOVSS X0, (CX)
 
 part279None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecSplit_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecSplit_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*2)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*2), Y0
-	VMOVUPS    32(BX)(DX*2), Y1
-	VSHUFPS    $0x88, Y1, Y0, Y2
-	VPERMPD    $0xd8, Y2, Y2
-	VSHUFPS    $0xdd, Y1, Y0, Y0
-	VPERMPD    $0xd8, Y0, Y0
-	VMOVUPS    Y2, (SI)(DX*1)
-	VMOVUPS    Y0, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (AX)(R8*8), R8
-	VMOVUPS    (R8), Y0
-	MOVQ       CX, R8
-	ADDQ       R8, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (AX)(R8*8), R8
-	VMOVUPS    (R8), Y1
-	ADDQ       CX, CX
-	SUBQ       $0x08, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	PREFETCHT0 2048(BX)(DX*2)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*2), Y1, Y1
-	VMASKMOVPS 32(BX)(DX*2), Y2, Y2
-	VSHUFPS    $0x88, Y2, Y1, Y3
-	VPERMPD    $0xd8, Y3, Y3
-	VSHUFPS    $0xdd, Y2, Y1, Y1
-	VPERMPD    $0xd8, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y3, Y2
+	VUNPCKLPS  Y1, Y7, Y0
+	VUNPCKHPS  Y1, Y7, Y2
+	VPERM2F128 $0x20, Y2, Y0, Y1
+	VPERM2F128 $0x31, Y2, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (SI)(DX*2), CX
+	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part280Four
-	VMOVUPS    Y2, (CX)
+	VMOVUPS    Y1, (CX)
 
 part280Four:
 	TESTL      $0x00000004, AX
 	JEQ        part280Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part280Two:
 	TESTL     $0x00000002, AX
 	JEQ       part280One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part280One:
 	TESTL  $0x00000001, AX
 	JEQ    part280None
-	VMOVSS X2, (CX)
+	VMOVSS X1, (CX)
 
 part280None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
+	VMOVMSKPS Y4, AX
+	LEAQ      32(SI)(DX*2), CX
+	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part281Four
@@ -12103,30 +11754,39 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecJoin_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecJoin_avx2(SB), $0-8
+// func vecAvgPool_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecAvgPool_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(SI)(DX*2)
 	PREFETCHT0 2048(DI)(DX*2)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VUNPCKLPS  Y1, Y0, Y2
-	VUNPCKHPS  Y1, Y0, Y1
-	VPERM2F128 $0x20, Y1, Y2, Y0
-	VPERM2F128 $0x31, Y1, Y2, Y1
-	VMOVUPS    Y0, (DI)(DX*2)
-	VMOVUPS    Y1, 32(DI)(DX*2)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*2), Y0
+	VMOVUPS    32(SI)(DX*2), Y1
+	VSHUFPS    $0x88, Y1, Y0, Y2
+	VPERMPD    $0xd8, Y2, Y2
+	VSHUFPS    $0xdd, Y1, Y0, Y0
+	VPERMPD    $0xd8, Y0, Y0
+	VMOVUPS    (DI)(DX*2), Y1
+	VMOVUPS    32(DI)(DX*2), Y3
+	VSHUFPS    $0x88, Y3, Y1, Y4
+	VPERMPD    $0xd8, Y4, Y4
+	VSHUFPS    $0xdd, Y3, Y1, Y1
+	VPERMPD    $0xd8, Y1, Y1
+	VADDPS     Y0, Y2, Y0
+	VADDPS     Y4, Y0, Y0
+	VADDPS     Y1, Y0, Y0
+	VMULPS     constants_avx2<>+3648(SB), Y0, Y0
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -12136,48 +11796,43 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
 	MOVQ       (AX)(R8*8), R8
 	VMOVUPS    (R8), Y0
 	MOVQ       CX, R8
 	ADDQ       R8, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
 	MOVQ       $0x00000008, R9
 	CMPQ       R8, R9
 	CMOVQGT    R9, R8
 	MOVQ       (AX)(R8*8), R8
 	VMOVUPS    (R8), Y1
 	ADDQ       CX, CX
-	SUBQ       $0x08, CX
 	XORQ       R8, R8
-	CMPQ       CX, $0x00
+	SUBQ       $0x08, CX
 	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(SI)(DX*2)
 	PREFETCHT0 2048(DI)(DX*2)
-	VMASKMOVPS (BX)(DX*1), Y0, Y3
-	VMASKMOVPS (SI)(DX*1), Y0, Y0
-	VUNPCKLPS  Y0, Y3, Y4
-	VUNPCKHPS  Y0, Y3, Y3
-	VPERM2F128 $0x20, Y3, Y4, Y0
-	VPERM2F128 $0x31, Y3, Y4, Y3
-	VMOVMSKPS  Y1, AX
-	LEAQ       (DI)(DX*2), CX
-	VMOVAPS    Y0, Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*2), Y1, Y3
+	VMASKMOVPS 32(SI)(DX*2), Y2, Y4
+	VSHUFPS    $0x88, Y4, Y3, Y5
+	VPERMPD    $0xd8, Y5, Y5
+	VSHUFPS    $0xdd, Y4, Y3, Y3
+	VPERMPD    $0xd8, Y3, Y3
+	VMASKMOVPS (DI)(DX*2), Y1, Y1
+	VMASKMOVPS 32(DI)(DX*2), Y2, Y2
+	VSHUFPS    $0x88, Y2, Y1, Y4
+	VPERMPD    $0xd8, Y4, Y4
+	VSHUFPS    $0xdd, Y2, Y1, Y1
+	VPERMPD    $0xd8, Y1, Y1
+	VADDPS     Y3, Y5, Y2
+	VADDPS     Y4, Y2, Y2
+	VADDPS     Y1, Y2, Y1
+	VMULPS     constants_avx2<>+3648(SB), Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part282Four
@@ -12203,63 +11858,36 @@ part282One:
 	VMOVSS X0, (CX)
 
 part282None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part283Four
-	VMOVUPS   Y0, (CX)
-
-part283Four:
-	TESTL      $0x00000004, AX
-	JEQ        part283Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part283Two:
-	TESTL     $0x00000002, AX
-	JEQ       part283One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part283One:
-	TESTL  $0x00000001, AX
-	JEQ    part283None
-	VMOVSS X0, (CX)
-
-part283None:
 	ADDQ $0x00000020, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecWiden_avx2(p *vector)
+// func vecSplit_avx2(p *vector)
 // Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecWiden_avx2(SB), $0-8
+TEXT ·vecSplit_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*2)
 	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*2)
-	VMOVUPS    (BX)(DX*1), Y0
-	VPSLLD     $0x10, Y0, Y1
-	VPAND      constants_avx2<>+3712(SB), Y0, Y0
-	VUNPCKLPS  Y0, Y1, Y2
-	VUNPCKHPS  Y0, Y1, Y1
-	VPERM2F128 $0x20, Y1, Y2, Y0
-	VPERM2F128 $0x31, Y1, Y2, Y1
-	VMOVUPS    Y0, (SI)(DX*2)
-	VMOVUPS    Y1, 32(SI)(DX*2)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*2), Y0
+	VMOVUPS    32(DI)(DX*2), Y1
+	VSHUFPS    $0x88, Y1, Y0, Y2
+	VPERMPD    $0xd8, Y2, Y2
+	VSHUFPS    $0xdd, Y1, Y0, Y0
+	VPERMPD    $0xd8, Y0, Y0
+	VMOVUPS    Y2, (BX)(DX*1)
+	VMOVUPS    Y0, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -12268,53 +11896,66 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	MOVQ       CX, DI
-	SUBQ       $0x00, DI
-	XORQ       R8, R8
-	CMPQ       DI, $0x00
-	CMOVQLT    R8, DI
-	MOVQ       $0x00000008, R8
-	CMPQ       DI, R8
-	CMOVQGT    R8, DI
-	MOVQ       (AX)(DI*8), DI
-	VMOVUPS    (DI), Y0
-	MOVQ       CX, DI
-	ADDQ       DI, DI
-	SUBQ       $0x00, DI
-	XORQ       R8, R8
-	CMPQ       DI, $0x00
-	CMOVQLT    R8, DI
-	MOVQ       $0x00000008, R8
-	CMPQ       DI, R8
-	CMOVQGT    R8, DI
-	MOVQ       (AX)(DI*8), DI
-	VMOVUPS    (DI), Y1
+	MOVQ       CX, R8
+	MOVQ       (AX)(R8*8), R8
+	VMOVUPS    (R8), Y0
+	MOVQ       CX, R8
+	ADDQ       R8, R8
+	MOVQ       $0x00000008, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	VMOVUPS    (R8), Y1
 	ADDQ       CX, CX
+	XORQ       R8, R8
 	SUBQ       $0x08, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
+	CMOVQLT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(DI)(DX*2)
 	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*2)
-	VMASKMOVPS (BX)(DX*1), Y0, Y0
-	VPSLLD     $0x10, Y0, Y3
-	VPAND      constants_avx2<>+3712(SB), Y0, Y0
-	VUNPCKLPS  Y0, Y3, Y4
-	VUNPCKHPS  Y0, Y3, Y3
-	VPERM2F128 $0x20, Y3, Y4, Y0
-	VPERM2F128 $0x31, Y3, Y4, Y3
-	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*2), CX
-	VMOVAPS    Y0, Y0
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*2), Y1, Y1
+	VMASKMOVPS 32(DI)(DX*2), Y2, Y2
+	VSHUFPS    $0x88, Y2, Y1, Y3
+	VPERMPD    $0xd8, Y3, Y3
+	VSHUFPS    $0xdd, Y2, Y1, Y1
+	VPERMPD    $0xd8, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part284Four
-	VMOVUPS    Y0, (CX)
+	JEQ        part283Four
+	VMOVUPS    Y2, (CX)
+
+part283Four:
+	TESTL      $0x00000004, AX
+	JEQ        part283Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part283Two:
+	TESTL     $0x00000002, AX
+	JEQ       part283One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part283One:
+	TESTL  $0x00000001, AX
+	JEQ    part283None
+	VMOVSS X2, (CX)
+
+part283None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part284Four
+	VMOVUPS   Y0, (CX)
 
 part284Four:
 	TESTL      $0x00000004, AX
@@ -12336,13 +11977,76 @@ part284One:
 	VMOVSS X0, (CX)
 
 part284None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(SI)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part285Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecJoin_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecJoin_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*2)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VUNPCKLPS  Y1, Y0, Y2
+	VUNPCKHPS  Y1, Y0, Y1
+	VPERM2F128 $0x20, Y1, Y2, Y0
+	VPERM2F128 $0x31, Y1, Y2, Y1
+	VMOVUPS    Y0, (BX)(DX*2)
+	VMOVUPS    Y1, 32(BX)(DX*2)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       CX, R8
+	MOVQ       (AX)(R8*8), R8
+	VMOVUPS    (R8), Y0
+	MOVQ       CX, R8
+	ADDQ       R8, R8
+	MOVQ       $0x00000008, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	VMOVUPS    (R8), Y1
+	ADDQ       CX, CX
+	XORQ       R8, R8
+	SUBQ       $0x08, CX
+	CMOVQLT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*2)
+	VMASKMOVPS (SI)(DX*1), Y0, Y3
+	VMASKMOVPS (DI)(DX*1), Y0, Y0
+	VUNPCKLPS  Y0, Y3, Y4
+	VUNPCKHPS  Y0, Y3, Y3
+	VPERM2F128 $0x20, Y3, Y4, Y0
+	VPERM2F128 $0x31, Y3, Y4, Y3
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*2), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part285Four
+	VMOVUPS    Y0, (CX)
 
 part285Four:
 	TESTL      $0x00000004, AX
@@ -12364,6 +12068,152 @@ part285One:
 	VMOVSS X0, (CX)
 
 part285None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part286Four
+	VMOVUPS   Y0, (CX)
+
+part286Four:
+	TESTL      $0x00000004, AX
+	JEQ        part286Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part286Two:
+	TESTL     $0x00000002, AX
+	JEQ       part286One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part286One:
+	TESTL  $0x00000001, AX
+	JEQ    part286None
+	VMOVSS X0, (CX)
+
+part286None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecWiden_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecWiden_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*2)
+	VMOVUPS    (SI)(DX*1), Y0
+	VPSLLD     $0x10, Y0, Y1
+	VPAND      constants_avx2<>+3712(SB), Y0, Y0
+	VUNPCKLPS  Y0, Y1, Y2
+	VUNPCKHPS  Y0, Y1, Y1
+	VPERM2F128 $0x20, Y1, Y2, Y0
+	VPERM2F128 $0x31, Y1, Y2, Y1
+	VMOVUPS    Y0, (BX)(DX*2)
+	VMOVUPS    Y1, 32(BX)(DX*2)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       CX, DI
+	MOVQ       (AX)(DI*8), DI
+	VMOVUPS    (DI), Y0
+	MOVQ       CX, DI
+	ADDQ       DI, DI
+	MOVQ       $0x00000008, R8
+	CMPQ       DI, R8
+	CMOVQGT    R8, DI
+	MOVQ       (AX)(DI*8), DI
+	VMOVUPS    (DI), Y1
+	ADDQ       CX, CX
+	XORQ       DI, DI
+	SUBQ       $0x08, CX
+	CMOVQLT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*2)
+	VMASKMOVPS (SI)(DX*1), Y0, Y0
+	VPSLLD     $0x10, Y0, Y3
+	VPAND      constants_avx2<>+3712(SB), Y0, Y0
+	VUNPCKLPS  Y0, Y3, Y4
+	VUNPCKHPS  Y0, Y3, Y3
+	VPERM2F128 $0x20, Y3, Y4, Y0
+	VPERM2F128 $0x31, Y3, Y4, Y3
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*2), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part287Four
+	VMOVUPS    Y0, (CX)
+
+part287Four:
+	TESTL      $0x00000004, AX
+	JEQ        part287Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part287Two:
+	TESTL     $0x00000002, AX
+	JEQ       part287One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part287One:
+	TESTL  $0x00000001, AX
+	JEQ    part287None
+	VMOVSS X0, (CX)
+
+part287None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part288Four
+	VMOVUPS   Y0, (CX)
+
+part288Four:
+	TESTL      $0x00000004, AX
+	JEQ        part288Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part288Two:
+	TESTL     $0x00000002, AX
+	JEQ       part288One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part288One:
+	TESTL  $0x00000001, AX
+	JEQ    part288None
+	VMOVSS X0, (CX)
+
+part288None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12371,32 +12221,32 @@ done:
 	RET
 
 // func vecLSTM_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecLSTM_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 56(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 72(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 72(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	PREFETCHT0  2048(R12)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	VMOVUPS     (R10)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
 	VPXOR       constants_avx2<>+2112(SB), Y1, Y1
@@ -12432,7 +12282,7 @@ loop:
 	VBLENDVPS   Y0, Y2, Y1, Y0
 	VADDPS      constants_avx2<>+768(SB), Y1, Y1
 	VDIVPS      Y1, Y0, Y0
-	VMOVUPS     (SI)(DX*1), Y1
+	VMOVUPS     (R11)(DX*1), Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -12468,7 +12318,7 @@ loop:
 	VBLENDVPS   Y1, Y3, Y2, Y1
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
-	VMOVUPS     (DI)(DX*1), Y2
+	VMOVUPS     (R12)(DX*1), Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y3
 	VADDPS      Y3, Y3, Y3
 	VMOVUPS     constants_avx2<>+2048(SB), Y4
@@ -12496,7 +12346,7 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+2112(SB), Y2, Y2
 	VPOR        Y2, Y3, Y2
-	VMOVUPS     (R8)(DX*1), Y3
+	VMOVUPS     (R9)(DX*1), Y3
 	VMOVUPS     Y3, Y4
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VPXOR       constants_avx2<>+2112(SB), Y4, Y4
@@ -12532,7 +12382,7 @@ loop:
 	VBLENDVPS   Y3, Y5, Y4, Y3
 	VADDPS      constants_avx2<>+768(SB), Y4, Y4
 	VDIVPS      Y4, Y3, Y3
-	VMOVUPS     (R9)(DX*1), Y4
+	VMOVUPS     (BX)(DX*1), Y4
 	VMULPS      Y4, Y1, Y4
 	VMULPS      Y2, Y0, Y5
 	VADDPS      Y5, Y4, Y4
@@ -12565,13 +12415,13 @@ loop:
 	VPAND       constants_avx2<>+2112(SB), Y5, Y5
 	VPOR        Y5, Y6, Y5
 	VMULPS      Y5, Y3, Y6
-	VMOVUPS     Y0, (BX)(DX*1)
-	VMOVUPS     Y1, (SI)(DX*1)
-	VMOVUPS     Y2, (DI)(DX*1)
-	VMOVUPS     Y3, (R8)(DX*1)
-	VMOVUPS     Y4, (R10)(DX*1)
-	VMOVUPS     Y5, (R11)(DX*1)
-	VMOVUPS     Y6, (R12)(DX*1)
+	VMOVUPS     Y0, (R10)(DX*1)
+	VMOVUPS     Y1, (R11)(DX*1)
+	VMOVUPS     Y2, (R12)(DX*1)
+	VMOVUPS     Y3, (R9)(DX*1)
+	VMOVUPS     Y4, (SI)(DX*1)
+	VMOVUPS     Y5, (DI)(DX*1)
+	VMOVUPS     Y6, (R8)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -12580,24 +12430,17 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R13, R13
-	CMPQ        CX, $0x00
-	CMOVQLT     R13, CX
-	MOVQ        $0x00000008, R13
-	CMPQ        CX, R13
-	CMOVQGT     R13, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
-	PREFETCHT0  2048(R10)(DX*1)
-	PREFETCHT0  2048(R11)(DX*1)
-	PREFETCHT0  2048(R12)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	VMASKMOVPS  (R10)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
@@ -12633,7 +12476,7 @@ rest:
 	VBLENDVPS   Y1, Y3, Y2, Y1
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
+	VMASKMOVPS  (R11)(DX*1), Y0, Y2
 	VMOVUPS     Y2, Y3
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
@@ -12669,7 +12512,7 @@ rest:
 	VBLENDVPS   Y2, Y4, Y3, Y2
 	VADDPS      constants_avx2<>+768(SB), Y3, Y3
 	VDIVPS      Y3, Y2, Y2
-	VMASKMOVPS  (DI)(DX*1), Y0, Y3
+	VMASKMOVPS  (R12)(DX*1), Y0, Y3
 	VPAND       constants_avx2<>+1984(SB), Y3, Y4
 	VADDPS      Y4, Y4, Y4
 	VMOVUPS     constants_avx2<>+2048(SB), Y5
@@ -12697,7 +12540,7 @@ rest:
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VPAND       constants_avx2<>+2112(SB), Y3, Y3
 	VPOR        Y3, Y4, Y3
-	VMASKMOVPS  (R8)(DX*1), Y0, Y4
+	VMASKMOVPS  (R9)(DX*1), Y0, Y4
 	VMOVUPS     Y4, Y5
 	VPAND       constants_avx2<>+1984(SB), Y5, Y5
 	VPXOR       constants_avx2<>+2112(SB), Y5, Y5
@@ -12733,7 +12576,7 @@ rest:
 	VBLENDVPS   Y4, Y6, Y5, Y4
 	VADDPS      constants_avx2<>+768(SB), Y5, Y5
 	VDIVPS      Y5, Y4, Y4
-	VMASKMOVPS  (R9)(DX*1), Y0, Y5
+	VMASKMOVPS  (BX)(DX*1), Y0, Y5
 	VMULPS      Y5, Y2, Y5
 	VMULPS      Y3, Y1, Y6
 	VADDPS      Y6, Y5, Y5
@@ -12767,96 +12610,12 @@ rest:
 	VPOR        Y6, Y7, Y6
 	VMULPS      Y6, Y4, Y7
 	VMOVMSKPS   Y0, AX
-	LEAQ        (BX)(DX*1), CX
+	LEAQ        (R10)(DX*1), CX
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part286Four
+	JEQ         part289Four
 	VMOVUPS     Y1, (CX)
-
-part286Four:
-	TESTL      $0x00000004, AX
-	JEQ        part286Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part286Two:
-	TESTL     $0x00000002, AX
-	JEQ       part286One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part286One:
-	TESTL  $0x00000001, AX
-	JEQ    part286None
-	VMOVSS X1, (CX)
-
-part286None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part287Four
-	VMOVUPS   Y1, (CX)
-
-part287Four:
-	TESTL      $0x00000004, AX
-	JEQ        part287Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part287Two:
-	TESTL     $0x00000002, AX
-	JEQ       part287One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part287One:
-	TESTL  $0x00000001, AX
-	JEQ    part287None
-	VMOVSS X1, (CX)
-
-part287None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part288Four
-	VMOVUPS   Y1, (CX)
-
-part288Four:
-	TESTL      $0x00000004, AX
-	JEQ        part288Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part288Two:
-	TESTL     $0x00000002, AX
-	JEQ       part288One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part288One:
-	TESTL  $0x00000001, AX
-	JEQ    part288None
-	VMOVSS X1, (CX)
-
-part288None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part289Four
-	VMOVUPS   Y1, (CX)
 
 part289Four:
 	TESTL      $0x00000004, AX
@@ -12879,8 +12638,8 @@ part289One:
 
 part289None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part290Four
@@ -12907,8 +12666,8 @@ part290One:
 
 part290None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part291Four
@@ -12935,33 +12694,117 @@ part291One:
 
 part291None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part292Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part292Four:
 	TESTL      $0x00000004, AX
 	JEQ        part292Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part292Two:
 	TESTL     $0x00000002, AX
 	JEQ       part292One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part292One:
 	TESTL  $0x00000001, AX
 	JEQ    part292None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part292None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part293Four
+	VMOVUPS   Y1, (CX)
+
+part293Four:
+	TESTL      $0x00000004, AX
+	JEQ        part293Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part293Two:
+	TESTL     $0x00000002, AX
+	JEQ       part293One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part293One:
+	TESTL  $0x00000001, AX
+	JEQ    part293None
+	VMOVSS X1, (CX)
+
+part293None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part294Four
+	VMOVUPS   Y1, (CX)
+
+part294Four:
+	TESTL      $0x00000004, AX
+	JEQ        part294Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part294Two:
+	TESTL     $0x00000002, AX
+	JEQ       part294One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part294One:
+	TESTL  $0x00000001, AX
+	JEQ    part294None
+	VMOVSS X1, (CX)
+
+part294None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part295Four
+	VMOVUPS   Y0, (CX)
+
+part295Four:
+	TESTL      $0x00000004, AX
+	JEQ        part295Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part295Two:
+	TESTL     $0x00000002, AX
+	JEQ       part295One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part295One:
+	TESTL  $0x00000001, AX
+	JEQ    part295None
+	VMOVSS X0, (CX)
+
+part295None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12969,39 +12812,39 @@ done:
 	RET
 
 // func vecLSTMBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecLSTMBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 56(AX), R11
-	MOVQ 64(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 48(AX), SI
+	MOVQ 56(AX), DI
+	MOVQ 64(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VMOVUPS    (DI)(DX*1), Y2
-	VMOVUPS    (R8)(DX*1), Y3
-	VMOVUPS    (R9)(DX*1), Y4
-	VMOVUPS    (R10)(DX*1), Y5
-	VMOVUPS    (R11)(DX*1), Y6
-	VMOVUPS    (R12)(DX*1), Y7
+	VMOVUPS    (R10)(DX*1), Y0
+	VMOVUPS    (R11)(DX*1), Y1
+	VMOVUPS    (R12)(DX*1), Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    (BX)(DX*1), Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMOVUPS    (DI)(DX*1), Y6
+	VMOVUPS    (R8)(DX*1), Y7
 	VMULPS     Y3, Y6, Y8
 	VMULPS     Y5, Y5, Y9
 	VMOVUPS    constants_avx2<>+768(SB), Y10
@@ -13029,13 +12872,13 @@ loop:
 	VSUBPS     Y2, Y6, Y2
 	VMULPS     Y2, Y0, Y0
 	VMULPS     Y1, Y7, Y1
-	VMOVUPS    Y3, (R8)(DX*1)
-	VMOVUPS    Y5, (BX)(DX*1)
-	VMOVUPS    Y4, (SI)(DX*1)
-	VMOVUPS    Y0, (DI)(DX*1)
-	VMOVUPS    Y1, (R12)(DX*1)
+	VMOVUPS    Y3, (R9)(DX*1)
+	VMOVUPS    Y5, (R10)(DX*1)
+	VMOVUPS    Y4, (R11)(DX*1)
+	VMOVUPS    Y0, (R12)(DX*1)
+	VMOVUPS    Y1, (R8)(DX*1)
 	VMOVUPS    constants_avx2<>+1728(SB), Y0
-	VMOVUPS    Y0, (R11)(DX*1)
+	VMOVUPS    Y0, (DI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -13044,31 +12887,24 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R13, R13
-	CMPQ       CX, $0x00
-	CMOVQLT    R13, CX
-	MOVQ       $0x00000008, R13
-	CMPQ       CX, R13
-	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMASKMOVPS (DI)(DX*1), Y0, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VMASKMOVPS (R9)(DX*1), Y0, Y5
-	VMASKMOVPS (R10)(DX*1), Y0, Y6
-	VMASKMOVPS (R11)(DX*1), Y0, Y7
-	VMASKMOVPS (R12)(DX*1), Y0, Y8
+	VMASKMOVPS (R10)(DX*1), Y0, Y1
+	VMASKMOVPS (R11)(DX*1), Y0, Y2
+	VMASKMOVPS (R12)(DX*1), Y0, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y4
+	VMASKMOVPS (BX)(DX*1), Y0, Y5
+	VMASKMOVPS (SI)(DX*1), Y0, Y6
+	VMASKMOVPS (DI)(DX*1), Y0, Y7
+	VMASKMOVPS (R8)(DX*1), Y0, Y8
 	VMULPS     Y4, Y7, Y9
 	VMULPS     Y6, Y6, Y10
 	VMOVUPS    constants_avx2<>+768(SB), Y11
@@ -13097,174 +12933,174 @@ rest:
 	VMULPS     Y3, Y1, Y1
 	VMULPS     Y2, Y8, Y2
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R8)(DX*1), CX
+	LEAQ       (R9)(DX*1), CX
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part293Four
+	JEQ        part296Four
 	VMOVUPS    Y3, (CX)
-
-part293Four:
-	TESTL      $0x00000004, AX
-	JEQ        part293Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part293Two:
-	TESTL     $0x00000002, AX
-	JEQ       part293One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part293One:
-	TESTL  $0x00000001, AX
-	JEQ    part293None
-	VMOVSS X3, (CX)
-
-part293None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part294Four
-	VMOVUPS   Y3, (CX)
-
-part294Four:
-	TESTL      $0x00000004, AX
-	JEQ        part294Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part294Two:
-	TESTL     $0x00000002, AX
-	JEQ       part294One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part294One:
-	TESTL  $0x00000001, AX
-	JEQ    part294None
-	VMOVSS X3, (CX)
-
-part294None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part295Four
-	VMOVUPS   Y3, (CX)
-
-part295Four:
-	TESTL      $0x00000004, AX
-	JEQ        part295Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part295Two:
-	TESTL     $0x00000002, AX
-	JEQ       part295One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part295One:
-	TESTL  $0x00000001, AX
-	JEQ    part295None
-	VMOVSS X3, (CX)
-
-part295None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part296Four
-	VMOVUPS   Y1, (CX)
 
 part296Four:
 	TESTL      $0x00000004, AX
 	JEQ        part296Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part296Two:
 	TESTL     $0x00000002, AX
 	JEQ       part296One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part296One:
 	TESTL  $0x00000001, AX
 	JEQ    part296None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part296None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part297Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part297Four:
 	TESTL      $0x00000004, AX
 	JEQ        part297Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part297Two:
 	TESTL     $0x00000002, AX
 	JEQ       part297One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part297One:
 	TESTL  $0x00000001, AX
 	JEQ    part297None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part297None:
-	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y1, Y0
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part298Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y3, (CX)
 
 part298Four:
 	TESTL      $0x00000004, AX
 	JEQ        part298Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part298Two:
 	TESTL     $0x00000002, AX
 	JEQ       part298One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part298One:
 	TESTL  $0x00000001, AX
 	JEQ    part298None
-	VMOVSS X0, (CX)
+	VMOVSS X3, (CX)
 
 part298None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part299Four
+	VMOVUPS   Y1, (CX)
+
+part299Four:
+	TESTL      $0x00000004, AX
+	JEQ        part299Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part299Two:
+	TESTL     $0x00000002, AX
+	JEQ       part299One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part299One:
+	TESTL  $0x00000001, AX
+	JEQ    part299None
+	VMOVSS X1, (CX)
+
+part299None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part300Four
+	VMOVUPS   Y1, (CX)
+
+part300Four:
+	TESTL      $0x00000004, AX
+	JEQ        part300Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part300Two:
+	TESTL     $0x00000002, AX
+	JEQ       part300One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part300One:
+	TESTL  $0x00000001, AX
+	JEQ    part300None
+	VMOVSS X1, (CX)
+
+part300None:
+	VMOVUPS   constants_avx2<>+1728(SB), Y1
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part301Four
+	VMOVUPS   Y0, (CX)
+
+part301Four:
+	TESTL      $0x00000004, AX
+	JEQ        part301Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part301Two:
+	TESTL     $0x00000002, AX
+	JEQ       part301One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part301One:
+	TESTL  $0x00000001, AX
+	JEQ    part301None
+	VMOVSS X0, (CX)
+
+part301None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13272,33 +13108,33 @@ done:
 	RET
 
 // func vecGRU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecGRU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
+	MOVQ 40(AX), BX
 	MOVQ 56(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 64(AX), R8
-	MOVQ 24(AX), R9
-	MOVQ 32(AX), R10
-	MOVQ 40(AX), R11
-	MOVQ 72(AX), R12
+	MOVQ 64(AX), DI
+	MOVQ 72(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x10, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
 	PREFETCHT0  2048(R10)(DX*1)
 	PREFETCHT0  2048(R11)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
 	PREFETCHT0  2048(R12)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     32(BX)(DX*1), Y1
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	VMOVUPS     (R10)(DX*1), Y0
+	VMOVUPS     32(R10)(DX*1), Y1
 	VMOVUPS     (SI)(DX*1), Y2
 	VMOVUPS     32(SI)(DX*1), Y3
 	VADDPS      Y2, Y0, Y0
@@ -13373,10 +13209,10 @@ abreast:
 	VADDPS      constants_avx2<>+768(SB), Y3, Y3
 	VDIVPS      Y2, Y0, Y0
 	VDIVPS      Y3, Y1, Y1
-	VMOVUPS     (DI)(DX*1), Y2
-	VMOVUPS     32(DI)(DX*1), Y3
-	VMOVUPS     (R8)(DX*1), Y4
-	VMOVUPS     32(R8)(DX*1), Y5
+	VMOVUPS     (R11)(DX*1), Y2
+	VMOVUPS     32(R11)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     32(DI)(DX*1), Y5
 	VADDPS      Y4, Y2, Y2
 	VADDPS      Y5, Y3, Y3
 	VMOVUPS     Y2, Y4
@@ -13449,10 +13285,10 @@ abreast:
 	VADDPS      constants_avx2<>+768(SB), Y5, Y5
 	VDIVPS      Y4, Y2, Y2
 	VDIVPS      Y5, Y3, Y3
-	VMOVUPS     (R9)(DX*1), Y4
-	VMOVUPS     32(R9)(DX*1), Y5
-	VMOVUPS     (R10)(DX*1), Y6
-	VMOVUPS     32(R10)(DX*1), Y7
+	VMOVUPS     (R12)(DX*1), Y4
+	VMOVUPS     32(R12)(DX*1), Y5
+	VMOVUPS     (R9)(DX*1), Y6
+	VMOVUPS     32(R9)(DX*1), Y7
 	VMULPS      Y6, Y0, Y6
 	VMULPS      Y7, Y1, Y7
 	VADDPS      Y6, Y4, Y4
@@ -13511,22 +13347,22 @@ abreast:
 	VPAND       constants_avx2<>+2112(SB), Y5, Y5
 	VPOR        Y4, Y6, Y4
 	VPOR        Y5, Y7, Y5
-	VMOVUPS     (R11)(DX*1), Y6
-	VMOVUPS     32(R11)(DX*1), Y7
+	VMOVUPS     (BX)(DX*1), Y6
+	VMOVUPS     32(BX)(DX*1), Y7
 	VSUBPS      Y4, Y6, Y6
 	VSUBPS      Y5, Y7, Y7
 	VMULPS      Y6, Y2, Y6
 	VMULPS      Y7, Y3, Y7
 	VADDPS      Y6, Y4, Y6
 	VADDPS      Y7, Y5, Y7
-	VMOVUPS     Y0, (BX)(DX*1)
-	VMOVUPS     Y2, (DI)(DX*1)
-	VMOVUPS     Y4, (R9)(DX*1)
-	VMOVUPS     Y6, (R12)(DX*1)
-	VMOVUPS     Y1, 32(BX)(DX*1)
-	VMOVUPS     Y3, 32(DI)(DX*1)
-	VMOVUPS     Y5, 32(R9)(DX*1)
-	VMOVUPS     Y7, 32(R12)(DX*1)
+	VMOVUPS     Y0, (R10)(DX*1)
+	VMOVUPS     Y2, (R11)(DX*1)
+	VMOVUPS     Y4, (R12)(DX*1)
+	VMOVUPS     Y6, (R8)(DX*1)
+	VMOVUPS     Y1, 32(R10)(DX*1)
+	VMOVUPS     Y3, 32(R11)(DX*1)
+	VMOVUPS     Y5, 32(R12)(DX*1)
+	VMOVUPS     Y7, 32(R8)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         abreast
@@ -13537,15 +13373,15 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
 	PREFETCHT0  2048(R10)(DX*1)
 	PREFETCHT0  2048(R11)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
 	PREFETCHT0  2048(R12)(DX*1)
-	VMOVUPS     (BX)(DX*1), Y0
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	VMOVUPS     (R10)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VADDPS      Y1, Y0, Y0
 	VMOVUPS     Y0, Y1
@@ -13583,8 +13419,8 @@ loop:
 	VBLENDVPS   Y0, Y2, Y1, Y0
 	VADDPS      constants_avx2<>+768(SB), Y1, Y1
 	VDIVPS      Y1, Y0, Y0
-	VMOVUPS     (DI)(DX*1), Y1
-	VMOVUPS     (R8)(DX*1), Y2
+	VMOVUPS     (R11)(DX*1), Y1
+	VMOVUPS     (DI)(DX*1), Y2
 	VADDPS      Y2, Y1, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -13621,8 +13457,8 @@ loop:
 	VBLENDVPS   Y1, Y3, Y2, Y1
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
-	VMOVUPS     (R9)(DX*1), Y2
-	VMOVUPS     (R10)(DX*1), Y3
+	VMOVUPS     (R12)(DX*1), Y2
+	VMOVUPS     (R9)(DX*1), Y3
 	VMULPS      Y3, Y0, Y3
 	VADDPS      Y3, Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y3
@@ -13652,14 +13488,14 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+2112(SB), Y2, Y2
 	VPOR        Y2, Y3, Y2
-	VMOVUPS     (R11)(DX*1), Y3
+	VMOVUPS     (BX)(DX*1), Y3
 	VSUBPS      Y2, Y3, Y3
 	VMULPS      Y3, Y1, Y3
 	VADDPS      Y3, Y2, Y3
-	VMOVUPS     Y0, (BX)(DX*1)
-	VMOVUPS     Y1, (DI)(DX*1)
-	VMOVUPS     Y2, (R9)(DX*1)
-	VMOVUPS     Y3, (R12)(DX*1)
+	VMOVUPS     Y0, (R10)(DX*1)
+	VMOVUPS     Y1, (R11)(DX*1)
+	VMOVUPS     Y2, (R12)(DX*1)
+	VMOVUPS     Y3, (R8)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -13668,24 +13504,17 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R13, R13
-	CMPQ        CX, $0x00
-	CMOVQLT     R13, CX
-	MOVQ        $0x00000008, R13
-	CMPQ        CX, R13
-	CMOVQGT     R13, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(R9)(DX*1)
 	PREFETCHT0  2048(R10)(DX*1)
 	PREFETCHT0  2048(R11)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(R8)(DX*1)
 	PREFETCHT0  2048(R12)(DX*1)
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	VMASKMOVPS  (R10)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VADDPS      Y2, Y1, Y1
 	VMOVUPS     Y1, Y2
@@ -13723,8 +13552,8 @@ rest:
 	VBLENDVPS   Y1, Y3, Y2, Y1
 	VADDPS      constants_avx2<>+768(SB), Y2, Y2
 	VDIVPS      Y2, Y1, Y1
-	VMASKMOVPS  (DI)(DX*1), Y0, Y2
-	VMASKMOVPS  (R8)(DX*1), Y0, Y3
+	VMASKMOVPS  (R11)(DX*1), Y0, Y2
+	VMASKMOVPS  (DI)(DX*1), Y0, Y3
 	VADDPS      Y3, Y2, Y2
 	VMOVUPS     Y2, Y3
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
@@ -13761,8 +13590,8 @@ rest:
 	VBLENDVPS   Y2, Y4, Y3, Y2
 	VADDPS      constants_avx2<>+768(SB), Y3, Y3
 	VDIVPS      Y3, Y2, Y2
-	VMASKMOVPS  (R9)(DX*1), Y0, Y3
-	VMASKMOVPS  (R10)(DX*1), Y0, Y4
+	VMASKMOVPS  (R12)(DX*1), Y0, Y3
+	VMASKMOVPS  (R9)(DX*1), Y0, Y4
 	VMULPS      Y4, Y1, Y4
 	VADDPS      Y4, Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y3, Y4
@@ -13792,122 +13621,122 @@ rest:
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VPAND       constants_avx2<>+2112(SB), Y3, Y3
 	VPOR        Y3, Y4, Y3
-	VMASKMOVPS  (R11)(DX*1), Y0, Y4
+	VMASKMOVPS  (BX)(DX*1), Y0, Y4
 	VSUBPS      Y3, Y4, Y4
 	VMULPS      Y4, Y2, Y4
 	VADDPS      Y4, Y3, Y4
 	VMOVMSKPS   Y0, AX
-	LEAQ        (BX)(DX*1), CX
+	LEAQ        (R10)(DX*1), CX
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part299Four
+	JEQ         part302Four
 	VMOVUPS     Y1, (CX)
-
-part299Four:
-	TESTL      $0x00000004, AX
-	JEQ        part299Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part299Two:
-	TESTL     $0x00000002, AX
-	JEQ       part299One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part299One:
-	TESTL  $0x00000001, AX
-	JEQ    part299None
-	VMOVSS X1, (CX)
-
-part299None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part300Four
-	VMOVUPS   Y1, (CX)
-
-part300Four:
-	TESTL      $0x00000004, AX
-	JEQ        part300Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part300Two:
-	TESTL     $0x00000002, AX
-	JEQ       part300One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part300One:
-	TESTL  $0x00000001, AX
-	JEQ    part300None
-	VMOVSS X1, (CX)
-
-part300None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part301Four
-	VMOVUPS   Y1, (CX)
-
-part301Four:
-	TESTL      $0x00000004, AX
-	JEQ        part301Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part301Two:
-	TESTL     $0x00000002, AX
-	JEQ       part301One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part301One:
-	TESTL  $0x00000001, AX
-	JEQ    part301None
-	VMOVSS X1, (CX)
-
-part301None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part302Four
-	VMOVUPS   Y0, (CX)
 
 part302Four:
 	TESTL      $0x00000004, AX
 	JEQ        part302Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part302Two:
 	TESTL     $0x00000002, AX
 	JEQ       part302One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part302One:
 	TESTL  $0x00000001, AX
 	JEQ    part302None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part302None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part303Four
+	VMOVUPS   Y1, (CX)
+
+part303Four:
+	TESTL      $0x00000004, AX
+	JEQ        part303Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part303Two:
+	TESTL     $0x00000002, AX
+	JEQ       part303One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part303One:
+	TESTL  $0x00000001, AX
+	JEQ    part303None
+	VMOVSS X1, (CX)
+
+part303None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part304Four
+	VMOVUPS   Y1, (CX)
+
+part304Four:
+	TESTL      $0x00000004, AX
+	JEQ        part304Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part304Two:
+	TESTL     $0x00000002, AX
+	JEQ       part304One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part304One:
+	TESTL  $0x00000001, AX
+	JEQ    part304None
+	VMOVSS X1, (CX)
+
+part304None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part305Four
+	VMOVUPS   Y0, (CX)
+
+part305Four:
+	TESTL      $0x00000004, AX
+	JEQ        part305Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part305Two:
+	TESTL     $0x00000002, AX
+	JEQ       part305One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part305One:
+	TESTL  $0x00000001, AX
+	JEQ    part305None
+	VMOVSS X0, (CX)
+
+part305None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13915,37 +13744,37 @@ done:
 	RET
 
 // func vecGRUBack_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·vecGRUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 72(AX), R10
-	MOVQ 56(AX), R11
-	MOVQ 64(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 72(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VMOVUPS    (DI)(DX*1), Y2
-	VMOVUPS    (R8)(DX*1), Y3
-	VMOVUPS    (R9)(DX*1), Y4
-	VMOVUPS    (R10)(DX*1), Y5
+	VMOVUPS    (R10)(DX*1), Y0
+	VMOVUPS    (R11)(DX*1), Y1
+	VMOVUPS    (R12)(DX*1), Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    (BX)(DX*1), Y4
+	VMOVUPS    (R8)(DX*1), Y5
 	VMOVUPS    constants_avx2<>+768(SB), Y6
 	VSUBPS     Y1, Y6, Y6
 	VMULPS     Y6, Y5, Y7
@@ -13964,13 +13793,13 @@ loop:
 	VMULPS     Y4, Y3, Y3
 	VMULPS     Y0, Y7, Y0
 	VMULPS     Y1, Y5, Y1
-	VMOVUPS    Y3, (BX)(DX*1)
-	VMOVUPS    Y2, (SI)(DX*1)
-	VMOVUPS    Y7, (DI)(DX*1)
-	VMOVUPS    Y0, (R8)(DX*1)
-	VMOVUPS    Y3, (R11)(DX*1)
-	VMOVUPS    Y2, (R12)(DX*1)
-	VMOVUPS    Y1, (R10)(DX*1)
+	VMOVUPS    Y3, (R10)(DX*1)
+	VMOVUPS    Y2, (R11)(DX*1)
+	VMOVUPS    Y7, (R12)(DX*1)
+	VMOVUPS    Y0, (R9)(DX*1)
+	VMOVUPS    Y3, (SI)(DX*1)
+	VMOVUPS    Y2, (DI)(DX*1)
+	VMOVUPS    Y1, (R8)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -13979,29 +13808,22 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R13, R13
-	CMPQ       CX, $0x00
-	CMOVQLT    R13, CX
-	MOVQ       $0x00000008, R13
-	CMPQ       CX, R13
-	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R12)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMASKMOVPS (DI)(DX*1), Y0, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VMASKMOVPS (R9)(DX*1), Y0, Y5
-	VMASKMOVPS (R10)(DX*1), Y0, Y6
+	VMASKMOVPS (R10)(DX*1), Y0, Y1
+	VMASKMOVPS (R11)(DX*1), Y0, Y2
+	VMASKMOVPS (R12)(DX*1), Y0, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y4
+	VMASKMOVPS (BX)(DX*1), Y0, Y5
+	VMASKMOVPS (R8)(DX*1), Y0, Y6
 	VMOVUPS    constants_avx2<>+768(SB), Y7
 	VSUBPS     Y2, Y7, Y7
 	VMULPS     Y7, Y6, Y8
@@ -14021,201 +13843,201 @@ rest:
 	VMULPS     Y1, Y8, Y1
 	VMULPS     Y2, Y6, Y2
 	VMOVMSKPS  Y0, AX
-	LEAQ       (BX)(DX*1), CX
+	LEAQ       (R10)(DX*1), CX
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part303Four
+	JEQ        part306Four
 	VMOVUPS    Y5, (CX)
-
-part303Four:
-	TESTL      $0x00000004, AX
-	JEQ        part303Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part303Two:
-	TESTL     $0x00000002, AX
-	JEQ       part303One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part303One:
-	TESTL  $0x00000001, AX
-	JEQ    part303None
-	VMOVSS X5, (CX)
-
-part303None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part304Four
-	VMOVUPS   Y5, (CX)
-
-part304Four:
-	TESTL      $0x00000004, AX
-	JEQ        part304Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part304Two:
-	TESTL     $0x00000002, AX
-	JEQ       part304One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part304One:
-	TESTL  $0x00000001, AX
-	JEQ    part304None
-	VMOVSS X5, (CX)
-
-part304None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part305Four
-	VMOVUPS   Y5, (CX)
-
-part305Four:
-	TESTL      $0x00000004, AX
-	JEQ        part305Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part305Two:
-	TESTL     $0x00000002, AX
-	JEQ       part305One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part305One:
-	TESTL  $0x00000001, AX
-	JEQ    part305None
-	VMOVSS X5, (CX)
-
-part305None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part306Four
-	VMOVUPS   Y1, (CX)
 
 part306Four:
 	TESTL      $0x00000004, AX
 	JEQ        part306Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part306Two:
 	TESTL     $0x00000002, AX
 	JEQ       part306One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part306One:
 	TESTL  $0x00000001, AX
 	JEQ    part306None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part306None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part307Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part307Four:
 	TESTL      $0x00000004, AX
 	JEQ        part307Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part307Two:
 	TESTL     $0x00000002, AX
 	JEQ       part307One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part307One:
 	TESTL  $0x00000001, AX
 	JEQ    part307None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part307None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part308Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part308Four:
 	TESTL      $0x00000004, AX
 	JEQ        part308Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part308Two:
 	TESTL     $0x00000002, AX
 	JEQ       part308One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part308One:
 	TESTL  $0x00000001, AX
 	JEQ    part308None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part308None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part309Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part309Four:
 	TESTL      $0x00000004, AX
 	JEQ        part309Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part309Two:
 	TESTL     $0x00000002, AX
 	JEQ       part309One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part309One:
 	TESTL  $0x00000001, AX
 	JEQ    part309None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part309None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y4, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part310Four
+	VMOVUPS   Y1, (CX)
+
+part310Four:
+	TESTL      $0x00000004, AX
+	JEQ        part310Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part310Two:
+	TESTL     $0x00000002, AX
+	JEQ       part310One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part310One:
+	TESTL  $0x00000001, AX
+	JEQ    part310None
+	VMOVSS X1, (CX)
+
+part310None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part311Four
+	VMOVUPS   Y1, (CX)
+
+part311Four:
+	TESTL      $0x00000004, AX
+	JEQ        part311Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part311Two:
+	TESTL     $0x00000002, AX
+	JEQ       part311One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part311One:
+	TESTL  $0x00000001, AX
+	JEQ    part311None
+	VMOVSS X1, (CX)
+
+part311None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part312Four
+	VMOVUPS   Y0, (CX)
+
+part312Four:
+	TESTL      $0x00000004, AX
+	JEQ        part312Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part312Two:
+	TESTL     $0x00000002, AX
+	JEQ       part312One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part312One:
+	TESTL  $0x00000001, AX
+	JEQ    part312None
+	VMOVSS X0, (CX)
+
+part312None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14223,37 +14045,37 @@ done:
 	RET
 
 // func vecRound_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecRound_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         24(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
 	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 104(AX), Y1
 	VBROADCASTSS 96(AX), Y2
-	MOVQ         56(AX), R8
-	MOVQ         64(AX), R9
 	SUBQ         $0x20, CX
 	JLT          few
 
 abreast:
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2112(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2112(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
-	VMOVUPS    32(BX)(DX*1), Y4
-	VMOVUPS    64(BX)(DX*1), Y5
-	VMOVUPS    96(BX)(DX*1), Y6
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    32(R9)(DX*1), Y4
+	VMOVUPS    64(R9)(DX*1), Y5
+	VMOVUPS    96(R9)(DX*1), Y6
 	VPADDD     Y0, Y3, Y3
 	VPADDD     Y0, Y4, Y4
 	VPADDD     Y0, Y5, Y5
@@ -14262,10 +14084,10 @@ abreast:
 	VPSRLD     $0x14, Y4, Y4
 	VPSRLD     $0x14, Y5, Y5
 	VPSRLD     $0x14, Y6, Y6
-	VMOVUPS    (SI)(DX*1), Y7
-	VMOVUPS    32(SI)(DX*1), Y8
-	VMOVUPS    64(SI)(DX*1), Y9
-	VMOVUPS    96(SI)(DX*1), Y10
+	VMOVUPS    (R8)(DX*1), Y7
+	VMOVUPS    32(R8)(DX*1), Y8
+	VMOVUPS    64(R8)(DX*1), Y9
+	VMOVUPS    96(R8)(DX*1), Y10
 	VPADDD     Y3, Y7, Y3
 	VPADDD     Y4, Y8, Y4
 	VPADDD     Y5, Y9, Y5
@@ -14298,18 +14120,18 @@ abreast:
 	VPADDD     Y4, Y8, Y4
 	VPADDD     Y5, Y9, Y5
 	VPADDD     Y6, Y10, Y6
-	VMOVUPS    Y3, (R8)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMOVUPS    Y3, (R9)(DX*1)
-	VMOVUPS    Y4, 32(R8)(DX*1)
+	VMOVUPS    Y3, (SI)(DX*1)
+	VMOVUPS    Y4, 32(BX)(DX*1)
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMOVUPS    Y3, 32(R9)(DX*1)
-	VMOVUPS    Y5, 64(R8)(DX*1)
+	VMOVUPS    Y3, 32(SI)(DX*1)
+	VMOVUPS    Y5, 64(BX)(DX*1)
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMOVUPS    Y3, 64(R9)(DX*1)
-	VMOVUPS    Y6, 96(R8)(DX*1)
+	VMOVUPS    Y3, 64(SI)(DX*1)
+	VMOVUPS    Y6, 96(BX)(DX*1)
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMOVUPS    Y3, 96(R9)(DX*1)
+	VMOVUPS    Y3, 96(SI)(DX*1)
 	ADDQ       $0x00000080, DX
 	SUBQ       $0x20, CX
 	JGE        abreast
@@ -14321,14 +14143,14 @@ few:
 
 loop:
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R9)(DX*1), Y3
 	VPADDD     Y0, Y3, Y3
 	VPSRLD     $0x14, Y3, Y3
-	VMOVUPS    (SI)(DX*1), Y4
+	VMOVUPS    (R8)(DX*1), Y4
 	VPADDD     Y3, Y4, Y3
 	VPSRAD     $0x0c, Y3, Y3
 	VCVTDQ2PS  Y3, Y3
@@ -14337,9 +14159,9 @@ loop:
 	VMAXPS     Y3, Y1, Y3
 	VCVTPS2DQ  Y3, Y3
 	VPADDD     Y3, Y4, Y3
-	VMOVUPS    Y3, (R8)(DX*1)
+	VMOVUPS    Y3, (BX)(DX*1)
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMOVUPS    Y3, (R9)(DX*1)
+	VMOVUPS    Y3, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -14348,24 +14170,17 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R9)(DX*1), Y3, Y4
 	VPADDD     Y0, Y4, Y0
 	VPSRLD     $0x14, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y4
+	VMASKMOVPS (R8)(DX*1), Y3, Y4
 	VPADDD     Y0, Y4, Y0
 	VPSRAD     $0x0c, Y0, Y0
 	VCVTDQ2PS  Y0, Y0
@@ -14375,226 +14190,37 @@ rest:
 	VCVTPS2DQ  Y0, Y0
 	VPADDD     Y0, Y4, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part310Four
-	VMOVUPS    Y0, (CX)
-
-part310Four:
-	TESTL      $0x00000004, AX
-	JEQ        part310Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part310Two:
-	TESTL     $0x00000002, AX
-	JEQ       part310One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part310One:
-	TESTL  $0x00000001, AX
-	JEQ    part310None
-	VMOVSS X0, (CX)
-
-part310None:
-	VMOVUPS   constants_avx2<>+1728(SB), Y0
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part311Four
-	VMOVUPS   Y0, (CX)
-
-part311Four:
-	TESTL      $0x00000004, AX
-	JEQ        part311Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part311Two:
-	TESTL     $0x00000002, AX
-	JEQ       part311One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part311One:
-	TESTL  $0x00000001, AX
-	JEQ    part311None
-	VMOVSS X0, (CX)
-
-part311None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPush8_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecPush8_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VPSLLD     $0x08, Y0, Y0
-	VMOVUPS    (SI)(DX*1), Y1
-	VPADDD     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VPSLLD     $0x08, Y1, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VPADDD     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part312Four
-	VMOVUPS    Y0, (CX)
-
-part312Four:
-	TESTL      $0x00000004, AX
-	JEQ        part312Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part312Two:
-	TESTL     $0x00000002, AX
-	JEQ       part312One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part312One:
-	TESTL  $0x00000001, AX
-	JEQ    part312None
-	VMOVSS X0, (CX)
-
-part312None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPop8_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecPop8_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VPSLLD     $0x18, Y0, Y1
-	VPSRAD     $0x18, Y1, Y1
-	VPSUBD     Y1, Y0, Y0
-	VPSRAD     $0x08, Y0, Y0
-	VMOVUPS    Y1, (SI)(DX*1)
-	VMOVUPS    Y0, (DI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VPSLLD     $0x18, Y1, Y2
-	VPSRAD     $0x18, Y2, Y2
-	VPSUBD     Y2, Y1, Y1
-	VPSRAD     $0x08, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y2, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
 	JEQ        part313Four
-	VMOVUPS    Y2, (CX)
+	VMOVUPS    Y0, (CX)
 
 part313Four:
 	TESTL      $0x00000004, AX
 	JEQ        part313Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
 part313Two:
 	TESTL     $0x00000002, AX
 	JEQ       part313One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
 part313One:
 	TESTL  $0x00000001, AX
 	JEQ    part313None
-	VMOVSS X2, (CX)
+	VMOVSS X0, (CX)
 
 part313None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
+	VMOVUPS   constants_avx2<>+1728(SB), Y0
+	VMOVMSKPS Y3, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part314Four
@@ -14626,27 +14252,27 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPush16_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecPush16_avx2(SB), $0-8
+// func vecPush8_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecPush8_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VPSLLD     $0x10, Y0, Y0
-	VMOVUPS    (SI)(DX*1), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VPSLLD     $0x08, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
 	VPADDD     Y1, Y0, Y0
-	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -14655,24 +14281,17 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VPSLLD     $0x10, Y1, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VPSLLD     $0x08, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
 	VPADDD     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -14705,29 +14324,29 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPop16_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
-TEXT ·vecPop16_avx2(SB), $0-8
+// func vecPop8_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecPop8_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y0
-	VPSLLD     $0x10, Y0, Y1
-	VPSRAD     $0x10, Y1, Y1
+	VMOVUPS    (DI)(DX*1), Y0
+	VPSLLD     $0x18, Y0, Y1
+	VPSRAD     $0x18, Y1, Y1
 	VPSUBD     Y1, Y0, Y0
-	VPSRAD     $0x10, Y0, Y0
-	VMOVUPS    Y1, (SI)(DX*1)
-	VMOVUPS    Y0, (DI)(DX*1)
+	VPSRAD     $0x08, Y0, Y0
+	VMOVUPS    Y1, (BX)(DX*1)
+	VMOVUPS    Y0, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -14736,25 +14355,18 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VPSLLD     $0x10, Y1, Y2
-	VPSRAD     $0x10, Y2, Y2
+	VMASKMOVPS (DI)(DX*1), Y0, Y1
+	VPSLLD     $0x18, Y1, Y2
+	VPSRAD     $0x18, Y2, Y2
 	VPSUBD     Y2, Y1, Y1
-	VPSRAD     $0x10, Y1, Y1
+	VPSRAD     $0x08, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -14782,7 +14394,7 @@ part316One:
 
 part316None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
+	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -14815,30 +14427,294 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecTopOfA_avx2(p *vector)
+// func vecPush16_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecPush16_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VPSLLD     $0x10, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VPADDD     Y1, Y0, Y0
+	VMOVUPS    Y0, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VPSLLD     $0x10, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VPADDD     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part318Four
+	VMOVUPS    Y0, (CX)
+
+part318Four:
+	TESTL      $0x00000004, AX
+	JEQ        part318Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part318Two:
+	TESTL     $0x00000002, AX
+	JEQ       part318One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part318One:
+	TESTL  $0x00000001, AX
+	JEQ    part318None
+	VMOVSS X0, (CX)
+
+part318None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPop16_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecPop16_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y0
+	VPSLLD     $0x10, Y0, Y1
+	VPSRAD     $0x10, Y1, Y1
+	VPSUBD     Y1, Y0, Y0
+	VPSRAD     $0x10, Y0, Y0
+	VMOVUPS    Y1, (BX)(DX*1)
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y0, Y1
+	VPSLLD     $0x10, Y1, Y2
+	VPSRAD     $0x10, Y2, Y2
+	VPSUBD     Y2, Y1, Y1
+	VPSRAD     $0x10, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y2, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part319Four
+	VMOVUPS    Y2, (CX)
+
+part319Four:
+	TESTL      $0x00000004, AX
+	JEQ        part319Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part319Two:
+	TESTL     $0x00000002, AX
+	JEQ       part319One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part319One:
+	TESTL  $0x00000001, AX
+	JEQ    part319None
+	VMOVSS X2, (CX)
+
+part319None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part320Four
+	VMOVUPS   Y0, (CX)
+
+part320Four:
+	TESTL      $0x00000004, AX
+	JEQ        part320Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part320Two:
+	TESTL     $0x00000002, AX
+	JEQ       part320One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part320One:
+	TESTL  $0x00000001, AX
+	JEQ    part320None
+	VMOVSS X0, (CX)
+
+part320None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRowsMul_avx2(p *vectorTile)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRowsMul_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	XORQ R8, R8
+	MOVQ CX, R9
+
+row:
+	MOVQ R9, CX
+	XORQ DX, DX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	MOVQ       152(AX), R10
+	ADDQ       DX, R10
+	PREFETCHT0 (SI)(R10*1)
+	VMOVUPS    (SI)(DX*1), Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R10
+	MOVQ       (R10)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	MOVQ       152(AX), CX
+	ADDQ       DX, CX
+	PREFETCHT0 (SI)(CX*1)
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, CX
+	LEAQ       (BX)(DX*1), R10
+	VMOVAPS    Y1, Y0
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part321Four
+	VMOVUPS    Y0, (R10)
+
+part321Four:
+	TESTL      $0x00000004, CX
+	JEQ        part321Two
+	VMOVUPS    X0, (R10)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R10
+
+part321Two:
+	TESTL     $0x00000002, CX
+	JEQ       part321One
+	VMOVLPS   X0, (R10)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R10
+
+part321One:
+	TESTL  $0x00000001, CX
+	JEQ    part321None
+	VMOVSS X0, (R10)
+
+part321None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 312(AX), DI
+	ADDQ 296(AX), R9
+	INCQ R8
+	CMPQ R8, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsTopOfPairs_avx2(p *vectorTile)
 // Requires: AVX, AVX2, CMOV, FMA3
-TEXT ·vecTopOfA_avx2(SB), $0-8
-	MOVQ    p+0(FP), AX
-	MOVQ    (AX), CX
+TEXT ·vecRowsTopOfPairs_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 32(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 24(AX), R8
+	XORQ R9, R9
+	MOVQ CX, R10
+
+row:
+	VMOVUPS constants_avx2<>+1728(SB), Y0
+	VMOVUPS constants_avx2<>+1728(SB), Y1
+	MOVQ    R10, CX
 	XORQ    DX, DX
-	MOVQ    8(AX), BX
-	MOVQ    16(AX), SI
-	MOVQ    24(AX), DI
-	MOVQ    32(AX), R8
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
 	SUBQ    $0x10, CX
 	JLT     few
 
 abreast:
-	VMOVUPS     (BX)(DX*1), Y2
-	VMOVUPS     32(BX)(DX*1), Y3
-	VMOVUPS     (SI)(DX*1), Y4
-	VMOVUPS     32(SI)(DX*1), Y5
-	VMOVUPS     (DI)(DX*1), Y6
-	VMOVUPS     32(DI)(DX*1), Y7
-	VMOVUPS     (R8)(DX*1), Y8
-	VMOVUPS     32(R8)(DX*1), Y9
+	VMOVUPS     (SI)(DX*1), Y2
+	VMOVUPS     32(SI)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     32(DI)(DX*1), Y5
+	VMOVUPS     (R8)(DX*1), Y6
+	VMOVUPS     32(R8)(DX*1), Y7
+	VMOVUPS     (BX)(DX*1), Y8
+	VMOVUPS     32(BX)(DX*1), Y9
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
@@ -14869,10 +14745,10 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS     (BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     (R8)(DX*1), Y5
+	VMOVUPS     (SI)(DX*1), Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     (BX)(DX*1), Y5
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VADDPS      Y3, Y2, Y2
@@ -14884,10 +14760,10 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y3, Y2
 	VPMAXSD     Y2, Y0, Y0
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     (R8)(DX*1), Y5
+	VMOVUPS     (SI)(DX*1), Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VMOVUPS     (R8)(DX*1), Y4
+	VMOVUPS     (BX)(DX*1), Y5
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VADDPS      Y3, Y2, Y2
@@ -14905,21 +14781,17 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R9
-	MOVQ        CX, R10
-	SUBQ        $0x00, R10
-	XORQ        R11, R11
-	CMPQ        R10, $0x00
-	CMOVQLT     R11, R10
-	MOVQ        $0x00000008, R11
-	CMPQ        R10, R11
-	CMOVQGT     R11, R10
-	MOVQ        (R9)(R10*8), R10
-	VMOVUPS     (R10), Y2
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VMASKMOVPS  (SI)(DX*1), Y2, Y4
-	VMASKMOVPS  (DI)(DX*1), Y2, Y5
-	VMASKMOVPS  (R8)(DX*1), Y2, Y6
+	MOVQ        80(AX), R11
+	MOVQ        CX, R12
+	MOVQ        $0x00000008, R13
+	CMPQ        R12, R13
+	CMOVQGT     R13, R12
+	MOVQ        (R11)(R12*8), R12
+	VMOVUPS     (R12), Y2
+	VMASKMOVPS  (SI)(DX*1), Y2, Y3
+	VMASKMOVPS  (DI)(DX*1), Y2, Y4
+	VMASKMOVPS  (R8)(DX*1), Y2, Y5
+	VMASKMOVPS  (BX)(DX*1), Y2, Y6
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VADDPS      Y4, Y3, Y3
@@ -14933,19 +14805,15 @@ rest:
 	VPMAXSD     Y3, Y4, Y4
 	VBLENDVPS   Y2, Y4, Y0, Y0
 	ADDQ        $0x00000020, DX
+	XORQ        R12, R12
 	SUBQ        $0x08, CX
-	XORQ        R10, R10
-	CMPQ        CX, $0x00
-	CMOVQLT     R10, CX
-	MOVQ        $0x00000008, R10
-	CMPQ        CX, R10
-	CMOVQGT     R10, CX
-	MOVQ        (R9)(CX*8), CX
+	CMOVQLT     R12, CX
+	MOVQ        (R11)(CX*8), CX
 	VMOVUPS     (CX), Y2
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VMASKMOVPS  (SI)(DX*1), Y2, Y4
-	VMASKMOVPS  (DI)(DX*1), Y2, Y5
-	VMASKMOVPS  (R8)(DX*1), Y2, Y6
+	VMASKMOVPS  (SI)(DX*1), Y2, Y3
+	VMASKMOVPS  (DI)(DX*1), Y2, Y4
+	VMASKMOVPS  (R8)(DX*1), Y2, Y5
+	VMASKMOVPS  (BX)(DX*1), Y2, Y6
 	VPAND       constants_avx2<>+1984(SB), Y3, Y3
 	VPAND       constants_avx2<>+1984(SB), Y4, Y4
 	VADDPS      Y4, Y3, Y3
@@ -14961,20 +14829,41 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
+	VPMAXSD    Y1, Y0, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VPMAXSD    Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VPMAXSD    Y1, Y0, Y0
+	VSHUFPS    $0xb1, Y0, Y0, Y1
+	VPMAXSD    Y1, Y0, Y0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(R9*4)
+	ADDQ       328(AX), BX
+	ADDQ       304(AX), SI
+	ADDQ       312(AX), DI
+	ADDQ       320(AX), R8
+	ADDQ       296(AX), R10
+	INCQ       R9
+	CMPQ       R9, 288(AX)
+	JLT        row
 	VZEROUPPER
 	RET
 
-// func vecTopOfB_avx2(p *vector)
+// func vecRowsTop_avx2(p *vectorTile)
 // Requires: AVX, AVX2, CMOV
-TEXT ·vecTopOfB_avx2(SB), $0-8
-	MOVQ    p+0(FP), AX
-	MOVQ    (AX), CX
+TEXT ·vecRowsTop_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	XORQ SI, SI
+	MOVQ CX, DI
+
+row:
+	VMOVUPS constants_avx2<>+1728(SB), Y0
+	VMOVUPS constants_avx2<>+1728(SB), Y1
+	MOVQ    DI, CX
 	XORQ    DX, DX
-	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -14993,31 +14882,23 @@ loop:
 rest:
 	ADDQ       $0x10, CX
 	JEQ        done
-	MOVQ       80(AX), SI
-	MOVQ       CX, DI
-	SUBQ       $0x00, DI
-	XORQ       R8, R8
-	CMPQ       DI, $0x00
-	CMOVQLT    R8, DI
-	MOVQ       $0x00000008, R8
-	CMPQ       DI, R8
-	CMOVQGT    R8, DI
-	MOVQ       (SI)(DI*8), DI
-	VMOVUPS    (DI), Y2
+	MOVQ       80(AX), R8
+	MOVQ       CX, R9
+	MOVQ       $0x00000008, R10
+	CMPQ       R9, R10
+	CMOVQGT    R10, R9
+	MOVQ       (R8)(R9*8), R9
+	VMOVUPS    (R9), Y2
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VPAND      constants_avx2<>+1984(SB), Y3, Y3
 	VMOVUPS    Y0, Y4
 	VPMAXSD    Y3, Y4, Y4
 	VBLENDVPS  Y2, Y4, Y0, Y0
 	ADDQ       $0x00000020, DX
+	XORQ       R9, R9
 	SUBQ       $0x08, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (SI)(CX*8), CX
+	CMOVQLT    R9, CX
+	MOVQ       (R8)(CX*8), CX
 	VMOVUPS    (CX), Y2
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VPAND      constants_avx2<>+1984(SB), Y3, Y3
@@ -15027,47 +14908,317 @@ rest:
 	ADDQ       $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
+	VPMAXSD    Y1, Y0, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VPMAXSD    Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VPMAXSD    Y1, Y0, Y0
+	VSHUFPS    $0xb1, Y0, Y0, Y1
+	VPMAXSD    Y1, Y0, Y0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(SI*4)
+	ADDQ       304(AX), BX
+	ADDQ       296(AX), DI
+	INCQ       SI
+	CMPQ       SI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsSquares_avx2(p *vectorTile)
+// Requires: AVX, POPCNT
+TEXT ·vecRowsSquares_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
+	XORQ R10, R10
+	MOVQ CX, R11
+
+row:
+	MOVQ R11, CX
+	XORQ DX, DX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS (DI)(DX*1), Y1
+	VMOVUPS (R8)(DX*1), Y2
+	VMOVUPS (R9)(DX*1), Y3
+	VMOVUPS (SI)(DX*1), Y4
+	VMULPS  Y1, Y1, Y1
+	VADDPS  Y1, Y0, Y0
+	VMULPS  Y2, Y2, Y1
+	VADDPS  Y1, Y0, Y0
+	VMULPS  Y3, Y3, Y1
+	VADDPS  Y1, Y0, Y0
+	VMULPS  Y4, Y4, Y1
+	VADDPS  Y1, Y0, Y0
+	VMOVUPS Y0, (BX)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R12
+	MOVQ       (R12)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y4
+	VMASKMOVPS (SI)(DX*1), Y0, Y5
+	VMULPS     Y2, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y3, Y3, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y4, Y4, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y5, Y5, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, CX
+	LEAQ       (BX)(DX*1), R12
+	VMOVAPS    Y1, Y0
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part322Four
+	VMOVUPS    Y0, (R12)
+
+part322Four:
+	TESTL      $0x00000004, CX
+	JEQ        part322Two
+	VMOVUPS    X0, (R12)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R12
+
+part322Two:
+	TESTL     $0x00000002, CX
+	JEQ       part322One
+	VMOVLPS   X0, (R12)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R12
+
+part322One:
+	TESTL  $0x00000001, CX
+	JEQ    part322None
+	VMOVSS X0, (R12)
+
+part322None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 328(AX), SI
+	ADDQ 304(AX), DI
+	ADDQ 312(AX), R8
+	ADDQ 320(AX), R9
+	ADDQ 296(AX), R11
+	INCQ R10
+	CMPQ R10, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecUnits_avx2(p *vector)
+// Requires: AVX, AVX2, FMA3, POPCNT
+TEXT ·vecUnits_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	VBROADCASTSS 104(AX), Y0
+	VBROADCASTSS 88(AX), Y1
+	VBROADCASTSS 96(AX), Y2
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	VMOVUPS     (DI)(DX*1), Y3
+	VADDPS      Y0, Y3, Y3
+	VMOVUPS     constants_avx2<>+3776(SB), Y4
+	VMAXPS      Y3, Y4, Y3
+	VMOVUPS     (R8)(DX*1), Y4
+	VADDPS      constants_avx2<>+896(SB), Y4, Y4
+	VSQRTPS     Y4, Y4
+	VMULPS      Y1, Y4, Y4
+	VMULPS      constants_avx2<>+3840(SB), Y3, Y5
+	VMINPS      Y4, Y5, Y4
+	VMAXPS      Y4, Y3, Y4
+	VFMADD231PS constants_avx2<>+1728(SB), Y3, Y4
+	VCMPPS      $0x16, constants_avx2<>+3904(SB), Y4, Y5
+	VDIVPS      Y4, Y3, Y6
+	VMULPS      constants_avx2<>+3968(SB), Y6, Y6
+	VCVTPS2DQ   Y6, Y7
+	VCVTDQ2PS   Y7, Y7
+	VCMPPS      $0x1e, Y6, Y7, Y6
+	VSUBPS      constants_avx2<>+768(SB), Y7, Y8
+	VBLENDVPS   Y6, Y8, Y7, Y6
+	VCMPPS      $0x1e, Y3, Y4, Y4
+	VCVTPS2DQ   Y6, Y6
+	VPAND       constants_avx2<>+4032(SB), Y6, Y6
+	VCVTDQ2PS   Y6, Y6
+	VMOVUPS     constants_avx2<>+3968(SB), Y7
+	VBLENDVPS   Y4, Y6, Y7, Y4
+	VDIVPS      Y4, Y3, Y6
+	VMULPS      Y2, Y6, Y6
+	VMOVUPS     constants_avx2<>+1792(SB), Y7
+	VBLENDVPS   Y5, Y7, Y6, Y6
+	VDIVPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+1728(SB), Y4
+	VBLENDVPS   Y5, Y4, Y3, Y3
+	VMOVUPS     Y6, (BX)(DX*1)
+	VMOVUPS     Y3, (SI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y3
+	VMASKMOVPS  (DI)(DX*1), Y3, Y4
+	VADDPS      Y0, Y4, Y0
+	VMOVUPS     constants_avx2<>+3776(SB), Y4
+	VMAXPS      Y0, Y4, Y0
+	VMASKMOVPS  (R8)(DX*1), Y3, Y4
+	VADDPS      constants_avx2<>+896(SB), Y4, Y4
+	VSQRTPS     Y4, Y4
+	VMULPS      Y1, Y4, Y1
+	VMULPS      constants_avx2<>+3840(SB), Y0, Y4
+	VMINPS      Y1, Y4, Y1
+	VMAXPS      Y1, Y0, Y1
+	VFMADD231PS constants_avx2<>+1728(SB), Y0, Y1
+	VCMPPS      $0x16, constants_avx2<>+3904(SB), Y1, Y4
+	VDIVPS      Y1, Y0, Y5
+	VMULPS      constants_avx2<>+3968(SB), Y5, Y5
+	VCVTPS2DQ   Y5, Y6
+	VCVTDQ2PS   Y6, Y6
+	VCMPPS      $0x1e, Y5, Y6, Y5
+	VSUBPS      constants_avx2<>+768(SB), Y6, Y7
+	VBLENDVPS   Y5, Y7, Y6, Y5
+	VCMPPS      $0x1e, Y0, Y1, Y1
+	VCVTPS2DQ   Y5, Y5
+	VPAND       constants_avx2<>+4032(SB), Y5, Y5
+	VCVTDQ2PS   Y5, Y5
+	VMOVUPS     constants_avx2<>+3968(SB), Y6
+	VBLENDVPS   Y1, Y5, Y6, Y1
+	VDIVPS      Y1, Y0, Y5
+	VMULPS      Y2, Y5, Y2
+	VMOVUPS     constants_avx2<>+1792(SB), Y5
+	VBLENDVPS   Y4, Y5, Y2, Y2
+	VDIVPS      Y0, Y1, Y0
+	VMOVUPS     constants_avx2<>+1728(SB), Y1
+	VBLENDVPS   Y4, Y1, Y0, Y0
+	VMOVMSKPS   Y3, AX
+	LEAQ        (BX)(DX*1), CX
+	VMOVAPS     Y2, Y1
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part323Four
+	VMOVUPS     Y1, (CX)
+
+part323Four:
+	TESTL      $0x00000004, AX
+	JEQ        part323Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part323Two:
+	TESTL     $0x00000002, AX
+	JEQ       part323One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part323One:
+	TESTL  $0x00000001, AX
+	JEQ    part323None
+	VMOVSS X1, (CX)
+
+part323None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part324Four
+	VMOVUPS   Y0, (CX)
+
+part324Four:
+	TESTL      $0x00000004, AX
+	JEQ        part324Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part324Two:
+	TESTL     $0x00000002, AX
+	JEQ       part324One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part324One:
+	TESTL  $0x00000001, AX
+	JEQ    part324None
+	VMOVSS X0, (CX)
+
+part324None:
+	ADDQ $0x00000020, DX
+
+done:
 	VZEROUPPER
 	RET
 
 // func vecTopsOfA_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecTopsOfA_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
+	MOVQ         72(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Y3
-	MOVQ         56(AX), R9
-	MOVQ         40(AX), R10
-	MOVQ         64(AX), R11
 	VBROADCASTSS 120(AX), Y4
-	MOVQ         72(AX), R12
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
 	MOVQ        152(AX), R13
 	ADDQ        DX, R13
-	PREFETCHT0  (BX)(R13*1)
-	PREFETCHT0  (SI)(R13*1)
-	PREFETCHT0  (DI)(R13*1)
-	PREFETCHT0  (R8)(R13*1)
-	VMOVUPS     (BX)(DX*1), Y5
+	PREFETCHT0  (R10)(R13*1)
+	PREFETCHT0  (R11)(R13*1)
+	PREFETCHT0  (R12)(R13*1)
+	PREFETCHT0  (R9)(R13*1)
+	VMOVUPS     (R10)(DX*1), Y5
 	VMULPS      Y0, Y5, Y5
-	VMOVUPS     (SI)(DX*1), Y6
+	VMOVUPS     (R11)(DX*1), Y6
 	VMULPS      Y1, Y6, Y6
-	VMOVUPS     (DI)(DX*1), Y7
+	VMOVUPS     (R12)(DX*1), Y7
 	VMULPS      Y2, Y7, Y7
-	VMOVUPS     (R8)(DX*1), Y8
+	VMOVUPS     (R9)(DX*1), Y8
 	VMULPS      Y3, Y8, Y8
 	VMOVUPS     Y5, Y9
 	VPAND       constants_avx2<>+1984(SB), Y9, Y9
@@ -15080,23 +15231,23 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y11, Y11
 	VADDPS      Y11, Y10, Y10
 	VMAXPS      Y10, Y9, Y9
-	VMOVUPS     (R9)(DX*1), Y10
+	VMOVUPS     (SI)(DX*1), Y10
 	VMAXPS      Y10, Y9, Y9
-	VMOVUPS     (R10)(DX*1), Y10
-	VMOVUPS     (R11)(DX*1), Y11
+	VMOVUPS     (BX)(DX*1), Y10
+	VMOVUPS     (DI)(DX*1), Y11
 	VPAND       Y4, Y11, Y11
 	VFMADD231PS Y5, Y5, Y11
 	VFMADD231PS Y6, Y6, Y11
 	VMAXPS      Y10, Y11, Y5
-	VMOVUPS     (R12)(DX*1), Y6
+	VMOVUPS     (R8)(DX*1), Y6
 	VPAND       Y4, Y6, Y6
 	VFMADD231PS Y7, Y7, Y6
 	VFMADD231PS Y8, Y8, Y6
 	VMAXPS      Y5, Y6, Y5
-	VMOVUPS     Y9, (R9)(DX*1)
-	VMOVUPS     Y11, (R11)(DX*1)
-	VMOVUPS     Y6, (R12)(DX*1)
-	VMOVUPS     Y5, (R10)(DX*1)
+	VMOVUPS     Y9, (SI)(DX*1)
+	VMOVUPS     Y11, (DI)(DX*1)
+	VMOVUPS     Y6, (R8)(DX*1)
+	VMOVUPS     Y5, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -15105,28 +15256,21 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), R13
-	SUBQ        $0x00, CX
-	XORQ        R14, R14
-	CMPQ        CX, $0x00
-	CMOVQLT     R14, CX
-	MOVQ        $0x00000008, R14
-	CMPQ        CX, R14
-	CMOVQGT     R14, CX
 	MOVQ        (R13)(CX*8), CX
 	VMOVUPS     (CX), Y5
 	MOVQ        152(AX), AX
 	ADDQ        DX, AX
-	PREFETCHT0  (BX)(AX*1)
-	PREFETCHT0  (SI)(AX*1)
-	PREFETCHT0  (DI)(AX*1)
-	PREFETCHT0  (R8)(AX*1)
-	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	PREFETCHT0  (R10)(AX*1)
+	PREFETCHT0  (R11)(AX*1)
+	PREFETCHT0  (R12)(AX*1)
+	PREFETCHT0  (R9)(AX*1)
+	VMASKMOVPS  (R10)(DX*1), Y5, Y6
 	VMULPS      Y0, Y6, Y0
-	VMASKMOVPS  (SI)(DX*1), Y5, Y6
+	VMASKMOVPS  (R11)(DX*1), Y5, Y6
 	VMULPS      Y1, Y6, Y1
-	VMASKMOVPS  (DI)(DX*1), Y5, Y6
+	VMASKMOVPS  (R12)(DX*1), Y5, Y6
 	VMULPS      Y2, Y6, Y2
-	VMASKMOVPS  (R8)(DX*1), Y5, Y6
+	VMASKMOVPS  (R9)(DX*1), Y5, Y6
 	VMULPS      Y3, Y6, Y3
 	VMOVUPS     Y0, Y6
 	VPAND       constants_avx2<>+1984(SB), Y6, Y6
@@ -15139,131 +15283,131 @@ rest:
 	VPAND       constants_avx2<>+1984(SB), Y8, Y8
 	VADDPS      Y8, Y7, Y7
 	VMAXPS      Y7, Y6, Y6
-	VMASKMOVPS  (R9)(DX*1), Y5, Y7
+	VMASKMOVPS  (SI)(DX*1), Y5, Y7
 	VMAXPS      Y7, Y6, Y6
-	VMASKMOVPS  (R10)(DX*1), Y5, Y7
-	VMASKMOVPS  (R11)(DX*1), Y5, Y8
+	VMASKMOVPS  (BX)(DX*1), Y5, Y7
+	VMASKMOVPS  (DI)(DX*1), Y5, Y8
 	VPAND       Y4, Y8, Y8
 	VFMADD231PS Y0, Y0, Y8
 	VFMADD231PS Y1, Y1, Y8
 	VMAXPS      Y7, Y8, Y0
-	VMASKMOVPS  (R12)(DX*1), Y5, Y1
+	VMASKMOVPS  (R8)(DX*1), Y5, Y1
 	VPAND       Y4, Y1, Y1
 	VFMADD231PS Y2, Y2, Y1
 	VFMADD231PS Y3, Y3, Y1
 	VMAXPS      Y0, Y1, Y0
 	VMOVMSKPS   Y5, AX
-	LEAQ        (R9)(DX*1), CX
+	LEAQ        (SI)(DX*1), CX
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part318Four
+	JEQ         part325Four
 	VMOVUPS     Y2, (CX)
 
-part318Four:
+part325Four:
 	TESTL      $0x00000004, AX
-	JEQ        part318Two
+	JEQ        part325Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part318Two:
+part325Two:
 	TESTL     $0x00000002, AX
-	JEQ       part318One
+	JEQ       part325One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part318One:
+part325One:
 	TESTL  $0x00000001, AX
-	JEQ    part318None
+	JEQ    part325None
 	VMOVSS X2, (CX)
 
-part318None:
+part325None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R11)(DX*1), CX
+	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part319Four
+	JEQ       part326Four
 	VMOVUPS   Y2, (CX)
 
-part319Four:
+part326Four:
 	TESTL      $0x00000004, AX
-	JEQ        part319Two
+	JEQ        part326Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part319Two:
+part326Two:
 	TESTL     $0x00000002, AX
-	JEQ       part319One
+	JEQ       part326One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part319One:
+part326One:
 	TESTL  $0x00000001, AX
-	JEQ    part319None
+	JEQ    part326None
 	VMOVSS X2, (CX)
 
-part319None:
+part326None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R12)(DX*1), CX
+	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part320Four
+	JEQ       part327Four
 	VMOVUPS   Y1, (CX)
 
-part320Four:
+part327Four:
 	TESTL      $0x00000004, AX
-	JEQ        part320Two
+	JEQ        part327Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part320Two:
+part327Two:
 	TESTL     $0x00000002, AX
-	JEQ       part320One
+	JEQ       part327One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part320One:
+part327One:
 	TESTL  $0x00000001, AX
-	JEQ    part320None
+	JEQ    part327None
 	VMOVSS X1, (CX)
 
-part320None:
+part327None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R10)(DX*1), CX
+	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part321Four
+	JEQ       part328Four
 	VMOVUPS   Y0, (CX)
 
-part321Four:
+part328Four:
 	TESTL      $0x00000004, AX
-	JEQ        part321Two
+	JEQ        part328Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part321Two:
+part328Two:
 	TESTL     $0x00000002, AX
-	JEQ       part321One
+	JEQ       part328One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part321One:
+part328One:
 	TESTL  $0x00000001, AX
-	JEQ    part321None
+	JEQ    part328None
 	VMOVSS X0, (CX)
 
-part321None:
+part328None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15271,41 +15415,41 @@ done:
 	RET
 
 // func vecTopsOfB_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecTopsOfB_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
+	MOVQ         72(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Y3
-	MOVQ         56(AX), R9
-	MOVQ         40(AX), R10
-	MOVQ         64(AX), R11
 	VBROADCASTSS 120(AX), Y4
-	MOVQ         72(AX), R12
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
 	MOVQ        152(AX), R13
 	ADDQ        DX, R13
-	PREFETCHT0  (BX)(R13*1)
-	PREFETCHT0  (SI)(R13*1)
-	PREFETCHT0  (DI)(R13*1)
-	PREFETCHT0  (R8)(R13*1)
-	VMOVUPS     (BX)(DX*1), Y5
+	PREFETCHT0  (R10)(R13*1)
+	PREFETCHT0  (R11)(R13*1)
+	PREFETCHT0  (R12)(R13*1)
+	PREFETCHT0  (R9)(R13*1)
+	VMOVUPS     (R10)(DX*1), Y5
 	VMULPS      Y0, Y5, Y5
-	VMOVUPS     (SI)(DX*1), Y6
+	VMOVUPS     (R11)(DX*1), Y6
 	VMULPS      Y1, Y6, Y6
-	VMOVUPS     (DI)(DX*1), Y7
+	VMOVUPS     (R12)(DX*1), Y7
 	VMULPS      Y2, Y7, Y7
-	VMOVUPS     (R8)(DX*1), Y8
+	VMOVUPS     (R9)(DX*1), Y8
 	VMULPS      Y3, Y8, Y8
 	VMOVUPS     Y5, Y9
 	VPAND       constants_avx2<>+1984(SB), Y9, Y9
@@ -15318,23 +15462,23 @@ loop:
 	VPAND       constants_avx2<>+1984(SB), Y11, Y11
 	VMAXPS      Y11, Y10, Y10
 	VMAXPS      Y10, Y9, Y9
-	VMOVUPS     (R9)(DX*1), Y10
+	VMOVUPS     (SI)(DX*1), Y10
 	VMAXPS      Y10, Y9, Y9
-	VMOVUPS     (R10)(DX*1), Y10
-	VMOVUPS     (R11)(DX*1), Y11
+	VMOVUPS     (BX)(DX*1), Y10
+	VMOVUPS     (DI)(DX*1), Y11
 	VPAND       Y4, Y11, Y11
 	VFMADD231PS Y5, Y5, Y11
 	VFMADD231PS Y6, Y6, Y11
 	VMAXPS      Y10, Y11, Y5
-	VMOVUPS     (R12)(DX*1), Y6
+	VMOVUPS     (R8)(DX*1), Y6
 	VPAND       Y4, Y6, Y6
 	VFMADD231PS Y7, Y7, Y6
 	VFMADD231PS Y8, Y8, Y6
 	VMAXPS      Y5, Y6, Y5
-	VMOVUPS     Y9, (R9)(DX*1)
-	VMOVUPS     Y11, (R11)(DX*1)
-	VMOVUPS     Y6, (R12)(DX*1)
-	VMOVUPS     Y5, (R10)(DX*1)
+	VMOVUPS     Y9, (SI)(DX*1)
+	VMOVUPS     Y11, (DI)(DX*1)
+	VMOVUPS     Y6, (R8)(DX*1)
+	VMOVUPS     Y5, (BX)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -15343,28 +15487,21 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), R13
-	SUBQ        $0x00, CX
-	XORQ        R14, R14
-	CMPQ        CX, $0x00
-	CMOVQLT     R14, CX
-	MOVQ        $0x00000008, R14
-	CMPQ        CX, R14
-	CMOVQGT     R14, CX
 	MOVQ        (R13)(CX*8), CX
 	VMOVUPS     (CX), Y5
 	MOVQ        152(AX), AX
 	ADDQ        DX, AX
-	PREFETCHT0  (BX)(AX*1)
-	PREFETCHT0  (SI)(AX*1)
-	PREFETCHT0  (DI)(AX*1)
-	PREFETCHT0  (R8)(AX*1)
-	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	PREFETCHT0  (R10)(AX*1)
+	PREFETCHT0  (R11)(AX*1)
+	PREFETCHT0  (R12)(AX*1)
+	PREFETCHT0  (R9)(AX*1)
+	VMASKMOVPS  (R10)(DX*1), Y5, Y6
 	VMULPS      Y0, Y6, Y0
-	VMASKMOVPS  (SI)(DX*1), Y5, Y6
+	VMASKMOVPS  (R11)(DX*1), Y5, Y6
 	VMULPS      Y1, Y6, Y1
-	VMASKMOVPS  (DI)(DX*1), Y5, Y6
+	VMASKMOVPS  (R12)(DX*1), Y5, Y6
 	VMULPS      Y2, Y6, Y2
-	VMASKMOVPS  (R8)(DX*1), Y5, Y6
+	VMASKMOVPS  (R9)(DX*1), Y5, Y6
 	VMULPS      Y3, Y6, Y3
 	VMOVUPS     Y0, Y6
 	VPAND       constants_avx2<>+1984(SB), Y6, Y6
@@ -15377,207 +15514,209 @@ rest:
 	VPAND       constants_avx2<>+1984(SB), Y8, Y8
 	VMAXPS      Y8, Y7, Y7
 	VMAXPS      Y7, Y6, Y6
-	VMASKMOVPS  (R9)(DX*1), Y5, Y7
+	VMASKMOVPS  (SI)(DX*1), Y5, Y7
 	VMAXPS      Y7, Y6, Y6
-	VMASKMOVPS  (R10)(DX*1), Y5, Y7
-	VMASKMOVPS  (R11)(DX*1), Y5, Y8
+	VMASKMOVPS  (BX)(DX*1), Y5, Y7
+	VMASKMOVPS  (DI)(DX*1), Y5, Y8
 	VPAND       Y4, Y8, Y8
 	VFMADD231PS Y0, Y0, Y8
 	VFMADD231PS Y1, Y1, Y8
 	VMAXPS      Y7, Y8, Y0
-	VMASKMOVPS  (R12)(DX*1), Y5, Y1
+	VMASKMOVPS  (R8)(DX*1), Y5, Y1
 	VPAND       Y4, Y1, Y1
 	VFMADD231PS Y2, Y2, Y1
 	VFMADD231PS Y3, Y3, Y1
 	VMAXPS      Y0, Y1, Y0
 	VMOVMSKPS   Y5, AX
-	LEAQ        (R9)(DX*1), CX
+	LEAQ        (SI)(DX*1), CX
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part322Four
+	JEQ         part329Four
 	VMOVUPS     Y2, (CX)
 
-part322Four:
+part329Four:
 	TESTL      $0x00000004, AX
-	JEQ        part322Two
+	JEQ        part329Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part322Two:
+part329Two:
 	TESTL     $0x00000002, AX
-	JEQ       part322One
+	JEQ       part329One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part322One:
+part329One:
 	TESTL  $0x00000001, AX
-	JEQ    part322None
+	JEQ    part329None
 	VMOVSS X2, (CX)
 
-part322None:
+part329None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R11)(DX*1), CX
+	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part323Four
+	JEQ       part330Four
 	VMOVUPS   Y2, (CX)
 
-part323Four:
+part330Four:
 	TESTL      $0x00000004, AX
-	JEQ        part323Two
+	JEQ        part330Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part323Two:
+part330Two:
 	TESTL     $0x00000002, AX
-	JEQ       part323One
+	JEQ       part330One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part323One:
+part330One:
 	TESTL  $0x00000001, AX
-	JEQ    part323None
+	JEQ    part330None
 	VMOVSS X2, (CX)
 
-part323None:
+part330None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R12)(DX*1), CX
+	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part324Four
+	JEQ       part331Four
 	VMOVUPS   Y1, (CX)
 
-part324Four:
+part331Four:
 	TESTL      $0x00000004, AX
-	JEQ        part324Two
+	JEQ        part331Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part324Two:
+part331Two:
 	TESTL     $0x00000002, AX
-	JEQ       part324One
+	JEQ       part331One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part324One:
+part331One:
 	TESTL  $0x00000001, AX
-	JEQ    part324None
+	JEQ    part331None
 	VMOVSS X1, (CX)
 
-part324None:
+part331None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R10)(DX*1), CX
+	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part325Four
+	JEQ       part332Four
 	VMOVUPS   Y0, (CX)
 
-part325Four:
+part332Four:
 	TESTL      $0x00000004, AX
-	JEQ        part325Two
+	JEQ        part332Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part325Two:
+part332Two:
 	TESTL     $0x00000002, AX
-	JEQ       part325One
+	JEQ       part332One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part325One:
+part332One:
 	TESTL  $0x00000001, AX
-	JEQ    part325None
+	JEQ    part332None
 	VMOVSS X0, (CX)
 
-part325None:
+part332None:
 	ADDQ $0x00000020, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecBytesOfRow_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecBytesOfRow_avx2(SB), $0-8
+// func vecRowsBytes_avx2(p *vectorTile)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecRowsBytes_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	MOVQ         24(AX), DI
-	MOVQ         32(AX), R8
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 120(AX), Y1
-	MOVQ         56(AX), R9
-	VMOVUPS      160(AX), Y2
-	VMOVUPS      192(AX), Y3
+	XORQ         R10, R10
+	MOVQ         CX, R11
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R10*4), Y0
+	VMOVUPS      constants_avx2<>+1728(SB), Y2
+	VMOVUPS      constants_avx2<>+1728(SB), Y3
+	MOVQ         R11, CX
+	XORQ         DX, DX
 	SUBQ         $0x10, CX
 	JLT          few
 
 abreast:
-	MOVQ        152(AX), R10
-	ADDQ        DX, R10
-	PREFETCHT0  (BX)(R10*1)
-	PREFETCHT0  (SI)(R10*1)
-	PREFETCHT0  (DI)(R10*1)
-	PREFETCHT0  (R8)(R10*1)
-	VMOVUPS     (BX)(DX*1), Y4
-	VMOVUPS     32(BX)(DX*1), Y5
-	VMOVUPS     (SI)(DX*1), Y6
-	VMOVUPS     32(SI)(DX*1), Y7
-	VMOVUPS     (DI)(DX*1), Y8
-	VMOVUPS     32(DI)(DX*1), Y9
-	VMOVUPS     (R8)(DX*1), Y10
-	VMOVUPS     32(R8)(DX*1), Y11
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     32(DI)(DX*1), Y5
+	VMOVUPS     (R8)(DX*1), Y6
+	VMOVUPS     32(R8)(DX*1), Y7
+	VMOVUPS     (R9)(DX*1), Y8
+	VMOVUPS     32(R9)(DX*1), Y9
+	VMOVUPS     (SI)(DX*1), Y10
+	VMOVUPS     32(SI)(DX*1), Y11
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y4
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y7
 	VPSLLD      $0x08, Y6, Y12
 	VPSLLD      $0x08, Y7, Y13
 	VPADDD      Y12, Y4, Y12
 	VPADDD      Y13, Y5, Y13
 	VPADDD      Y6, Y4, Y4
 	VPADDD      Y7, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y8
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y9
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y8
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y9
 	VPSLLD      $0x10, Y8, Y6
 	VPSLLD      $0x10, Y9, Y7
 	VPADDD      Y6, Y12, Y6
 	VPADDD      Y7, Y13, Y7
 	VPADDD      Y8, Y4, Y4
 	VPADDD      Y9, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y10
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y11
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y10
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y11
 	VPSLLD      $0x18, Y10, Y8
 	VPSLLD      $0x18, Y11, Y9
 	VPADDD      Y8, Y6, Y6
 	VPADDD      Y9, Y7, Y7
 	VPADDD      Y10, Y4, Y4
 	VPADDD      Y11, Y5, Y5
-	VPSUBD      constants_avx2<>+3840(SB), Y6, Y6
-	VPSUBD      constants_avx2<>+3840(SB), Y7, Y7
+	VPSUBD      constants_avx2<>+4160(SB), Y6, Y6
+	VPSUBD      constants_avx2<>+4160(SB), Y7, Y7
 	VPXOR       Y1, Y6, Y6
 	VPXOR       Y1, Y7, Y7
-	VPSUBD      constants_avx2<>+3904(SB), Y4, Y4
-	VPSUBD      constants_avx2<>+3904(SB), Y5, Y5
+	VPSUBD      constants_avx2<>+4224(SB), Y4, Y4
+	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
 	VCVTDQ2PS   Y4, Y4
 	VCVTDQ2PS   Y5, Y5
-	VMOVUPS     Y6, (R9)(DX*1)
+	VMOVUPS     Y6, (BX)(DX*1)
 	VADDPS      Y4, Y2, Y2
-	VMOVUPS     Y7, 32(R9)(DX*1)
+	VMOVUPS     Y7, 32(BX)(DX*1)
 	VADDPS      Y5, Y3, Y3
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -15589,58 +15728,52 @@ few:
 	JLT  rest
 
 loop:
-	MOVQ        152(AX), R10
-	ADDQ        DX, R10
-	PREFETCHT0  (BX)(R10*1)
-	PREFETCHT0  (SI)(R10*1)
-	PREFETCHT0  (DI)(R10*1)
-	PREFETCHT0  (R8)(R10*1)
-	VMOVUPS     (BX)(DX*1), Y4
-	VMOVUPS     (SI)(DX*1), Y5
-	VMOVUPS     (DI)(DX*1), Y6
-	VMOVUPS     (R8)(DX*1), Y7
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     (R8)(DX*1), Y5
+	VMOVUPS     (R9)(DX*1), Y6
+	VMOVUPS     (SI)(DX*1), Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y4
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VPSLLD      $0x08, Y5, Y8
 	VPADDD      Y8, Y4, Y8
 	VPADDD      Y5, Y4, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
 	VPSLLD      $0x10, Y6, Y5
 	VPADDD      Y5, Y8, Y5
 	VPADDD      Y6, Y4, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y7
 	VPSLLD      $0x18, Y7, Y6
 	VPADDD      Y6, Y5, Y5
 	VPADDD      Y7, Y4, Y4
-	VPSUBD      constants_avx2<>+3840(SB), Y5, Y5
+	VPSUBD      constants_avx2<>+4160(SB), Y5, Y5
 	VPXOR       Y1, Y5, Y5
-	VPSUBD      constants_avx2<>+3904(SB), Y4, Y4
+	VPSUBD      constants_avx2<>+4224(SB), Y4, Y4
 	VCVTDQ2PS   Y4, Y4
-	VMOVUPS     Y5, (R9)(DX*1)
+	VMOVUPS     Y5, (BX)(DX*1)
 	VADDPS      Y4, Y2, Y2
 	ADDQ        $0x00000020, DX
-	VMOVUPS     (BX)(DX*1), Y4
-	VMOVUPS     (SI)(DX*1), Y5
-	VMOVUPS     (DI)(DX*1), Y6
-	VMOVUPS     (R8)(DX*1), Y7
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     (R8)(DX*1), Y5
+	VMOVUPS     (R9)(DX*1), Y6
+	VMOVUPS     (SI)(DX*1), Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y4
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
 	VPSLLD      $0x08, Y5, Y8
 	VPADDD      Y8, Y4, Y8
 	VPADDD      Y5, Y4, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
 	VPSLLD      $0x10, Y6, Y5
 	VPADDD      Y5, Y8, Y5
 	VPADDD      Y6, Y4, Y4
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y7
 	VPSLLD      $0x18, Y7, Y6
 	VPADDD      Y6, Y5, Y5
 	VPADDD      Y7, Y4, Y4
-	VPSUBD      constants_avx2<>+3840(SB), Y5, Y5
+	VPSUBD      constants_avx2<>+4160(SB), Y5, Y5
 	VPXOR       Y1, Y5, Y5
-	VPSUBD      constants_avx2<>+3904(SB), Y4, Y4
+	VPSUBD      constants_avx2<>+4224(SB), Y4, Y4
 	VCVTDQ2PS   Y4, Y4
-	VMOVUPS     Y5, (R9)(DX*1)
+	VMOVUPS     Y5, (BX)(DX*1)
 	VADDPS      Y4, Y3, Y3
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x10, CX
@@ -15649,202 +15782,204 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R10
-	MOVQ        CX, R11
-	SUBQ        $0x00, R11
-	XORQ        R12, R12
-	CMPQ        R11, $0x00
-	CMOVQLT     R12, R11
-	MOVQ        $0x00000008, R12
-	CMPQ        R11, R12
-	CMOVQGT     R12, R11
-	MOVQ        (R10)(R11*8), R11
-	VMOVUPS     (R11), Y4
-	MOVQ        152(AX), R11
-	ADDQ        DX, R11
-	PREFETCHT0  (BX)(R11*1)
-	PREFETCHT0  (SI)(R11*1)
-	PREFETCHT0  (DI)(R11*1)
-	PREFETCHT0  (R8)(R11*1)
-	VMASKMOVPS  (BX)(DX*1), Y4, Y5
-	VMASKMOVPS  (SI)(DX*1), Y4, Y6
-	VMASKMOVPS  (DI)(DX*1), Y4, Y7
-	VMASKMOVPS  (R8)(DX*1), Y4, Y8
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	MOVQ        80(AX), R12
+	MOVQ        CX, R13
+	MOVQ        $0x00000008, R14
+	CMPQ        R13, R14
+	CMOVQGT     R14, R13
+	MOVQ        (R12)(R13*8), R13
+	VMOVUPS     (R13), Y4
+	VMASKMOVPS  (DI)(DX*1), Y4, Y5
+	VMASKMOVPS  (R8)(DX*1), Y4, Y6
+	VMASKMOVPS  (R9)(DX*1), Y4, Y7
+	VMASKMOVPS  (SI)(DX*1), Y4, Y8
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
 	VPSLLD      $0x08, Y6, Y9
 	VPADDD      Y9, Y5, Y9
 	VPADDD      Y6, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y7
 	VPSLLD      $0x10, Y7, Y6
 	VPADDD      Y6, Y9, Y6
 	VPADDD      Y7, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y8
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y8
 	VPSLLD      $0x18, Y8, Y7
 	VPADDD      Y7, Y6, Y6
 	VPADDD      Y8, Y5, Y5
-	VPSUBD      constants_avx2<>+3840(SB), Y6, Y6
+	VPSUBD      constants_avx2<>+4160(SB), Y6, Y6
 	VPXOR       Y1, Y6, Y6
-	VPSUBD      constants_avx2<>+3904(SB), Y5, Y5
+	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
 	VCVTDQ2PS   Y5, Y5
-	VMOVMSKPS   Y4, R11
-	LEAQ        (R9)(DX*1), R12
+	VMOVMSKPS   Y4, R13
+	LEAQ        (BX)(DX*1), R14
 	VMOVAPS     Y6, Y6
-	POPCNTL     R11, R11
-	TESTL       $0x00000008, R11
-	JEQ         part326Four
-	VMOVUPS     Y6, (R12)
+	POPCNTL     R13, R13
+	TESTL       $0x00000008, R13
+	JEQ         part333Four
+	VMOVUPS     Y6, (R14)
 
-part326Four:
-	TESTL      $0x00000004, R11
-	JEQ        part326Two
-	VMOVUPS    X6, (R12)
+part333Four:
+	TESTL      $0x00000004, R13
+	JEQ        part333Two
+	VMOVUPS    X6, (R14)
 	VPERM2F128 $0x11, Y6, Y6, Y6
-	ADDQ       $0x10, R12
+	ADDQ       $0x10, R14
 
-part326Two:
-	TESTL     $0x00000002, R11
-	JEQ       part326One
-	VMOVLPS   X6, (R12)
+part333Two:
+	TESTL     $0x00000002, R13
+	JEQ       part333One
+	VMOVLPS   X6, (R14)
 	VPERMILPS $0x0e, Y6, Y6
-	ADDQ      $0x08, R12
+	ADDQ      $0x08, R14
 
-part326One:
-	TESTL  $0x00000001, R11
-	JEQ    part326None
-	VMOVSS X6, (R12)
+part333One:
+	TESTL  $0x00000001, R13
+	JEQ    part333None
+	VMOVSS X6, (R14)
 
-part326None:
+part333None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
 	ADDQ        $0x00000020, DX
+	XORQ        R13, R13
 	SUBQ        $0x08, CX
-	XORQ        R11, R11
-	CMPQ        CX, $0x00
-	CMOVQLT     R11, CX
-	MOVQ        $0x00000008, R11
-	CMPQ        CX, R11
-	CMOVQGT     R11, CX
-	MOVQ        (R10)(CX*8), CX
+	CMOVQLT     R13, CX
+	MOVQ        (R12)(CX*8), CX
 	VMOVUPS     (CX), Y4
-	VMASKMOVPS  (BX)(DX*1), Y4, Y5
-	VMASKMOVPS  (SI)(DX*1), Y4, Y6
-	VMASKMOVPS  (DI)(DX*1), Y4, Y7
-	VMASKMOVPS  (R8)(DX*1), Y4, Y8
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VMASKMOVPS  (DI)(DX*1), Y4, Y5
+	VMASKMOVPS  (R8)(DX*1), Y4, Y6
+	VMASKMOVPS  (R9)(DX*1), Y4, Y7
+	VMASKMOVPS  (SI)(DX*1), Y4, Y8
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y6
 	VPSLLD      $0x08, Y6, Y9
 	VPADDD      Y9, Y5, Y9
 	VPADDD      Y6, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y7
 	VPSLLD      $0x10, Y7, Y6
 	VPADDD      Y6, Y9, Y6
 	VPADDD      Y7, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y8
+	VFMADD213PS constants_avx2<>+4096(SB), Y0, Y8
 	VPSLLD      $0x18, Y8, Y0
 	VPADDD      Y0, Y6, Y0
 	VPADDD      Y8, Y5, Y5
-	VPSUBD      constants_avx2<>+3840(SB), Y0, Y0
+	VPSUBD      constants_avx2<>+4160(SB), Y0, Y0
 	VPXOR       Y1, Y0, Y0
-	VPSUBD      constants_avx2<>+3904(SB), Y5, Y1
-	VCVTDQ2PS   Y1, Y1
+	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
+	VCVTDQ2PS   Y5, Y5
 	VMOVMSKPS   Y4, CX
-	LEAQ        (R9)(DX*1), BX
+	LEAQ        (BX)(DX*1), R12
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part327Four
-	VMOVUPS     Y0, (BX)
+	JEQ         part334Four
+	VMOVUPS     Y0, (R12)
 
-part327Four:
+part334Four:
 	TESTL      $0x00000004, CX
-	JEQ        part327Two
-	VMOVUPS    X0, (BX)
+	JEQ        part334Two
+	VMOVUPS    X0, (R12)
 	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, BX
+	ADDQ       $0x10, R12
 
-part327Two:
+part334Two:
 	TESTL     $0x00000002, CX
-	JEQ       part327One
-	VMOVLPS   X0, (BX)
+	JEQ       part334One
+	VMOVLPS   X0, (R12)
 	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, BX
+	ADDQ      $0x08, R12
 
-part327One:
+part334One:
 	TESTL  $0x00000001, CX
-	JEQ    part327None
-	VMOVSS X0, (BX)
+	JEQ    part334None
+	VMOVSS X0, (R12)
 
-part327None:
+part334None:
 	VMOVUPS   Y3, Y0
-	VADDPS    Y1, Y0, Y0
+	VADDPS    Y5, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
 	ADDQ      $0x00000020, DX
 
 done:
-	VMOVUPS Y2, 160(AX)
-	VMOVUPS Y3, 192(AX)
+	VADDPS     Y3, Y2, Y2
+	VPERM2F128 $0x01, Y2, Y2, Y0
+	VADDPS     Y0, Y2, Y2
+	VSHUFPS    $0x4e, Y2, Y2, Y0
+	VADDPS     Y0, Y2, Y2
+	VSHUFPS    $0xb1, Y2, Y2, Y0
+	VADDPS     Y0, Y2, Y2
+	MOVQ       360(AX), CX
+	VMOVSS     X2, (CX)(R10*4)
+	ADDQ       336(AX), BX
+	ADDQ       328(AX), SI
+	ADDQ       304(AX), DI
+	ADDQ       312(AX), R8
+	ADDQ       320(AX), R9
+	ADDQ       296(AX), R11
+	INCQ       R10
+	CMPQ       R10, 288(AX)
+	JLT        row
 	VZEROUPPER
 	RET
 
 // func vecBytesOfColumns_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
 TEXT ·vecBytesOfColumns_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 104(AX), Y2
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
 	MOVQ         32(AX), R8
+	MOVQ         8(AX), R9
+	MOVQ         16(AX), R10
+	MOVQ         24(AX), R11
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
 	VBROADCASTSS 112(AX), Y3
-	MOVQ         40(AX), R9
 	VBROADCASTSS 120(AX), Y4
-	MOVQ         64(AX), R10
-	MOVQ         56(AX), R11
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
 	MOVQ        152(AX), R12
 	ADDQ        DX, R12
-	PREFETCHT0  (BX)(R12*1)
-	PREFETCHT0  (SI)(R12*1)
-	PREFETCHT0  (DI)(R12*1)
+	PREFETCHT0  (R9)(R12*1)
+	PREFETCHT0  (R10)(R12*1)
+	PREFETCHT0  (R11)(R12*1)
 	PREFETCHT0  (R8)(R12*1)
-	VMOVUPS     (BX)(DX*1), Y5
+	VMOVUPS     (R9)(DX*1), Y5
 	VMULPS      Y0, Y5, Y5
-	VMOVUPS     (SI)(DX*1), Y6
+	VMOVUPS     (R10)(DX*1), Y6
 	VMULPS      Y1, Y6, Y6
-	VMOVUPS     (DI)(DX*1), Y7
+	VMOVUPS     (R11)(DX*1), Y7
 	VMULPS      Y2, Y7, Y7
 	VMOVUPS     (R8)(DX*1), Y8
 	VMULPS      Y3, Y8, Y8
-	VMOVUPS     (R9)(DX*1), Y9
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y6
+	VMOVUPS     (BX)(DX*1), Y9
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y5
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y6
 	VPSLLD      $0x08, Y6, Y10
 	VPADDD      Y10, Y5, Y10
 	VPADDD      Y6, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y7
 	VPSLLD      $0x10, Y7, Y6
 	VPADDD      Y6, Y10, Y6
 	VPADDD      Y7, Y5, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y8
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y8
 	VPSLLD      $0x18, Y8, Y7
 	VPADDD      Y7, Y6, Y6
 	VPADDD      Y8, Y5, Y5
-	VPSUBD      constants_avx2<>+3840(SB), Y6, Y6
+	VPSUBD      constants_avx2<>+4160(SB), Y6, Y6
 	VPXOR       Y4, Y6, Y6
-	VPSUBD      constants_avx2<>+3904(SB), Y5, Y5
-	VMOVUPS     (R10)(DX*1), Y7
+	VPSUBD      constants_avx2<>+4224(SB), Y5, Y5
+	VMOVUPS     (DI)(DX*1), Y7
 	VPADDD      Y5, Y7, Y5
-	VMOVUPS     Y6, (R11)(DX*1)
-	VMOVUPS     Y5, (R10)(DX*1)
+	VMOVUPS     Y6, (SI)(DX*1)
+	VMOVUPS     Y5, (DI)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -15853,556 +15988,48 @@ rest:
 	ADDQ        $0x08, CX
 	JEQ         done
 	MOVQ        80(AX), R12
-	SUBQ        $0x00, CX
-	XORQ        R13, R13
-	CMPQ        CX, $0x00
-	CMOVQLT     R13, CX
-	MOVQ        $0x00000008, R13
-	CMPQ        CX, R13
-	CMOVQGT     R13, CX
 	MOVQ        (R12)(CX*8), CX
 	VMOVUPS     (CX), Y5
 	MOVQ        152(AX), AX
 	ADDQ        DX, AX
-	PREFETCHT0  (BX)(AX*1)
-	PREFETCHT0  (SI)(AX*1)
-	PREFETCHT0  (DI)(AX*1)
+	PREFETCHT0  (R9)(AX*1)
+	PREFETCHT0  (R10)(AX*1)
+	PREFETCHT0  (R11)(AX*1)
 	PREFETCHT0  (R8)(AX*1)
-	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	VMASKMOVPS  (R9)(DX*1), Y5, Y6
 	VMULPS      Y0, Y6, Y0
-	VMASKMOVPS  (SI)(DX*1), Y5, Y6
+	VMASKMOVPS  (R10)(DX*1), Y5, Y6
 	VMULPS      Y1, Y6, Y1
-	VMASKMOVPS  (DI)(DX*1), Y5, Y6
+	VMASKMOVPS  (R11)(DX*1), Y5, Y6
 	VMULPS      Y2, Y6, Y2
 	VMASKMOVPS  (R8)(DX*1), Y5, Y6
 	VMULPS      Y3, Y6, Y3
-	VMASKMOVPS  (R9)(DX*1), Y5, Y6
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y0
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y1
+	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y0
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y1
 	VPSLLD      $0x08, Y1, Y7
 	VPADDD      Y7, Y0, Y7
 	VPADDD      Y1, Y0, Y0
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y2
 	VPSLLD      $0x10, Y2, Y1
 	VPADDD      Y1, Y7, Y1
 	VPADDD      Y2, Y0, Y0
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y3
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y3
 	VPSLLD      $0x18, Y3, Y2
 	VPADDD      Y2, Y1, Y1
 	VPADDD      Y3, Y0, Y0
-	VPSUBD      constants_avx2<>+3840(SB), Y1, Y1
+	VPSUBD      constants_avx2<>+4160(SB), Y1, Y1
 	VPXOR       Y4, Y1, Y1
-	VPSUBD      constants_avx2<>+3904(SB), Y0, Y0
-	VMASKMOVPS  (R10)(DX*1), Y5, Y2
+	VPSUBD      constants_avx2<>+4224(SB), Y0, Y0
+	VMASKMOVPS  (DI)(DX*1), Y5, Y2
 	VPADDD      Y0, Y2, Y0
 	VMOVMSKPS   Y5, AX
-	LEAQ        (R11)(DX*1), CX
+	LEAQ        (SI)(DX*1), CX
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part328Four
+	JEQ         part335Four
 	VMOVUPS     Y1, (CX)
-
-part328Four:
-	TESTL      $0x00000004, AX
-	JEQ        part328Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part328Two:
-	TESTL     $0x00000002, AX
-	JEQ       part328One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part328One:
-	TESTL  $0x00000001, AX
-	JEQ    part328None
-	VMOVSS X1, (CX)
-
-part328None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part329Four
-	VMOVUPS   Y0, (CX)
-
-part329Four:
-	TESTL      $0x00000004, AX
-	JEQ        part329Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part329Two:
-	TESTL     $0x00000002, AX
-	JEQ       part329One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part329One:
-	TESTL  $0x00000001, AX
-	JEQ    part329None
-	VMOVSS X0, (CX)
-
-part329None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecScaleSums_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
-TEXT ·vecScaleSums_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	MOVQ         56(AX), R8
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	MOVQ        152(AX), R9
-	ADDQ        DX, R9
-	PREFETCHT0  (R8)(R9*1)
-	VMOVUPS     (BX)(DX*1), Y2
-	VPADDD      Y0, Y2, Y2
-	VCVTDQ2PS   Y2, Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMULPS      Y3, Y2, Y2
-	VMOVUPS     (DI)(DX*1), Y3
-	VFMADD231PS Y1, Y2, Y3
-	VMOVUPS     Y3, (R8)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
-
-rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), R9
-	SUBQ        $0x00, CX
-	XORQ        R10, R10
-	CMPQ        CX, $0x00
-	CMOVQLT     R10, CX
-	MOVQ        $0x00000008, R10
-	CMPQ        CX, R10
-	CMOVQGT     R10, CX
-	MOVQ        (R9)(CX*8), CX
-	VMOVUPS     (CX), Y2
-	MOVQ        152(AX), AX
-	ADDQ        DX, AX
-	PREFETCHT0  (R8)(AX*1)
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VPADDD      Y0, Y3, Y0
-	VCVTDQ2PS   Y0, Y0
-	VMASKMOVPS  (SI)(DX*1), Y2, Y3
-	VMULPS      Y3, Y0, Y0
-	VMASKMOVPS  (DI)(DX*1), Y2, Y3
-	VFMADD231PS Y1, Y0, Y3
-	VMOVMSKPS   Y2, AX
-	LEAQ        (R8)(DX*1), CX
-	VMOVAPS     Y3, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part330Four
-	VMOVUPS     Y0, (CX)
-
-part330Four:
-	TESTL      $0x00000004, AX
-	JEQ        part330Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part330Two:
-	TESTL     $0x00000002, AX
-	JEQ       part330One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part330One:
-	TESTL  $0x00000001, AX
-	JEQ    part330None
-	VMOVSS X0, (CX)
-
-part330None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecQuantizeSums_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecQuantizeSums_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), R8
-	VMOVUPS      160(AX), Y3
-	VMOVUPS      192(AX), Y4
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	VMOVUPS   (BX)(DX*1), Y5
-	VMOVUPS   32(BX)(DX*1), Y6
-	VPADDD    Y0, Y5, Y5
-	VPADDD    Y0, Y6, Y6
-	VCVTDQ2PS Y5, Y5
-	VCVTDQ2PS Y6, Y6
-	VMOVUPS   (SI)(DX*1), Y7
-	VMOVUPS   32(SI)(DX*1), Y8
-	VMULPS    Y7, Y5, Y5
-	VMULPS    Y8, Y6, Y6
-	VMULPS    Y1, Y5, Y5
-	VMULPS    Y1, Y6, Y6
-	VMOVUPS   Y5, Y7
-	VMOVUPS   Y6, Y8
-	VPAND     constants_avx2<>+1984(SB), Y7, Y7
-	VPAND     constants_avx2<>+1984(SB), Y8, Y8
-	VMOVUPS   (DI)(DX*1), Y9
-	VMOVUPS   32(DI)(DX*1), Y10
-	VMULPS    Y2, Y5, Y5
-	VMULPS    Y2, Y6, Y6
-	VCVTPS2DQ Y5, Y5
-	VCVTPS2DQ Y6, Y6
-	VPADDD    Y5, Y9, Y5
-	VPADDD    Y6, Y10, Y6
-	VMOVUPS   Y5, (R8)(DX*1)
-	VPMAXSD   Y7, Y3, Y3
-	VMOVUPS   Y6, 32(R8)(DX*1)
-	VPMAXSD   Y8, Y4, Y4
-	ADDQ      $0x00000040, DX
-	SUBQ      $0x10, CX
-	JGE       abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x10, CX
-	JLT  rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y5
-	VPADDD    Y0, Y5, Y5
-	VCVTDQ2PS Y5, Y5
-	VMOVUPS   (SI)(DX*1), Y6
-	VMULPS    Y6, Y5, Y5
-	VMULPS    Y1, Y5, Y5
-	VMOVUPS   Y5, Y6
-	VPAND     constants_avx2<>+1984(SB), Y6, Y6
-	VMOVUPS   (DI)(DX*1), Y7
-	VMULPS    Y2, Y5, Y5
-	VCVTPS2DQ Y5, Y5
-	VPADDD    Y5, Y7, Y5
-	VMOVUPS   Y5, (R8)(DX*1)
-	VPMAXSD   Y6, Y3, Y3
-	ADDQ      $0x00000020, DX
-	VMOVUPS   (BX)(DX*1), Y5
-	VPADDD    Y0, Y5, Y5
-	VCVTDQ2PS Y5, Y5
-	VMOVUPS   (SI)(DX*1), Y6
-	VMULPS    Y6, Y5, Y5
-	VMULPS    Y1, Y5, Y5
-	VMOVUPS   Y5, Y6
-	VPAND     constants_avx2<>+1984(SB), Y6, Y6
-	VMOVUPS   (DI)(DX*1), Y7
-	VMULPS    Y2, Y5, Y5
-	VCVTPS2DQ Y5, Y5
-	VPADDD    Y5, Y7, Y5
-	VMOVUPS   Y5, (R8)(DX*1)
-	VPMAXSD   Y6, Y4, Y4
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x10, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), R9
-	MOVQ       CX, R10
-	SUBQ       $0x00, R10
-	XORQ       R11, R11
-	CMPQ       R10, $0x00
-	CMOVQLT    R11, R10
-	MOVQ       $0x00000008, R11
-	CMPQ       R10, R11
-	CMOVQGT    R11, R10
-	MOVQ       (R9)(R10*8), R10
-	VMOVUPS    (R10), Y5
-	VMASKMOVPS (BX)(DX*1), Y5, Y6
-	VPADDD     Y0, Y6, Y6
-	VCVTDQ2PS  Y6, Y6
-	VMASKMOVPS (SI)(DX*1), Y5, Y7
-	VMULPS     Y7, Y6, Y6
-	VMULPS     Y1, Y6, Y6
-	VMOVUPS    Y6, Y7
-	VPAND      constants_avx2<>+1984(SB), Y7, Y7
-	VMASKMOVPS (DI)(DX*1), Y5, Y8
-	VMULPS     Y2, Y6, Y6
-	VCVTPS2DQ  Y6, Y6
-	VPADDD     Y6, Y8, Y6
-	VMOVMSKPS  Y5, R10
-	LEAQ       (R8)(DX*1), R11
-	VMOVAPS    Y6, Y6
-	POPCNTL    R10, R10
-	TESTL      $0x00000008, R10
-	JEQ        part331Four
-	VMOVUPS    Y6, (R11)
-
-part331Four:
-	TESTL      $0x00000004, R10
-	JEQ        part331Two
-	VMOVUPS    X6, (R11)
-	VPERM2F128 $0x11, Y6, Y6, Y6
-	ADDQ       $0x10, R11
-
-part331Two:
-	TESTL     $0x00000002, R10
-	JEQ       part331One
-	VMOVLPS   X6, (R11)
-	VPERMILPS $0x0e, Y6, Y6
-	ADDQ      $0x08, R11
-
-part331One:
-	TESTL  $0x00000001, R10
-	JEQ    part331None
-	VMOVSS X6, (R11)
-
-part331None:
-	VMOVUPS    Y3, Y6
-	VPMAXSD    Y7, Y6, Y6
-	VBLENDVPS  Y5, Y6, Y3, Y3
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (R9)(CX*8), CX
-	VMOVUPS    (CX), Y5
-	VMASKMOVPS (BX)(DX*1), Y5, Y6
-	VPADDD     Y0, Y6, Y0
-	VCVTDQ2PS  Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y5, Y6
-	VMULPS     Y6, Y0, Y0
-	VMULPS     Y1, Y0, Y0
-	VMOVUPS    Y0, Y1
-	VPAND      constants_avx2<>+1984(SB), Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y5, Y6
-	VMULPS     Y2, Y0, Y0
-	VCVTPS2DQ  Y0, Y0
-	VPADDD     Y0, Y6, Y0
-	VMOVMSKPS  Y5, CX
-	LEAQ       (R8)(DX*1), BX
-	VMOVAPS    Y0, Y0
-	POPCNTL    CX, CX
-	TESTL      $0x00000008, CX
-	JEQ        part332Four
-	VMOVUPS    Y0, (BX)
-
-part332Four:
-	TESTL      $0x00000004, CX
-	JEQ        part332Two
-	VMOVUPS    X0, (BX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, BX
-
-part332Two:
-	TESTL     $0x00000002, CX
-	JEQ       part332One
-	VMOVLPS   X0, (BX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, BX
-
-part332One:
-	TESTL  $0x00000001, CX
-	JEQ    part332None
-	VMOVSS X0, (BX)
-
-part332None:
-	VMOVUPS   Y4, Y0
-	VPMAXSD   Y1, Y0, Y0
-	VBLENDVPS Y5, Y0, Y4, Y4
-	ADDQ      $0x00000020, DX
-
-done:
-	VMOVUPS Y3, 160(AX)
-	VMOVUPS Y4, 192(AX)
-	VZEROUPPER
-	RET
-
-// func vecSignedButterflies_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecSignedButterflies_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         32(AX), R8
-	VBROADCASTSS 112(AX), Y3
-	MOVQ         56(AX), R9
-	MOVQ         64(AX), R10
-	MOVQ         72(AX), R11
-	MOVQ         40(AX), R12
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	MOVQ       152(AX), R13
-	ADDQ       DX, R13
-	PREFETCHT0 (BX)(R13*1)
-	PREFETCHT0 (SI)(R13*1)
-	PREFETCHT0 (DI)(R13*1)
-	PREFETCHT0 (R8)(R13*1)
-	VMOVUPS    (BX)(DX*1), Y4
-	VMULPS     Y0, Y4, Y4
-	VMOVUPS    (SI)(DX*1), Y5
-	VMULPS     Y1, Y5, Y5
-	VMOVUPS    (DI)(DX*1), Y6
-	VMULPS     Y2, Y6, Y6
-	VMOVUPS    (R8)(DX*1), Y7
-	VMULPS     Y3, Y7, Y7
-	VADDPS     Y5, Y4, Y8
-	VSUBPS     Y5, Y4, Y4
-	VADDPS     Y7, Y6, Y5
-	VSUBPS     Y7, Y6, Y6
-	VADDPS     Y5, Y8, Y7
-	VADDPS     Y6, Y4, Y9
-	VSUBPS     Y5, Y8, Y5
-	VSUBPS     Y6, Y4, Y4
-	VMOVUPS    Y7, (R9)(DX*1)
-	VMOVUPS    Y9, (R10)(DX*1)
-	VMOVUPS    Y5, (R11)(DX*1)
-	VMOVUPS    Y4, (R12)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), R13
-	SUBQ       $0x00, CX
-	XORQ       R14, R14
-	CMPQ       CX, $0x00
-	CMOVQLT    R14, CX
-	MOVQ       $0x00000008, R14
-	CMPQ       CX, R14
-	CMOVQGT    R14, CX
-	MOVQ       (R13)(CX*8), CX
-	VMOVUPS    (CX), Y4
-	MOVQ       152(AX), AX
-	ADDQ       DX, AX
-	PREFETCHT0 (BX)(AX*1)
-	PREFETCHT0 (SI)(AX*1)
-	PREFETCHT0 (DI)(AX*1)
-	PREFETCHT0 (R8)(AX*1)
-	VMASKMOVPS (BX)(DX*1), Y4, Y5
-	VMULPS     Y0, Y5, Y0
-	VMASKMOVPS (SI)(DX*1), Y4, Y5
-	VMULPS     Y1, Y5, Y1
-	VMASKMOVPS (DI)(DX*1), Y4, Y5
-	VMULPS     Y2, Y5, Y2
-	VMASKMOVPS (R8)(DX*1), Y4, Y5
-	VMULPS     Y3, Y5, Y3
-	VADDPS     Y1, Y0, Y5
-	VSUBPS     Y1, Y0, Y0
-	VADDPS     Y3, Y2, Y1
-	VSUBPS     Y3, Y2, Y2
-	VADDPS     Y1, Y5, Y3
-	VADDPS     Y2, Y0, Y6
-	VSUBPS     Y1, Y5, Y1
-	VSUBPS     Y2, Y0, Y0
-	VMOVMSKPS  Y4, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y3, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part333Four
-	VMOVUPS    Y2, (CX)
-
-part333Four:
-	TESTL      $0x00000004, AX
-	JEQ        part333Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part333Two:
-	TESTL     $0x00000002, AX
-	JEQ       part333One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part333One:
-	TESTL  $0x00000001, AX
-	JEQ    part333None
-	VMOVSS X2, (CX)
-
-part333None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y6, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part334Four
-	VMOVUPS   Y2, (CX)
-
-part334Four:
-	TESTL      $0x00000004, AX
-	JEQ        part334Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part334Two:
-	TESTL     $0x00000002, AX
-	JEQ       part334One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part334One:
-	TESTL  $0x00000001, AX
-	JEQ    part334None
-	VMOVSS X2, (CX)
-
-part334None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part335Four
-	VMOVUPS   Y1, (CX)
 
 part335Four:
 	TESTL      $0x00000004, AX
@@ -16424,8 +16051,8 @@ part335One:
 	VMOVSS X1, (CX)
 
 part335None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (R12)(DX*1), CX
+	VMOVMSKPS Y5, AX
+	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -16458,24 +16085,544 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecRowsScaleSums_avx2(p *vectorTile)
+// Requires: AVX, AVX2, FMA3, MMX+, POPCNT
+TEXT ·vecRowsScaleSums_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	XORQ         R9, R9
+	MOVQ         CX, R10
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R9*4), Y0
+	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R9*4), Y1
+	MOVQ         R10, CX
+	XORQ         DX, DX
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	MOVQ        152(AX), R11
+	ADDQ        DX, R11
+	PREFETCHT0  (BX)(R11*1)
+	VMOVUPS     (SI)(DX*1), Y2
+	VPADDD      Y0, Y2, Y2
+	VCVTDQ2PS   Y2, Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VMULPS      Y3, Y2, Y2
+	VMOVUPS     (R8)(DX*1), Y3
+	VFMADD231PS Y1, Y2, Y3
+	VMOVUPS     Y3, (BX)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), R11
+	MOVQ        (R11)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	MOVQ        152(AX), CX
+	ADDQ        DX, CX
+	PREFETCHT0  (BX)(CX*1)
+	VMASKMOVPS  (SI)(DX*1), Y2, Y3
+	VPADDD      Y0, Y3, Y0
+	VCVTDQ2PS   Y0, Y0
+	VMASKMOVPS  (DI)(DX*1), Y2, Y3
+	VMULPS      Y3, Y0, Y0
+	VMASKMOVPS  (R8)(DX*1), Y2, Y3
+	VFMADD231PS Y1, Y0, Y3
+	VMOVMSKPS   Y2, CX
+	LEAQ        (BX)(DX*1), R11
+	VMOVAPS     Y3, Y0
+	POPCNTL     CX, CX
+	TESTL       $0x00000008, CX
+	JEQ         part337Four
+	VMOVUPS     Y0, (R11)
+
+part337Four:
+	TESTL      $0x00000004, CX
+	JEQ        part337Two
+	VMOVUPS    X0, (R11)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R11
+
+part337Two:
+	TESTL     $0x00000002, CX
+	JEQ       part337One
+	VMOVLPS   X0, (R11)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R11
+
+part337One:
+	TESTL  $0x00000001, CX
+	JEQ    part337None
+	VMOVSS X0, (R11)
+
+part337None:
+	ADDQ $0x00000020, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 312(AX), DI
+	ADDQ 320(AX), R8
+	ADDQ 296(AX), R10
+	INCQ R9
+	CMPQ R9, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsQuantizeSums_avx2(p *vectorTile)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecRowsQuantizeSums_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	XORQ         R8, R8
+	MOVQ         CX, R9
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R8*4), Y0
+	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R8*4), Y1
+	VMOVUPS      constants_avx2<>+1728(SB), Y3
+	VMOVUPS      constants_avx2<>+1728(SB), Y4
+	MOVQ         R9, CX
+	XORQ         DX, DX
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS   (SI)(DX*1), Y5
+	VMOVUPS   32(SI)(DX*1), Y6
+	VPADDD    Y0, Y5, Y5
+	VPADDD    Y0, Y6, Y6
+	VCVTDQ2PS Y5, Y5
+	VCVTDQ2PS Y6, Y6
+	VMOVUPS   (DI)(DX*1), Y7
+	VMOVUPS   32(DI)(DX*1), Y8
+	VMULPS    Y7, Y5, Y5
+	VMULPS    Y8, Y6, Y6
+	VMULPS    Y1, Y5, Y5
+	VMULPS    Y1, Y6, Y6
+	VMOVUPS   Y5, Y7
+	VMOVUPS   Y6, Y8
+	VPAND     constants_avx2<>+1984(SB), Y7, Y7
+	VPAND     constants_avx2<>+1984(SB), Y8, Y8
+	VMOVUPS   (BX)(DX*1), Y9
+	VMOVUPS   32(BX)(DX*1), Y10
+	VMULPS    Y2, Y5, Y5
+	VMULPS    Y2, Y6, Y6
+	VCVTPS2DQ Y5, Y5
+	VCVTPS2DQ Y6, Y6
+	VPADDD    Y5, Y9, Y5
+	VPADDD    Y6, Y10, Y6
+	VMOVUPS   Y5, (BX)(DX*1)
+	VPMAXSD   Y7, Y3, Y3
+	VMOVUPS   Y6, 32(BX)(DX*1)
+	VPMAXSD   Y8, Y4, Y4
+	ADDQ      $0x00000040, DX
+	SUBQ      $0x10, CX
+	JGE       abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS   (SI)(DX*1), Y5
+	VPADDD    Y0, Y5, Y5
+	VCVTDQ2PS Y5, Y5
+	VMOVUPS   (DI)(DX*1), Y6
+	VMULPS    Y6, Y5, Y5
+	VMULPS    Y1, Y5, Y5
+	VMOVUPS   Y5, Y6
+	VPAND     constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS   (BX)(DX*1), Y7
+	VMULPS    Y2, Y5, Y5
+	VCVTPS2DQ Y5, Y5
+	VPADDD    Y5, Y7, Y5
+	VMOVUPS   Y5, (BX)(DX*1)
+	VPMAXSD   Y6, Y3, Y3
+	ADDQ      $0x00000020, DX
+	VMOVUPS   (SI)(DX*1), Y5
+	VPADDD    Y0, Y5, Y5
+	VCVTDQ2PS Y5, Y5
+	VMOVUPS   (DI)(DX*1), Y6
+	VMULPS    Y6, Y5, Y5
+	VMULPS    Y1, Y5, Y5
+	VMOVUPS   Y5, Y6
+	VPAND     constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS   (BX)(DX*1), Y7
+	VMULPS    Y2, Y5, Y5
+	VCVTPS2DQ Y5, Y5
+	VPADDD    Y5, Y7, Y5
+	VMOVUPS   Y5, (BX)(DX*1)
+	VPMAXSD   Y6, Y4, Y4
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x10, CX
+	JGE       loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R10
+	MOVQ       CX, R11
+	MOVQ       $0x00000008, R12
+	CMPQ       R11, R12
+	CMOVQGT    R12, R11
+	MOVQ       (R10)(R11*8), R11
+	VMOVUPS    (R11), Y5
+	VMASKMOVPS (SI)(DX*1), Y5, Y6
+	VPADDD     Y0, Y6, Y6
+	VCVTDQ2PS  Y6, Y6
+	VMASKMOVPS (DI)(DX*1), Y5, Y7
+	VMULPS     Y7, Y6, Y6
+	VMULPS     Y1, Y6, Y6
+	VMOVUPS    Y6, Y7
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VMASKMOVPS (BX)(DX*1), Y5, Y8
+	VMULPS     Y2, Y6, Y6
+	VCVTPS2DQ  Y6, Y6
+	VPADDD     Y6, Y8, Y6
+	VMOVMSKPS  Y5, R11
+	LEAQ       (BX)(DX*1), R12
+	VMOVAPS    Y6, Y6
+	POPCNTL    R11, R11
+	TESTL      $0x00000008, R11
+	JEQ        part338Four
+	VMOVUPS    Y6, (R12)
+
+part338Four:
+	TESTL      $0x00000004, R11
+	JEQ        part338Two
+	VMOVUPS    X6, (R12)
+	VPERM2F128 $0x11, Y6, Y6, Y6
+	ADDQ       $0x10, R12
+
+part338Two:
+	TESTL     $0x00000002, R11
+	JEQ       part338One
+	VMOVLPS   X6, (R12)
+	VPERMILPS $0x0e, Y6, Y6
+	ADDQ      $0x08, R12
+
+part338One:
+	TESTL  $0x00000001, R11
+	JEQ    part338None
+	VMOVSS X6, (R12)
+
+part338None:
+	VMOVUPS    Y3, Y6
+	VPMAXSD    Y7, Y6, Y6
+	VBLENDVPS  Y5, Y6, Y3, Y3
+	ADDQ       $0x00000020, DX
+	XORQ       R11, R11
+	SUBQ       $0x08, CX
+	CMOVQLT    R11, CX
+	MOVQ       (R10)(CX*8), CX
+	VMOVUPS    (CX), Y5
+	VMASKMOVPS (SI)(DX*1), Y5, Y6
+	VPADDD     Y0, Y6, Y0
+	VCVTDQ2PS  Y0, Y0
+	VMASKMOVPS (DI)(DX*1), Y5, Y6
+	VMULPS     Y6, Y0, Y0
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, Y1
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	VMULPS     Y2, Y0, Y0
+	VCVTPS2DQ  Y0, Y0
+	VPADDD     Y0, Y6, Y0
+	VMOVMSKPS  Y5, CX
+	LEAQ       (BX)(DX*1), R10
+	VMOVAPS    Y0, Y0
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part339Four
+	VMOVUPS    Y0, (R10)
+
+part339Four:
+	TESTL      $0x00000004, CX
+	JEQ        part339Two
+	VMOVUPS    X0, (R10)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, R10
+
+part339Two:
+	TESTL     $0x00000002, CX
+	JEQ       part339One
+	VMOVLPS   X0, (R10)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, R10
+
+part339One:
+	TESTL  $0x00000001, CX
+	JEQ    part339None
+	VMOVSS X0, (R10)
+
+part339None:
+	VMOVUPS   Y4, Y0
+	VPMAXSD   Y1, Y0, Y0
+	VBLENDVPS Y5, Y0, Y4, Y4
+	ADDQ      $0x00000020, DX
+
+done:
+	VPMAXSD    Y4, Y3, Y3
+	VPERM2F128 $0x01, Y3, Y3, Y0
+	VPMAXSD    Y0, Y3, Y3
+	VSHUFPS    $0x4e, Y3, Y3, Y0
+	VPMAXSD    Y0, Y3, Y3
+	VSHUFPS    $0xb1, Y3, Y3, Y0
+	VPMAXSD    Y0, Y3, Y3
+	MOVQ       360(AX), CX
+	VMOVSS     X3, (CX)(R8*4)
+	ADDQ       336(AX), BX
+	ADDQ       304(AX), SI
+	ADDQ       312(AX), DI
+	ADDQ       296(AX), R9
+	INCQ       R8
+	CMPQ       R8, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecSignedButterflies_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecSignedButterflies_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
+	MOVQ         72(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	VBROADCASTSS 112(AX), Y3
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	MOVQ       152(AX), R13
+	ADDQ       DX, R13
+	PREFETCHT0 (R10)(R13*1)
+	PREFETCHT0 (R11)(R13*1)
+	PREFETCHT0 (R12)(R13*1)
+	PREFETCHT0 (R9)(R13*1)
+	VMOVUPS    (R10)(DX*1), Y4
+	VMULPS     Y0, Y4, Y4
+	VMOVUPS    (R11)(DX*1), Y5
+	VMULPS     Y1, Y5, Y5
+	VMOVUPS    (R12)(DX*1), Y6
+	VMULPS     Y2, Y6, Y6
+	VMOVUPS    (R9)(DX*1), Y7
+	VMULPS     Y3, Y7, Y7
+	VADDPS     Y5, Y4, Y8
+	VSUBPS     Y5, Y4, Y4
+	VADDPS     Y7, Y6, Y5
+	VSUBPS     Y7, Y6, Y6
+	VADDPS     Y5, Y8, Y7
+	VADDPS     Y6, Y4, Y9
+	VSUBPS     Y5, Y8, Y5
+	VSUBPS     Y6, Y4, Y4
+	VMOVUPS    Y7, (SI)(DX*1)
+	VMOVUPS    Y9, (DI)(DX*1)
+	VMOVUPS    Y5, (R8)(DX*1)
+	VMOVUPS    Y4, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), R13
+	MOVQ       (R13)(CX*8), CX
+	VMOVUPS    (CX), Y4
+	MOVQ       152(AX), AX
+	ADDQ       DX, AX
+	PREFETCHT0 (R10)(AX*1)
+	PREFETCHT0 (R11)(AX*1)
+	PREFETCHT0 (R12)(AX*1)
+	PREFETCHT0 (R9)(AX*1)
+	VMASKMOVPS (R10)(DX*1), Y4, Y5
+	VMULPS     Y0, Y5, Y0
+	VMASKMOVPS (R11)(DX*1), Y4, Y5
+	VMULPS     Y1, Y5, Y1
+	VMASKMOVPS (R12)(DX*1), Y4, Y5
+	VMULPS     Y2, Y5, Y2
+	VMASKMOVPS (R9)(DX*1), Y4, Y5
+	VMULPS     Y3, Y5, Y3
+	VADDPS     Y1, Y0, Y5
+	VSUBPS     Y1, Y0, Y0
+	VADDPS     Y3, Y2, Y1
+	VSUBPS     Y3, Y2, Y2
+	VADDPS     Y1, Y5, Y3
+	VADDPS     Y2, Y0, Y6
+	VSUBPS     Y1, Y5, Y1
+	VSUBPS     Y2, Y0, Y0
+	VMOVMSKPS  Y4, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y3, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part340Four
+	VMOVUPS    Y2, (CX)
+
+part340Four:
+	TESTL      $0x00000004, AX
+	JEQ        part340Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part340Two:
+	TESTL     $0x00000002, AX
+	JEQ       part340One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part340One:
+	TESTL  $0x00000001, AX
+	JEQ    part340None
+	VMOVSS X2, (CX)
+
+part340None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part341Four
+	VMOVUPS   Y2, (CX)
+
+part341Four:
+	TESTL      $0x00000004, AX
+	JEQ        part341Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part341Two:
+	TESTL     $0x00000002, AX
+	JEQ       part341One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part341One:
+	TESTL  $0x00000001, AX
+	JEQ    part341None
+	VMOVSS X2, (CX)
+
+part341None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part342Four
+	VMOVUPS   Y1, (CX)
+
+part342Four:
+	TESTL      $0x00000004, AX
+	JEQ        part342Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part342Two:
+	TESTL     $0x00000002, AX
+	JEQ       part342One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part342One:
+	TESTL  $0x00000001, AX
+	JEQ    part342None
+	VMOVSS X1, (CX)
+
+part342None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part343Four
+	VMOVUPS   Y0, (CX)
+
+part343Four:
+	TESTL      $0x00000004, AX
+	JEQ        part343Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part343Two:
+	TESTL     $0x00000002, AX
+	JEQ       part343One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part343One:
+	TESTL  $0x00000001, AX
+	JEQ    part343None
+	VMOVSS X0, (CX)
+
+part343None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecButterflies_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, POPCNT
 TEXT ·vecButterflies_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
+	MOVQ 32(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 24(AX), R8
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMOVUPS (DI)(DX*1), Y2
-	VMOVUPS (R8)(DX*1), Y3
+	VMOVUPS (SI)(DX*1), Y0
+	VMOVUPS (DI)(DX*1), Y1
+	VMOVUPS (R8)(DX*1), Y2
+	VMOVUPS (BX)(DX*1), Y3
 	VADDPS  Y1, Y0, Y4
 	VSUBPS  Y1, Y0, Y0
 	VADDPS  Y3, Y2, Y1
@@ -16484,10 +16631,10 @@ loop:
 	VADDPS  Y2, Y0, Y5
 	VSUBPS  Y1, Y4, Y1
 	VSUBPS  Y2, Y0, Y0
-	VMOVUPS Y3, (BX)(DX*1)
-	VMOVUPS Y5, (SI)(DX*1)
-	VMOVUPS Y1, (DI)(DX*1)
-	VMOVUPS Y0, (R8)(DX*1)
+	VMOVUPS Y3, (SI)(DX*1)
+	VMOVUPS Y5, (DI)(DX*1)
+	VMOVUPS Y1, (R8)(DX*1)
+	VMOVUPS Y0, (BX)(DX*1)
 	ADDQ    $0x00000020, DX
 	SUBQ    $0x08, CX
 	JGE     loop
@@ -16496,19 +16643,12 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMASKMOVPS (DI)(DX*1), Y0, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
+	VMASKMOVPS (SI)(DX*1), Y0, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMASKMOVPS (BX)(DX*1), Y0, Y4
 	VADDPS     Y2, Y1, Y5
 	VSUBPS     Y2, Y1, Y1
 	VADDPS     Y4, Y3, Y2
@@ -16518,117 +16658,117 @@ rest:
 	VSUBPS     Y2, Y5, Y2
 	VSUBPS     Y3, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (BX)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part337Four
+	JEQ        part344Four
 	VMOVUPS    Y3, (CX)
 
-part337Four:
+part344Four:
 	TESTL      $0x00000004, AX
-	JEQ        part337Two
+	JEQ        part344Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part337Two:
+part344Two:
 	TESTL     $0x00000002, AX
-	JEQ       part337One
+	JEQ       part344One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part337One:
+part344One:
 	TESTL  $0x00000001, AX
-	JEQ    part337None
+	JEQ    part344None
 	VMOVSS X3, (CX)
 
-part337None:
+part344None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
+	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part338Four
+	JEQ       part345Four
 	VMOVUPS   Y3, (CX)
 
-part338Four:
+part345Four:
 	TESTL      $0x00000004, AX
-	JEQ        part338Two
+	JEQ        part345Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part338Two:
+part345Two:
 	TESTL     $0x00000002, AX
-	JEQ       part338One
+	JEQ       part345One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part338One:
+part345One:
 	TESTL  $0x00000001, AX
-	JEQ    part338None
+	JEQ    part345None
 	VMOVSS X3, (CX)
 
-part338None:
+part345None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
+	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y2, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part339Four
+	JEQ       part346Four
 	VMOVUPS   Y2, (CX)
 
-part339Four:
+part346Four:
 	TESTL      $0x00000004, AX
-	JEQ        part339Two
+	JEQ        part346Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part339Two:
+part346Two:
 	TESTL     $0x00000002, AX
-	JEQ       part339One
+	JEQ       part346One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part339One:
+part346One:
 	TESTL  $0x00000001, AX
-	JEQ    part339None
+	JEQ    part346None
 	VMOVSS X2, (CX)
 
-part339None:
+part346None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
+	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part340Four
+	JEQ       part347Four
 	VMOVUPS   Y0, (CX)
 
-part340Four:
+part347Four:
 	TESTL      $0x00000004, AX
-	JEQ        part340Two
+	JEQ        part347Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part340Two:
+part347Two:
 	TESTL     $0x00000002, AX
-	JEQ       part340One
+	JEQ       part347One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part340One:
+part347One:
 	TESTL  $0x00000001, AX
-	JEQ    part340None
+	JEQ    part347None
 	VMOVSS X0, (CX)
 
-part340None:
+part347None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16636,17 +16776,17 @@ done:
 	RET
 
 // func vecGroupBounds_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, POPCNT
 TEXT ·vecGroupBounds_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
 	MOVQ 56(AX), BX
 	MOVQ 64(AX), SI
-	MOVQ 8(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 24(AX), R9
-	MOVQ 32(AX), R10
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x10, CX
 	JLT  few
 
@@ -16655,14 +16795,14 @@ abreast:
 	VMOVUPS 32(BX)(DX*1), Y1
 	VMOVUPS (SI)(DX*1), Y2
 	VMOVUPS 32(SI)(DX*1), Y3
-	VMOVUPS (DI)(DX*1), Y4
-	VMOVUPS 32(DI)(DX*1), Y5
-	VMOVUPS (R8)(DX*1), Y6
-	VMOVUPS 32(R8)(DX*1), Y7
-	VMOVUPS (R9)(DX*1), Y8
-	VMOVUPS 32(R9)(DX*1), Y9
-	VMOVUPS (R10)(DX*1), Y10
-	VMOVUPS 32(R10)(DX*1), Y11
+	VMOVUPS (R8)(DX*1), Y4
+	VMOVUPS 32(R8)(DX*1), Y5
+	VMOVUPS (R9)(DX*1), Y6
+	VMOVUPS 32(R9)(DX*1), Y7
+	VMOVUPS (R10)(DX*1), Y8
+	VMOVUPS 32(R10)(DX*1), Y9
+	VMOVUPS (DI)(DX*1), Y10
+	VMOVUPS 32(DI)(DX*1), Y11
 	VMOVUPS Y4, Y12
 	VMOVUPS Y5, Y13
 	VPAND   constants_avx2<>+1984(SB), Y12, Y12
@@ -16719,10 +16859,10 @@ few:
 loop:
 	VMOVUPS (BX)(DX*1), Y0
 	VMOVUPS (SI)(DX*1), Y1
-	VMOVUPS (DI)(DX*1), Y2
-	VMOVUPS (R8)(DX*1), Y3
-	VMOVUPS (R9)(DX*1), Y4
-	VMOVUPS (R10)(DX*1), Y5
+	VMOVUPS (R8)(DX*1), Y2
+	VMOVUPS (R9)(DX*1), Y3
+	VMOVUPS (R10)(DX*1), Y4
+	VMOVUPS (DI)(DX*1), Y5
 	VMOVUPS Y2, Y6
 	VPAND   constants_avx2<>+1984(SB), Y6, Y6
 	VMAXPS  Y0, Y6, Y0
@@ -16753,21 +16893,14 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMASKMOVPS (DI)(DX*1), Y0, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VMASKMOVPS (R9)(DX*1), Y0, Y5
-	VMASKMOVPS (R10)(DX*1), Y0, Y6
+	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y4
+	VMASKMOVPS (R10)(DX*1), Y0, Y5
+	VMASKMOVPS (DI)(DX*1), Y0, Y6
 	VMOVUPS    Y3, Y7
 	VPAND      constants_avx2<>+1984(SB), Y7, Y7
 	VMAXPS     Y1, Y7, Y1
@@ -16790,605 +16923,6 @@ rest:
 	VADDPS     Y3, Y2, Y2
 	VMOVMSKPS  Y0, AX
 	LEAQ       (BX)(DX*1), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part341Four
-	VMOVUPS    Y1, (CX)
-
-part341Four:
-	TESTL      $0x00000004, AX
-	JEQ        part341Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part341Two:
-	TESTL     $0x00000002, AX
-	JEQ       part341One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part341One:
-	TESTL  $0x00000001, AX
-	JEQ    part341None
-	VMOVSS X1, (CX)
-
-part341None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part342Four
-	VMOVUPS   Y0, (CX)
-
-part342Four:
-	TESTL      $0x00000004, AX
-	JEQ        part342Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part342Two:
-	TESTL     $0x00000002, AX
-	JEQ       part342One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part342One:
-	TESTL  $0x00000001, AX
-	JEQ    part342None
-	VMOVSS X0, (CX)
-
-part342None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecJoinBounds_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecJoinBounds_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 64(AX), R8
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMAXPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMOVUPS constants_avx2<>+1728(SB), Y2
-	VMINPS  Y1, Y2, Y2
-	VADDPS  Y2, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y2
-	VMAXPS  Y2, Y1, Y1
-	VMOVUPS Y0, (SI)(DX*1)
-	VMOVUPS Y1, (R8)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMAXPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMINPS     Y2, Y3, Y3
-	VADDPS     Y3, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y3
-	VMAXPS     Y3, Y2, Y2
-	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part343Four
-	VMOVUPS    Y1, (CX)
-
-part343Four:
-	TESTL      $0x00000004, AX
-	JEQ        part343Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part343Two:
-	TESTL     $0x00000002, AX
-	JEQ       part343One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part343One:
-	TESTL  $0x00000001, AX
-	JEQ    part343None
-	VMOVSS X1, (CX)
-
-part343None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part344Four
-	VMOVUPS   Y0, (CX)
-
-part344Four:
-	TESTL      $0x00000004, AX
-	JEQ        part344Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part344Two:
-	TESTL     $0x00000002, AX
-	JEQ       part344One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part344One:
-	TESTL  $0x00000001, AX
-	JEQ    part344None
-	VMOVSS X0, (CX)
-
-part344None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecBytesOfStrip_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
-TEXT ·vecBytesOfStrip_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	MOVQ         24(AX), DI
-	MOVQ         32(AX), R8
-	MOVQ         40(AX), R9
-	VBROADCASTSS 120(AX), Y0
-	MOVQ         56(AX), R10
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	VMOVUPS     (BX)(DX*1), Y1
-	VMOVUPS     32(BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     32(SI)(DX*1), Y4
-	VMOVUPS     (DI)(DX*1), Y5
-	VMOVUPS     32(DI)(DX*1), Y6
-	VMOVUPS     (R8)(DX*1), Y7
-	VMOVUPS     32(R8)(DX*1), Y8
-	VMOVUPS     (R9)(DX*1), Y9
-	VMOVUPS     32(R9)(DX*1), Y10
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y1
-	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y2
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y3
-	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y4
-	VPSLLD      $0x08, Y3, Y3
-	VPSLLD      $0x08, Y4, Y4
-	VPADDD      Y3, Y1, Y1
-	VPADDD      Y4, Y2, Y2
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y6
-	VPSLLD      $0x10, Y5, Y3
-	VPSLLD      $0x10, Y6, Y4
-	VPADDD      Y3, Y1, Y1
-	VPADDD      Y4, Y2, Y2
-	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y7
-	VFMADD213PS constants_avx2<>+3776(SB), Y10, Y8
-	VPSLLD      $0x18, Y7, Y3
-	VPSLLD      $0x18, Y8, Y4
-	VPADDD      Y3, Y1, Y1
-	VPADDD      Y4, Y2, Y2
-	VPSUBD      constants_avx2<>+3840(SB), Y1, Y1
-	VPSUBD      constants_avx2<>+3840(SB), Y2, Y2
-	VPXOR       Y0, Y1, Y1
-	VPXOR       Y0, Y2, Y2
-	VMOVUPS     Y1, (R10)(DX*1)
-	VMOVUPS     Y2, 32(R10)(DX*1)
-	ADDQ        $0x00000040, DX
-	SUBQ        $0x10, CX
-	JGE         abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS     (BX)(DX*1), Y1
-	VMOVUPS     (SI)(DX*1), Y2
-	VMOVUPS     (DI)(DX*1), Y3
-	VMOVUPS     (R8)(DX*1), Y4
-	VMOVUPS     (R9)(DX*1), Y5
-	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y1
-	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y2
-	VPSLLD      $0x08, Y2, Y2
-	VPADDD      Y2, Y1, Y1
-	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y3
-	VPSLLD      $0x10, Y3, Y2
-	VPADDD      Y2, Y1, Y1
-	VFMADD213PS constants_avx2<>+3776(SB), Y5, Y4
-	VPSLLD      $0x18, Y4, Y2
-	VPADDD      Y2, Y1, Y1
-	VPSUBD      constants_avx2<>+3840(SB), Y1, Y1
-	VPXOR       Y0, Y1, Y1
-	VMOVUPS     Y1, (R10)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
-
-rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R11, R11
-	CMPQ        CX, $0x00
-	CMOVQLT     R11, CX
-	MOVQ        $0x00000008, R11
-	CMPQ        CX, R11
-	CMOVQGT     R11, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y1
-	VMASKMOVPS  (BX)(DX*1), Y1, Y2
-	VMASKMOVPS  (SI)(DX*1), Y1, Y3
-	VMASKMOVPS  (DI)(DX*1), Y1, Y4
-	VMASKMOVPS  (R8)(DX*1), Y1, Y5
-	VMASKMOVPS  (R9)(DX*1), Y1, Y6
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y2
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y3
-	VPSLLD      $0x08, Y3, Y3
-	VPADDD      Y3, Y2, Y2
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y4
-	VPSLLD      $0x10, Y4, Y3
-	VPADDD      Y3, Y2, Y2
-	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y5
-	VPSLLD      $0x18, Y5, Y3
-	VPADDD      Y3, Y2, Y2
-	VPSUBD      constants_avx2<>+3840(SB), Y2, Y2
-	VPXOR       Y0, Y2, Y0
-	VMOVMSKPS   Y1, AX
-	LEAQ        (R10)(DX*1), CX
-	VMOVAPS     Y0, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part345Four
-	VMOVUPS     Y0, (CX)
-
-part345Four:
-	TESTL      $0x00000004, AX
-	JEQ        part345Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part345Two:
-	TESTL     $0x00000002, AX
-	JEQ       part345One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part345One:
-	TESTL  $0x00000001, AX
-	JEQ    part345None
-	VMOVSS X0, (CX)
-
-part345None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRMSProp_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecRMSProp_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y0
-	VBROADCASTSS 104(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 88(AX), Y5
-	MOVQ         56(AX), R8
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y6
-	VMOVUPS    32(BX)(DX*1), Y7
-	VMOVUPS    (SI)(DX*1), Y8
-	VMOVUPS    32(SI)(DX*1), Y9
-	VMULPS     Y6, Y0, Y10
-	VMULPS     Y7, Y0, Y11
-	VADDPS     Y10, Y8, Y8
-	VADDPS     Y11, Y9, Y9
-	VMULPS     Y8, Y8, Y10
-	VMULPS     Y9, Y9, Y11
-	VMOVUPS    (DI)(DX*1), Y12
-	VMOVUPS    32(DI)(DX*1), Y13
-	VMULPS     Y12, Y1, Y12
-	VMULPS     Y13, Y1, Y13
-	VMULPS     Y10, Y2, Y10
-	VMULPS     Y11, Y2, Y11
-	VADDPS     Y10, Y12, Y10
-	VADDPS     Y11, Y13, Y11
-	VADDPS     Y3, Y10, Y12
-	VADDPS     Y3, Y11, Y13
-	VSQRTPS    Y12, Y12
-	VSQRTPS    Y13, Y13
-	VADDPS     Y4, Y12, Y12
-	VADDPS     Y4, Y13, Y13
-	VDIVPS     Y12, Y8, Y8
-	VDIVPS     Y13, Y9, Y9
-	VMULPS     Y8, Y5, Y8
-	VMULPS     Y9, Y5, Y9
-	VSUBPS     Y8, Y6, Y6
-	VSUBPS     Y9, Y7, Y7
-	VMOVUPS    Y10, (DI)(DX*1)
-	VMOVUPS    Y6, (R8)(DX*1)
-	VMOVUPS    Y11, 32(DI)(DX*1)
-	VMOVUPS    Y7, 32(R8)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y6
-	VMOVUPS    (SI)(DX*1), Y7
-	VMULPS     Y6, Y0, Y8
-	VADDPS     Y8, Y7, Y7
-	VMULPS     Y7, Y7, Y8
-	VMOVUPS    (DI)(DX*1), Y9
-	VMULPS     Y9, Y1, Y9
-	VMULPS     Y8, Y2, Y8
-	VADDPS     Y8, Y9, Y8
-	VADDPS     Y3, Y8, Y9
-	VSQRTPS    Y9, Y9
-	VADDPS     Y4, Y9, Y9
-	VDIVPS     Y9, Y7, Y7
-	VMULPS     Y7, Y5, Y7
-	VSUBPS     Y7, Y6, Y6
-	VMOVUPS    Y8, (DI)(DX*1)
-	VMOVUPS    Y6, (R8)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y6
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y6, Y7
-	VMASKMOVPS (SI)(DX*1), Y6, Y8
-	VMULPS     Y7, Y0, Y0
-	VADDPS     Y0, Y8, Y0
-	VMULPS     Y0, Y0, Y8
-	VMASKMOVPS (DI)(DX*1), Y6, Y9
-	VMULPS     Y9, Y1, Y1
-	VMULPS     Y8, Y2, Y2
-	VADDPS     Y2, Y1, Y1
-	VADDPS     Y3, Y1, Y2
-	VSQRTPS    Y2, Y2
-	VADDPS     Y4, Y2, Y2
-	VDIVPS     Y2, Y0, Y0
-	VMULPS     Y0, Y5, Y0
-	VSUBPS     Y0, Y7, Y0
-	VMOVMSKPS  Y6, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part346Four
-	VMOVUPS    Y1, (CX)
-
-part346Four:
-	TESTL      $0x00000004, AX
-	JEQ        part346Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part346Two:
-	TESTL     $0x00000002, AX
-	JEQ       part346One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part346One:
-	TESTL  $0x00000001, AX
-	JEQ    part346None
-	VMOVSS X1, (CX)
-
-part346None:
-	VMOVMSKPS Y6, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part347Four
-	VMOVUPS   Y0, (CX)
-
-part347Four:
-	TESTL      $0x00000004, AX
-	JEQ        part347Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part347Two:
-	TESTL     $0x00000002, AX
-	JEQ       part347One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part347One:
-	TESTL  $0x00000001, AX
-	JEQ    part347None
-	VMOVSS X0, (CX)
-
-part347None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRMSPropM_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecRMSPropM_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y0
-	VBROADCASTSS 104(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 136(AX), Y5
-	MOVQ         40(AX), R8
-	VBROADCASTSS 88(AX), Y6
-	MOVQ         56(AX), R9
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y7
-	VMOVUPS    (SI)(DX*1), Y8
-	VMULPS     Y7, Y0, Y9
-	VADDPS     Y9, Y8, Y8
-	VMULPS     Y8, Y8, Y9
-	VMOVUPS    (DI)(DX*1), Y10
-	VMULPS     Y10, Y1, Y10
-	VMULPS     Y9, Y2, Y9
-	VADDPS     Y9, Y10, Y9
-	VADDPS     Y3, Y9, Y10
-	VSQRTPS    Y10, Y10
-	VADDPS     Y4, Y10, Y10
-	VDIVPS     Y10, Y8, Y8
-	VMOVUPS    (R8)(DX*1), Y10
-	VMULPS     Y10, Y5, Y10
-	VADDPS     Y8, Y10, Y8
-	VMULPS     Y8, Y6, Y10
-	VSUBPS     Y10, Y7, Y7
-	VMOVUPS    Y9, (DI)(DX*1)
-	VMOVUPS    Y8, (R8)(DX*1)
-	VMOVUPS    Y7, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y7
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y7, Y8
-	VMASKMOVPS (SI)(DX*1), Y7, Y9
-	VMULPS     Y8, Y0, Y0
-	VADDPS     Y0, Y9, Y0
-	VMULPS     Y0, Y0, Y9
-	VMASKMOVPS (DI)(DX*1), Y7, Y10
-	VMULPS     Y10, Y1, Y1
-	VMULPS     Y9, Y2, Y2
-	VADDPS     Y2, Y1, Y1
-	VADDPS     Y3, Y1, Y2
-	VSQRTPS    Y2, Y2
-	VADDPS     Y4, Y2, Y2
-	VDIVPS     Y2, Y0, Y0
-	VMASKMOVPS (R8)(DX*1), Y7, Y2
-	VMULPS     Y2, Y5, Y2
-	VADDPS     Y0, Y2, Y0
-	VMULPS     Y0, Y6, Y2
-	VSUBPS     Y2, Y8, Y2
-	VMOVMSKPS  Y7, AX
-	LEAQ       (DI)(DX*1), CX
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -17415,9 +16949,9 @@ part348One:
 	VMOVSS X1, (CX)
 
 part348None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part349Four
@@ -17443,92 +16977,349 @@ part349One:
 	VMOVSS X0, (CX)
 
 part349None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part350Four
-	VMOVUPS   Y0, (CX)
-
-part350Four:
-	TESTL      $0x00000004, AX
-	JEQ        part350Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part350Two:
-	TESTL     $0x00000002, AX
-	JEQ       part350One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part350One:
-	TESTL  $0x00000001, AX
-	JEQ    part350None
-	VMOVSS X0, (CX)
-
-part350None:
 	ADDQ $0x00000020, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecRMSPropC_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecRMSPropC_avx2(SB), $0-8
+// func vecJoinBounds_avx2(p *vector)
+// Requires: AVX, POPCNT
+TEXT ·vecJoinBounds_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (DI)(DX*1), Y0
+	VMOVUPS (BX)(DX*1), Y1
+	VMAXPS  Y1, Y0, Y0
+	VMOVUPS (R8)(DX*1), Y1
+	VMOVUPS constants_avx2<>+1728(SB), Y2
+	VMINPS  Y1, Y2, Y2
+	VADDPS  Y2, Y0, Y0
+	VMOVUPS (SI)(DX*1), Y2
+	VMAXPS  Y2, Y1, Y1
+	VMOVUPS Y0, (BX)(DX*1)
+	VMOVUPS Y1, (SI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (DI)(DX*1), Y0, Y1
+	VMASKMOVPS (BX)(DX*1), Y0, Y2
+	VMAXPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMINPS     Y2, Y3, Y3
+	VADDPS     Y3, Y1, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y3
+	VMAXPS     Y3, Y2, Y2
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part350Four
+	VMOVUPS    Y1, (CX)
+
+part350Four:
+	TESTL      $0x00000004, AX
+	JEQ        part350Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part350Two:
+	TESTL     $0x00000002, AX
+	JEQ       part350One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part350One:
+	TESTL  $0x00000001, AX
+	JEQ    part350None
+	VMOVSS X1, (CX)
+
+part350None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part351Four
+	VMOVUPS   Y0, (CX)
+
+part351Four:
+	TESTL      $0x00000004, AX
+	JEQ        part351Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part351Two:
+	TESTL     $0x00000002, AX
+	JEQ       part351One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part351One:
+	TESTL  $0x00000001, AX
+	JEQ    part351None
+	VMOVSS X0, (CX)
+
+part351None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecBytesOfStrip_avx2(p *vector)
+// Requires: AVX, AVX2, FMA3, POPCNT
+TEXT ·vecBytesOfStrip_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y0
-	VBROADCASTSS 104(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
-	MOVQ         32(AX), R8
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 88(AX), Y5
-	MOVQ         56(AX), R9
-	SUBQ         $0x08, CX
-	JLT          rest
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
+	VBROADCASTSS 120(AX), Y0
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS     (R8)(DX*1), Y1
+	VMOVUPS     32(R8)(DX*1), Y2
+	VMOVUPS     (R9)(DX*1), Y3
+	VMOVUPS     32(R9)(DX*1), Y4
+	VMOVUPS     (R10)(DX*1), Y5
+	VMOVUPS     32(R10)(DX*1), Y6
+	VMOVUPS     (DI)(DX*1), Y7
+	VMOVUPS     32(DI)(DX*1), Y8
+	VMOVUPS     (BX)(DX*1), Y9
+	VMOVUPS     32(BX)(DX*1), Y10
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y1
+	VFMADD213PS constants_avx2<>+4096(SB), Y10, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y3
+	VFMADD213PS constants_avx2<>+4096(SB), Y10, Y4
+	VPSLLD      $0x08, Y3, Y3
+	VPSLLD      $0x08, Y4, Y4
+	VPADDD      Y3, Y1, Y1
+	VPADDD      Y4, Y2, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y5
+	VFMADD213PS constants_avx2<>+4096(SB), Y10, Y6
+	VPSLLD      $0x10, Y5, Y3
+	VPSLLD      $0x10, Y6, Y4
+	VPADDD      Y3, Y1, Y1
+	VPADDD      Y4, Y2, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y9, Y7
+	VFMADD213PS constants_avx2<>+4096(SB), Y10, Y8
+	VPSLLD      $0x18, Y7, Y3
+	VPSLLD      $0x18, Y8, Y4
+	VPADDD      Y3, Y1, Y1
+	VPADDD      Y4, Y2, Y2
+	VPSUBD      constants_avx2<>+4160(SB), Y1, Y1
+	VPSUBD      constants_avx2<>+4160(SB), Y2, Y2
+	VPXOR       Y0, Y1, Y1
+	VPXOR       Y0, Y2, Y2
+	VMOVUPS     Y1, (SI)(DX*1)
+	VMOVUPS     Y2, 32(SI)(DX*1)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS     (R8)(DX*1), Y1
+	VMOVUPS     (R9)(DX*1), Y2
+	VMOVUPS     (R10)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     (BX)(DX*1), Y5
+	VFMADD213PS constants_avx2<>+4096(SB), Y5, Y1
+	VFMADD213PS constants_avx2<>+4096(SB), Y5, Y2
+	VPSLLD      $0x08, Y2, Y2
+	VPADDD      Y2, Y1, Y1
+	VFMADD213PS constants_avx2<>+4096(SB), Y5, Y3
+	VPSLLD      $0x10, Y3, Y2
+	VPADDD      Y2, Y1, Y1
+	VFMADD213PS constants_avx2<>+4096(SB), Y5, Y4
+	VPSLLD      $0x18, Y4, Y2
+	VPADDD      Y2, Y1, Y1
+	VPSUBD      constants_avx2<>+4160(SB), Y1, Y1
+	VPXOR       Y0, Y1, Y1
+	VMOVUPS     Y1, (SI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y1
+	VMASKMOVPS  (R8)(DX*1), Y1, Y2
+	VMASKMOVPS  (R9)(DX*1), Y1, Y3
+	VMASKMOVPS  (R10)(DX*1), Y1, Y4
+	VMASKMOVPS  (DI)(DX*1), Y1, Y5
+	VMASKMOVPS  (BX)(DX*1), Y1, Y6
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y3
+	VPSLLD      $0x08, Y3, Y3
+	VPADDD      Y3, Y2, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y4
+	VPSLLD      $0x10, Y4, Y3
+	VPADDD      Y3, Y2, Y2
+	VFMADD213PS constants_avx2<>+4096(SB), Y6, Y5
+	VPSLLD      $0x18, Y5, Y3
+	VPADDD      Y3, Y2, Y2
+	VPSUBD      constants_avx2<>+4160(SB), Y2, Y2
+	VPXOR       Y0, Y2, Y0
+	VMOVMSKPS   Y1, AX
+	LEAQ        (SI)(DX*1), CX
+	VMOVAPS     Y0, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part352Four
+	VMOVUPS     Y0, (CX)
+
+part352Four:
+	TESTL      $0x00000004, AX
+	JEQ        part352Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part352Two:
+	TESTL     $0x00000002, AX
+	JEQ       part352One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part352One:
+	TESTL  $0x00000001, AX
+	JEQ    part352None
+	VMOVSS X0, (CX)
+
+part352None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSProp_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRMSProp_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 128(AX), Y3
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 88(AX), Y5
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y6
-	VMOVUPS    (SI)(DX*1), Y7
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y6
+	VMOVUPS    32(SI)(DX*1), Y7
+	VMOVUPS    (DI)(DX*1), Y8
+	VMOVUPS    32(DI)(DX*1), Y9
+	VMULPS     Y6, Y0, Y10
+	VMULPS     Y7, Y0, Y11
+	VADDPS     Y10, Y8, Y8
+	VADDPS     Y11, Y9, Y9
+	VMULPS     Y8, Y8, Y10
+	VMULPS     Y9, Y9, Y11
+	VMOVUPS    (R8)(DX*1), Y12
+	VMOVUPS    32(R8)(DX*1), Y13
+	VMULPS     Y12, Y1, Y12
+	VMULPS     Y13, Y1, Y13
+	VMULPS     Y10, Y2, Y10
+	VMULPS     Y11, Y2, Y11
+	VADDPS     Y10, Y12, Y10
+	VADDPS     Y11, Y13, Y11
+	VADDPS     Y3, Y10, Y12
+	VADDPS     Y3, Y11, Y13
+	VSQRTPS    Y12, Y12
+	VSQRTPS    Y13, Y13
+	VADDPS     Y4, Y12, Y12
+	VADDPS     Y4, Y13, Y13
+	VDIVPS     Y12, Y8, Y8
+	VDIVPS     Y13, Y9, Y9
+	VMULPS     Y8, Y5, Y8
+	VMULPS     Y9, Y5, Y9
+	VSUBPS     Y8, Y6, Y6
+	VSUBPS     Y9, Y7, Y7
+	VMOVUPS    Y10, (R8)(DX*1)
+	VMOVUPS    Y6, (BX)(DX*1)
+	VMOVUPS    Y11, 32(R8)(DX*1)
+	VMOVUPS    Y7, 32(BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y6
+	VMOVUPS    (DI)(DX*1), Y7
 	VMULPS     Y6, Y0, Y8
 	VADDPS     Y8, Y7, Y7
 	VMULPS     Y7, Y7, Y8
-	VMOVUPS    (DI)(DX*1), Y9
+	VMOVUPS    (R8)(DX*1), Y9
 	VMULPS     Y9, Y1, Y9
 	VMULPS     Y8, Y2, Y8
 	VADDPS     Y8, Y9, Y8
 	VADDPS     Y3, Y8, Y9
-	VMOVUPS    (R8)(DX*1), Y10
-	VMULPS     Y10, Y1, Y10
-	VMULPS     Y7, Y2, Y11
-	VADDPS     Y11, Y10, Y10
-	VMULPS     Y10, Y10, Y11
-	VSUBPS     Y11, Y9, Y9
-	VMOVUPS    constants_avx2<>+1728(SB), Y11
-	VMAXPS     Y9, Y11, Y9
 	VSQRTPS    Y9, Y9
 	VADDPS     Y4, Y9, Y9
 	VDIVPS     Y9, Y7, Y7
 	VMULPS     Y7, Y5, Y7
 	VSUBPS     Y7, Y6, Y6
-	VMOVUPS    Y8, (DI)(DX*1)
-	VMOVUPS    Y10, (R8)(DX*1)
-	VMOVUPS    Y6, (R9)(DX*1)
+	VMOVUPS    Y8, (R8)(DX*1)
+	VMOVUPS    Y6, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -17537,192 +17328,137 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y6
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y6, Y7
-	VMASKMOVPS (SI)(DX*1), Y6, Y8
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y6, Y7
+	VMASKMOVPS (DI)(DX*1), Y6, Y8
 	VMULPS     Y7, Y0, Y0
 	VADDPS     Y0, Y8, Y0
 	VMULPS     Y0, Y0, Y8
-	VMASKMOVPS (DI)(DX*1), Y6, Y9
-	VMULPS     Y9, Y1, Y9
-	VMULPS     Y8, Y2, Y8
-	VADDPS     Y8, Y9, Y8
-	VADDPS     Y3, Y8, Y3
 	VMASKMOVPS (R8)(DX*1), Y6, Y9
 	VMULPS     Y9, Y1, Y1
-	VMULPS     Y0, Y2, Y2
+	VMULPS     Y8, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VMULPS     Y1, Y1, Y2
-	VSUBPS     Y2, Y3, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMAXPS     Y2, Y3, Y2
+	VADDPS     Y3, Y1, Y2
 	VSQRTPS    Y2, Y2
 	VADDPS     Y4, Y2, Y2
 	VDIVPS     Y2, Y0, Y0
 	VMULPS     Y0, Y5, Y0
 	VSUBPS     Y0, Y7, Y0
 	VMOVMSKPS  Y6, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y8, Y2
+	LEAQ       (R8)(DX*1), CX
+	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part351Four
-	VMOVUPS    Y2, (CX)
-
-part351Four:
-	TESTL      $0x00000004, AX
-	JEQ        part351Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part351Two:
-	TESTL     $0x00000002, AX
-	JEQ       part351One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part351One:
-	TESTL  $0x00000001, AX
-	JEQ    part351None
-	VMOVSS X2, (CX)
-
-part351None:
-	VMOVMSKPS Y6, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part352Four
-	VMOVUPS   Y1, (CX)
-
-part352Four:
-	TESTL      $0x00000004, AX
-	JEQ        part352Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part352Two:
-	TESTL     $0x00000002, AX
-	JEQ       part352One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part352One:
-	TESTL  $0x00000001, AX
-	JEQ    part352None
-	VMOVSS X1, (CX)
-
-part352None:
-	VMOVMSKPS Y6, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part353Four
-	VMOVUPS   Y0, (CX)
+	JEQ        part353Four
+	VMOVUPS    Y1, (CX)
 
 part353Four:
 	TESTL      $0x00000004, AX
 	JEQ        part353Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part353Two:
 	TESTL     $0x00000002, AX
 	JEQ       part353One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part353One:
 	TESTL  $0x00000001, AX
 	JEQ    part353None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part353None:
+	VMOVMSKPS Y6, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part354Four
+	VMOVUPS   Y0, (CX)
+
+part354Four:
+	TESTL      $0x00000004, AX
+	JEQ        part354Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part354Two:
+	TESTL     $0x00000002, AX
+	JEQ       part354One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part354One:
+	TESTL  $0x00000001, AX
+	JEQ    part354None
+	VMOVSS X0, (CX)
+
+part354None:
 	ADDQ $0x00000020, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecRMSPropCM_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecRMSPropCM_avx2(SB), $0-8
+// func vecRMSPropM_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRMSPropM_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 96(AX), Y0
 	VBROADCASTSS 104(AX), Y1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Y2
 	VBROADCASTSS 128(AX), Y3
-	MOVQ         32(AX), R8
 	VBROADCASTSS 120(AX), Y4
 	VBROADCASTSS 136(AX), Y5
-	MOVQ         40(AX), R9
 	VBROADCASTSS 88(AX), Y6
-	MOVQ         56(AX), R10
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y7
-	VMOVUPS    (SI)(DX*1), Y8
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y7
+	VMOVUPS    (R8)(DX*1), Y8
 	VMULPS     Y7, Y0, Y9
 	VADDPS     Y9, Y8, Y8
 	VMULPS     Y8, Y8, Y9
-	VMOVUPS    (DI)(DX*1), Y10
+	VMOVUPS    (R9)(DX*1), Y10
 	VMULPS     Y10, Y1, Y10
 	VMULPS     Y9, Y2, Y9
 	VADDPS     Y9, Y10, Y9
 	VADDPS     Y3, Y9, Y10
-	VMOVUPS    (R8)(DX*1), Y11
-	VMULPS     Y11, Y1, Y11
-	VMULPS     Y8, Y2, Y12
-	VADDPS     Y12, Y11, Y11
-	VMULPS     Y11, Y11, Y12
-	VSUBPS     Y12, Y10, Y10
-	VMOVUPS    constants_avx2<>+1728(SB), Y12
-	VMAXPS     Y10, Y12, Y10
 	VSQRTPS    Y10, Y10
 	VADDPS     Y4, Y10, Y10
 	VDIVPS     Y10, Y8, Y8
-	VMOVUPS    (R9)(DX*1), Y10
+	VMOVUPS    (BX)(DX*1), Y10
 	VMULPS     Y10, Y5, Y10
 	VADDPS     Y8, Y10, Y8
 	VMULPS     Y8, Y6, Y10
 	VSUBPS     Y10, Y7, Y7
-	VMOVUPS    Y9, (DI)(DX*1)
-	VMOVUPS    Y11, (R8)(DX*1)
-	VMOVUPS    Y8, (R9)(DX*1)
-	VMOVUPS    Y7, (R10)(DX*1)
+	VMOVUPS    Y9, (R9)(DX*1)
+	VMOVUPS    Y8, (BX)(DX*1)
+	VMOVUPS    Y7, (SI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -17731,82 +17467,38 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y7
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y7, Y8
-	VMASKMOVPS (SI)(DX*1), Y7, Y9
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y7, Y8
+	VMASKMOVPS (R8)(DX*1), Y7, Y9
 	VMULPS     Y8, Y0, Y0
 	VADDPS     Y0, Y9, Y0
 	VMULPS     Y0, Y0, Y9
-	VMASKMOVPS (DI)(DX*1), Y7, Y10
-	VMULPS     Y10, Y1, Y10
-	VMULPS     Y9, Y2, Y9
-	VADDPS     Y9, Y10, Y9
-	VADDPS     Y3, Y9, Y3
-	VMASKMOVPS (R8)(DX*1), Y7, Y10
+	VMASKMOVPS (R9)(DX*1), Y7, Y10
 	VMULPS     Y10, Y1, Y1
-	VMULPS     Y0, Y2, Y2
+	VMULPS     Y9, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VMULPS     Y1, Y1, Y2
-	VSUBPS     Y2, Y3, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMAXPS     Y2, Y3, Y2
+	VADDPS     Y3, Y1, Y2
 	VSQRTPS    Y2, Y2
 	VADDPS     Y4, Y2, Y2
 	VDIVPS     Y2, Y0, Y0
-	VMASKMOVPS (R9)(DX*1), Y7, Y2
+	VMASKMOVPS (BX)(DX*1), Y7, Y2
 	VMULPS     Y2, Y5, Y2
 	VADDPS     Y0, Y2, Y0
 	VMULPS     Y0, Y6, Y2
 	VSUBPS     Y2, Y8, Y2
 	VMOVMSKPS  Y7, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y9, Y3
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part354Four
-	VMOVUPS    Y3, (CX)
-
-part354Four:
-	TESTL      $0x00000004, AX
-	JEQ        part354Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part354Two:
-	TESTL     $0x00000002, AX
-	JEQ       part354One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part354One:
-	TESTL  $0x00000001, AX
-	JEQ    part354None
-	VMOVSS X3, (CX)
-
-part354None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part355Four
-	VMOVUPS   Y1, (CX)
+	JEQ        part355Four
+	VMOVUPS    Y1, (CX)
 
 part355Four:
 	TESTL      $0x00000004, AX
@@ -17829,7 +17521,7 @@ part355One:
 
 part355None:
 	VMOVMSKPS Y7, AX
-	LEAQ      (R9)(DX*1), CX
+	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -17857,7 +17549,7 @@ part356One:
 
 part356None:
 	VMOVMSKPS Y7, AX
-	LEAQ      (R10)(DX*1), CX
+	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -17890,55 +17582,58 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecAdadelta_avx2(p *vector)
-// Requires: AVX, CMOV, MMX+, POPCNT
-TEXT ·vecAdadelta_avx2(SB), $0-8
+// func vecRMSPropC_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRMSPropC_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 96(AX), Y0
 	VBROADCASTSS 104(AX), Y1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Y2
-	MOVQ         32(AX), R8
-	VBROADCASTSS 120(AX), Y3
-	VBROADCASTSS 88(AX), Y4
-	MOVQ         56(AX), R9
+	VBROADCASTSS 128(AX), Y3
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 88(AX), Y5
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y5
-	VMOVUPS    (SI)(DX*1), Y6
-	VMULPS     Y5, Y0, Y7
-	VADDPS     Y7, Y6, Y6
-	VMULPS     Y6, Y6, Y7
-	VMOVUPS    (DI)(DX*1), Y8
-	VMULPS     Y8, Y1, Y8
-	VMULPS     Y7, Y2, Y7
-	VADDPS     Y7, Y8, Y7
-	VMOVUPS    (R8)(DX*1), Y8
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y6
+	VMOVUPS    (R8)(DX*1), Y7
+	VMULPS     Y6, Y0, Y8
+	VADDPS     Y8, Y7, Y7
+	VMULPS     Y7, Y7, Y8
+	VMOVUPS    (R9)(DX*1), Y9
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y8, Y2, Y8
+	VADDPS     Y8, Y9, Y8
 	VADDPS     Y3, Y8, Y9
-	VADDPS     Y3, Y7, Y10
-	VDIVPS     Y10, Y9, Y9
+	VMOVUPS    (SI)(DX*1), Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y7, Y2, Y11
+	VADDPS     Y11, Y10, Y10
+	VMULPS     Y10, Y10, Y11
+	VSUBPS     Y11, Y9, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VMAXPS     Y9, Y11, Y9
 	VSQRTPS    Y9, Y9
-	VMULPS     Y9, Y6, Y6
-	VMULPS     Y6, Y6, Y9
-	VMULPS     Y8, Y1, Y8
-	VMULPS     Y9, Y2, Y9
-	VADDPS     Y9, Y8, Y8
-	VMULPS     Y6, Y4, Y6
-	VSUBPS     Y6, Y5, Y5
-	VMOVUPS    Y7, (DI)(DX*1)
-	VMOVUPS    Y8, (R8)(DX*1)
-	VMOVUPS    Y5, (R9)(DX*1)
+	VADDPS     Y4, Y9, Y9
+	VDIVPS     Y9, Y7, Y7
+	VMULPS     Y7, Y5, Y7
+	VSUBPS     Y7, Y6, Y6
+	VMOVUPS    Y8, (R9)(DX*1)
+	VMOVUPS    Y10, (SI)(DX*1)
+	VMOVUPS    Y6, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -17947,44 +17642,39 @@ rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y5
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (CX), Y6
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y5, Y6
-	VMASKMOVPS (SI)(DX*1), Y5, Y7
-	VMULPS     Y6, Y0, Y0
-	VADDPS     Y0, Y7, Y0
-	VMULPS     Y0, Y0, Y7
-	VMASKMOVPS (DI)(DX*1), Y5, Y8
-	VMULPS     Y8, Y1, Y8
-	VMULPS     Y7, Y2, Y7
-	VADDPS     Y7, Y8, Y7
-	VMASKMOVPS (R8)(DX*1), Y5, Y8
-	VADDPS     Y3, Y8, Y9
-	VADDPS     Y3, Y7, Y3
-	VDIVPS     Y3, Y9, Y3
-	VSQRTPS    Y3, Y3
-	VMULPS     Y3, Y0, Y0
-	VMULPS     Y0, Y0, Y3
-	VMULPS     Y8, Y1, Y1
-	VMULPS     Y3, Y2, Y2
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y6, Y7
+	VMASKMOVPS (R8)(DX*1), Y6, Y8
+	VMULPS     Y7, Y0, Y0
+	VADDPS     Y0, Y8, Y0
+	VMULPS     Y0, Y0, Y8
+	VMASKMOVPS (R9)(DX*1), Y6, Y9
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y8, Y2, Y8
+	VADDPS     Y8, Y9, Y8
+	VADDPS     Y3, Y8, Y3
+	VMASKMOVPS (SI)(DX*1), Y6, Y9
+	VMULPS     Y9, Y1, Y1
+	VMULPS     Y0, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VMULPS     Y0, Y4, Y0
-	VSUBPS     Y0, Y6, Y0
-	VMOVMSKPS  Y5, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y7, Y2
+	VMULPS     Y1, Y1, Y2
+	VSUBPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VSQRTPS    Y2, Y2
+	VADDPS     Y4, Y2, Y2
+	VDIVPS     Y2, Y0, Y0
+	VMULPS     Y0, Y5, Y0
+	VSUBPS     Y0, Y7, Y0
+	VMOVMSKPS  Y6, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y8, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part358Four
@@ -18010,8 +17700,8 @@ part358One:
 	VMOVSS X2, (CX)
 
 part358None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
+	VMOVMSKPS Y6, AX
+	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -18038,8 +17728,8 @@ part359One:
 	VMOVSS X1, (CX)
 
 part359None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R9)(DX*1), CX
+	VMOVMSKPS Y6, AX
+	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
@@ -18066,6 +17756,400 @@ part360One:
 	VMOVSS X0, (CX)
 
 part360None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSPropCM_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecRMSPropCM_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 128(AX), Y3
+	VBROADCASTSS 120(AX), Y4
+	VBROADCASTSS 136(AX), Y5
+	VBROADCASTSS 88(AX), Y6
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Y7
+	VMOVUPS    (R9)(DX*1), Y8
+	VMULPS     Y7, Y0, Y9
+	VADDPS     Y9, Y8, Y8
+	VMULPS     Y8, Y8, Y9
+	VMOVUPS    (R10)(DX*1), Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VADDPS     Y3, Y9, Y10
+	VMOVUPS    (DI)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y8, Y2, Y12
+	VADDPS     Y12, Y11, Y11
+	VMULPS     Y11, Y11, Y12
+	VSUBPS     Y12, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VMAXPS     Y10, Y12, Y10
+	VSQRTPS    Y10, Y10
+	VADDPS     Y4, Y10, Y10
+	VDIVPS     Y10, Y8, Y8
+	VMOVUPS    (BX)(DX*1), Y10
+	VMULPS     Y10, Y5, Y10
+	VADDPS     Y8, Y10, Y8
+	VMULPS     Y8, Y6, Y10
+	VSUBPS     Y10, Y7, Y7
+	VMOVUPS    Y9, (R10)(DX*1)
+	VMOVUPS    Y11, (DI)(DX*1)
+	VMOVUPS    Y8, (BX)(DX*1)
+	VMOVUPS    Y7, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y7
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R8)(DX*1), Y7, Y8
+	VMASKMOVPS (R9)(DX*1), Y7, Y9
+	VMULPS     Y8, Y0, Y0
+	VADDPS     Y0, Y9, Y0
+	VMULPS     Y0, Y0, Y9
+	VMASKMOVPS (R10)(DX*1), Y7, Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VADDPS     Y3, Y9, Y3
+	VMASKMOVPS (DI)(DX*1), Y7, Y10
+	VMULPS     Y10, Y1, Y1
+	VMULPS     Y0, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y1, Y1, Y2
+	VSUBPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VSQRTPS    Y2, Y2
+	VADDPS     Y4, Y2, Y2
+	VDIVPS     Y2, Y0, Y0
+	VMASKMOVPS (BX)(DX*1), Y7, Y2
+	VMULPS     Y2, Y5, Y2
+	VADDPS     Y0, Y2, Y0
+	VMULPS     Y0, Y6, Y2
+	VSUBPS     Y2, Y8, Y2
+	VMOVMSKPS  Y7, AX
+	LEAQ       (R10)(DX*1), CX
+	VMOVAPS    Y9, Y3
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part361Four
+	VMOVUPS    Y3, (CX)
+
+part361Four:
+	TESTL      $0x00000004, AX
+	JEQ        part361Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part361Two:
+	TESTL     $0x00000002, AX
+	JEQ       part361One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part361One:
+	TESTL  $0x00000001, AX
+	JEQ    part361None
+	VMOVSS X3, (CX)
+
+part361None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part362Four
+	VMOVUPS   Y1, (CX)
+
+part362Four:
+	TESTL      $0x00000004, AX
+	JEQ        part362Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part362Two:
+	TESTL     $0x00000002, AX
+	JEQ       part362One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part362One:
+	TESTL  $0x00000001, AX
+	JEQ    part362None
+	VMOVSS X1, (CX)
+
+part362None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part363Four
+	VMOVUPS   Y0, (CX)
+
+part363Four:
+	TESTL      $0x00000004, AX
+	JEQ        part363Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part363Two:
+	TESTL     $0x00000002, AX
+	JEQ       part363One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part363One:
+	TESTL  $0x00000001, AX
+	JEQ    part363None
+	VMOVSS X0, (CX)
+
+part363None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part364Four
+	VMOVUPS   Y0, (CX)
+
+part364Four:
+	TESTL      $0x00000004, AX
+	JEQ        part364Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part364Two:
+	TESTL     $0x00000002, AX
+	JEQ       part364One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part364One:
+	TESTL  $0x00000001, AX
+	JEQ    part364None
+	VMOVSS X0, (CX)
+
+part364None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecAdadelta_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·vecAdadelta_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 120(AX), Y3
+	VBROADCASTSS 88(AX), Y4
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y5
+	VMOVUPS    (R8)(DX*1), Y6
+	VMULPS     Y5, Y0, Y7
+	VADDPS     Y7, Y6, Y6
+	VMULPS     Y6, Y6, Y7
+	VMOVUPS    (R9)(DX*1), Y8
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y7, Y2, Y7
+	VADDPS     Y7, Y8, Y7
+	VMOVUPS    (SI)(DX*1), Y8
+	VADDPS     Y3, Y8, Y9
+	VADDPS     Y3, Y7, Y10
+	VDIVPS     Y10, Y9, Y9
+	VSQRTPS    Y9, Y9
+	VMULPS     Y9, Y6, Y6
+	VMULPS     Y6, Y6, Y9
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y8, Y8
+	VMULPS     Y6, Y4, Y6
+	VSUBPS     Y6, Y5, Y5
+	VMOVUPS    Y7, (R9)(DX*1)
+	VMOVUPS    Y8, (SI)(DX*1)
+	VMOVUPS    Y5, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y5
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y5, Y6
+	VMASKMOVPS (R8)(DX*1), Y5, Y7
+	VMULPS     Y6, Y0, Y0
+	VADDPS     Y0, Y7, Y0
+	VMULPS     Y0, Y0, Y7
+	VMASKMOVPS (R9)(DX*1), Y5, Y8
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y7, Y2, Y7
+	VADDPS     Y7, Y8, Y7
+	VMASKMOVPS (SI)(DX*1), Y5, Y8
+	VADDPS     Y3, Y8, Y9
+	VADDPS     Y3, Y7, Y3
+	VDIVPS     Y3, Y9, Y3
+	VSQRTPS    Y3, Y3
+	VMULPS     Y3, Y0, Y0
+	VMULPS     Y0, Y0, Y3
+	VMULPS     Y8, Y1, Y1
+	VMULPS     Y3, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMULPS     Y0, Y4, Y0
+	VSUBPS     Y0, Y6, Y0
+	VMOVMSKPS  Y5, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y7, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part365Four
+	VMOVUPS    Y2, (CX)
+
+part365Four:
+	TESTL      $0x00000004, AX
+	JEQ        part365Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part365Two:
+	TESTL     $0x00000002, AX
+	JEQ       part365One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part365One:
+	TESTL  $0x00000001, AX
+	JEQ    part365None
+	VMOVSS X2, (CX)
+
+part365None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part366Four
+	VMOVUPS   Y1, (CX)
+
+part366Four:
+	TESTL      $0x00000004, AX
+	JEQ        part366Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part366Two:
+	TESTL     $0x00000002, AX
+	JEQ       part366One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part366One:
+	TESTL  $0x00000001, AX
+	JEQ    part366None
+	VMOVSS X1, (CX)
+
+part366None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part367Four
+	VMOVUPS   Y0, (CX)
+
+part367Four:
+	TESTL      $0x00000004, AX
+	JEQ        part367Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part367Two:
+	TESTL     $0x00000002, AX
+	JEQ       part367One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part367One:
+	TESTL  $0x00000001, AX
+	JEQ    part367None
+	VMOVSS X0, (CX)
+
+part367None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -18243,29 +18327,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part361Four
+	JEQ        part368Four
 	VMOVUPS    Y0, (CX)
 
-part361Four:
+part368Four:
 	TESTL      $0x00000004, AX
-	JEQ        part361Two
+	JEQ        part368Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part361Two:
+part368Two:
 	TESTL     $0x00000002, AX
-	JEQ       part361One
+	JEQ       part368One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part361One:
+part368One:
 	TESTL  $0x00000001, AX
-	JEQ    part361None
+	JEQ    part368None
 	VMOVSS X0, (CX)
 
-part361None:
+part368None:
 done:
 	VZEROUPPER
 	RET
@@ -18408,29 +18492,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part362Four
+	JEQ        part369Four
 	VMOVUPS    Y0, (CX)
 
-part362Four:
+part369Four:
 	TESTL      $0x00000004, AX
-	JEQ        part362Two
+	JEQ        part369Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part362Two:
+part369Two:
 	TESTL     $0x00000002, AX
-	JEQ       part362One
+	JEQ       part369One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part362One:
+part369One:
 	TESTL  $0x00000001, AX
-	JEQ    part362None
+	JEQ    part369None
 	VMOVSS X0, (CX)
 
-part362None:
+part369None:
 done:
 	VZEROUPPER
 	RET
@@ -18438,247 +18522,234 @@ done:
 // func philox_avx2(p *vector)
 // Requires: AVX, AVX2
 TEXT ·philox_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	MOVQ         56(AX), DX
-	MOVQ         104(AX), BX
-	VPBROADCASTD 88(AX), Y0
-	VPBROADCASTD 96(AX), Y1
-	VPBROADCASTD 112(AX), Y2
-	VPBROADCASTD 120(AX), Y3
-	VMOVDQU      constants_avx2<>+3968(SB), Y4
-	VMOVDQU      constants_avx2<>+4032(SB), Y5
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	MOVQ 56(AX), DX
+	MOVQ 104(AX), BX
 
 eight:
-	VMOVD        BX, X6
-	VPBROADCASTD X6, Y6
-	VPADDD       constants_avx2<>+3456(SB), Y6, Y6
-	MOVQ         BX, AX
-	SHRQ         $0x20, AX
-	VMOVD        AX, X7
-	VPBROADCASTD X7, Y7
-	VMOVDQA      Y2, Y8
-	VMOVDQA      Y3, Y9
-	VMOVDQA      Y0, Y10
-	VMOVDQA      Y1, Y11
-	VPSRLQ       $0x20, Y6, Y12
-	VPMULUDQ     Y4, Y6, Y6
-	VPMULUDQ     Y4, Y12, Y12
-	VPSRLQ       $0x20, Y6, Y13
-	VPBLENDD     $0xaa, Y12, Y13, Y13
-	VPSLLQ       $0x20, Y12, Y12
-	VPBLENDD     $0xaa, Y12, Y6, Y12
-	VPSRLQ       $0x20, Y8, Y6
-	VPMULUDQ     Y5, Y8, Y8
-	VPMULUDQ     Y5, Y6, Y6
-	VPSRLQ       $0x20, Y8, Y14
-	VPBLENDD     $0xaa, Y6, Y14, Y14
-	VPSLLQ       $0x20, Y6, Y6
-	VPBLENDD     $0xaa, Y6, Y8, Y6
-	VPXOR        Y7, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y9, Y13, Y13
-	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y7
-	VPMULUDQ     Y4, Y14, Y8
-	VPMULUDQ     Y4, Y7, Y7
-	VPSRLQ       $0x20, Y8, Y9
-	VPBLENDD     $0xaa, Y7, Y9, Y9
-	VPSLLQ       $0x20, Y7, Y7
-	VPBLENDD     $0xaa, Y7, Y8, Y7
-	VPSRLQ       $0x20, Y13, Y8
-	VPMULUDQ     Y5, Y13, Y13
-	VPMULUDQ     Y5, Y8, Y8
-	VPSRLQ       $0x20, Y13, Y14
-	VPBLENDD     $0xaa, Y8, Y14, Y14
-	VPSLLQ       $0x20, Y8, Y8
-	VPBLENDD     $0xaa, Y8, Y13, Y8
-	VPXOR        Y6, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y12, Y9, Y9
-	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y6
-	VPMULUDQ     Y4, Y14, Y12
-	VPMULUDQ     Y4, Y6, Y6
-	VPSRLQ       $0x20, Y12, Y13
-	VPBLENDD     $0xaa, Y6, Y13, Y13
-	VPSLLQ       $0x20, Y6, Y6
-	VPBLENDD     $0xaa, Y6, Y12, Y6
-	VPSRLQ       $0x20, Y9, Y12
-	VPMULUDQ     Y5, Y9, Y9
-	VPMULUDQ     Y5, Y12, Y12
-	VPSRLQ       $0x20, Y9, Y14
-	VPBLENDD     $0xaa, Y12, Y14, Y14
-	VPSLLQ       $0x20, Y12, Y12
-	VPBLENDD     $0xaa, Y12, Y9, Y12
-	VPXOR        Y8, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y7, Y13, Y13
-	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y7
-	VPMULUDQ     Y4, Y14, Y8
-	VPMULUDQ     Y4, Y7, Y7
-	VPSRLQ       $0x20, Y8, Y9
-	VPBLENDD     $0xaa, Y7, Y9, Y9
-	VPSLLQ       $0x20, Y7, Y7
-	VPBLENDD     $0xaa, Y7, Y8, Y7
-	VPSRLQ       $0x20, Y13, Y8
-	VPMULUDQ     Y5, Y13, Y13
-	VPMULUDQ     Y5, Y8, Y8
-	VPSRLQ       $0x20, Y13, Y14
-	VPBLENDD     $0xaa, Y8, Y14, Y14
-	VPSLLQ       $0x20, Y8, Y8
-	VPBLENDD     $0xaa, Y8, Y13, Y8
-	VPXOR        Y12, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y6, Y9, Y9
-	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y6
-	VPMULUDQ     Y4, Y14, Y12
-	VPMULUDQ     Y4, Y6, Y6
-	VPSRLQ       $0x20, Y12, Y13
-	VPBLENDD     $0xaa, Y6, Y13, Y13
-	VPSLLQ       $0x20, Y6, Y6
-	VPBLENDD     $0xaa, Y6, Y12, Y6
-	VPSRLQ       $0x20, Y9, Y12
-	VPMULUDQ     Y5, Y9, Y9
-	VPMULUDQ     Y5, Y12, Y12
-	VPSRLQ       $0x20, Y9, Y14
-	VPBLENDD     $0xaa, Y12, Y14, Y14
-	VPSLLQ       $0x20, Y12, Y12
-	VPBLENDD     $0xaa, Y12, Y9, Y12
-	VPXOR        Y8, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y7, Y13, Y13
-	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y7
-	VPMULUDQ     Y4, Y14, Y8
-	VPMULUDQ     Y4, Y7, Y7
-	VPSRLQ       $0x20, Y8, Y9
-	VPBLENDD     $0xaa, Y7, Y9, Y9
-	VPSLLQ       $0x20, Y7, Y7
-	VPBLENDD     $0xaa, Y7, Y8, Y7
-	VPSRLQ       $0x20, Y13, Y8
-	VPMULUDQ     Y5, Y13, Y13
-	VPMULUDQ     Y5, Y8, Y8
-	VPSRLQ       $0x20, Y13, Y14
-	VPBLENDD     $0xaa, Y8, Y14, Y14
-	VPSLLQ       $0x20, Y8, Y8
-	VPBLENDD     $0xaa, Y8, Y13, Y8
-	VPXOR        Y12, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y6, Y9, Y9
-	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y6
-	VPMULUDQ     Y4, Y14, Y12
-	VPMULUDQ     Y4, Y6, Y6
-	VPSRLQ       $0x20, Y12, Y13
-	VPBLENDD     $0xaa, Y6, Y13, Y13
-	VPSLLQ       $0x20, Y6, Y6
-	VPBLENDD     $0xaa, Y6, Y12, Y6
-	VPSRLQ       $0x20, Y9, Y12
-	VPMULUDQ     Y5, Y9, Y9
-	VPMULUDQ     Y5, Y12, Y12
-	VPSRLQ       $0x20, Y9, Y14
-	VPBLENDD     $0xaa, Y12, Y14, Y14
-	VPSLLQ       $0x20, Y12, Y12
-	VPBLENDD     $0xaa, Y12, Y9, Y12
-	VPXOR        Y8, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y7, Y13, Y13
-	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y7
-	VPMULUDQ     Y4, Y14, Y8
-	VPMULUDQ     Y4, Y7, Y7
-	VPSRLQ       $0x20, Y8, Y9
-	VPBLENDD     $0xaa, Y7, Y9, Y9
-	VPSLLQ       $0x20, Y7, Y7
-	VPBLENDD     $0xaa, Y7, Y8, Y7
-	VPSRLQ       $0x20, Y13, Y8
-	VPMULUDQ     Y5, Y13, Y13
-	VPMULUDQ     Y5, Y8, Y8
-	VPSRLQ       $0x20, Y13, Y14
-	VPBLENDD     $0xaa, Y8, Y14, Y14
-	VPSLLQ       $0x20, Y8, Y8
-	VPBLENDD     $0xaa, Y8, Y13, Y8
-	VPXOR        Y12, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y6, Y9, Y9
-	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y6
-	VPMULUDQ     Y4, Y14, Y12
-	VPMULUDQ     Y4, Y6, Y6
-	VPSRLQ       $0x20, Y12, Y13
-	VPBLENDD     $0xaa, Y6, Y13, Y13
-	VPSLLQ       $0x20, Y6, Y6
-	VPBLENDD     $0xaa, Y6, Y12, Y6
-	VPSRLQ       $0x20, Y9, Y12
-	VPMULUDQ     Y5, Y9, Y9
-	VPMULUDQ     Y5, Y12, Y12
-	VPSRLQ       $0x20, Y9, Y14
-	VPBLENDD     $0xaa, Y12, Y14, Y14
-	VPSLLQ       $0x20, Y12, Y12
-	VPBLENDD     $0xaa, Y12, Y9, Y12
-	VPXOR        Y8, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y7, Y13, Y13
-	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
-	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
-	VPSRLQ       $0x20, Y14, Y7
-	VPMULUDQ     Y4, Y14, Y8
-	VPMULUDQ     Y4, Y7, Y7
-	VPSRLQ       $0x20, Y8, Y9
-	VPBLENDD     $0xaa, Y7, Y9, Y9
-	VPSLLQ       $0x20, Y7, Y7
-	VPBLENDD     $0xaa, Y7, Y8, Y7
-	VPSRLQ       $0x20, Y13, Y8
-	VPMULUDQ     Y5, Y13, Y13
-	VPMULUDQ     Y5, Y8, Y8
-	VPSRLQ       $0x20, Y13, Y14
-	VPBLENDD     $0xaa, Y8, Y14, Y14
-	VPSLLQ       $0x20, Y8, Y8
-	VPBLENDD     $0xaa, Y8, Y13, Y8
-	VPXOR        Y12, Y14, Y14
-	VPXOR        Y10, Y14, Y14
-	VPXOR        Y6, Y9, Y9
-	VPXOR        Y11, Y9, Y9
-	VPUNPCKLDQ   Y8, Y14, Y6
-	VPUNPCKHDQ   Y8, Y14, Y8
-	VPUNPCKLDQ   Y7, Y9, Y10
-	VPUNPCKHDQ   Y7, Y9, Y7
-	VPUNPCKLQDQ  Y10, Y6, Y9
-	VPUNPCKHQDQ  Y10, Y6, Y6
-	VMOVDQU      X9, (DX)
-	VEXTRACTI128 $0x01, Y9, 64(DX)
-	VMOVDQU      X6, 16(DX)
-	VEXTRACTI128 $0x01, Y6, 80(DX)
-	VPUNPCKLQDQ  Y7, Y8, Y6
-	VPUNPCKHQDQ  Y7, Y8, Y7
-	VMOVDQU      X6, 32(DX)
-	VEXTRACTI128 $0x01, Y6, 96(DX)
-	VMOVDQU      X7, 48(DX)
-	VEXTRACTI128 $0x01, Y7, 112(DX)
-	ADDQ         $0x80, DX
-	ADDQ         $0x08, BX
-	DECQ         CX
-	JNE          eight
+	CMPQ         CX, $0x01
+	JLT          eightDone
+	VMOVD        BX, X0
+	VPBROADCASTD X0, Y0
+	VPADDD       constants_avx2<>+4288(SB), Y0, Y0
+	ADDQ         $0x04, BX
+	VPBROADCASTD 108(AX), Y1
+	VPBROADCASTD 112(AX), Y2
+	VPBROADCASTD 120(AX), Y3
+	VMOVD        BX, X4
+	VPBROADCASTD X4, Y4
+	VPADDD       constants_avx2<>+4288(SB), Y4, Y4
+	ADDQ         $0x04, BX
+	VPBROADCASTD 108(AX), Y5
+	VPBROADCASTD 112(AX), Y6
+	VPBROADCASTD 120(AX), Y7
+	VPBROADCASTD 88(AX), Y8
+	VPBROADCASTD 96(AX), Y9
+	VMOVUPS      constants_avx2<>+4352(SB), Y10
+	VMOVUPS      constants_avx2<>+4416(SB), Y11
+	VPMULUDQ     Y10, Y0, Y0
+	VPMULUDQ     Y11, Y2, Y2
+	VPSHUFD      $0xb1, Y2, Y12
+	VPXOR        Y8, Y1, Y1
+	VPXOR        Y12, Y1, Y1
+	VPSHUFD      $0xb1, Y0, Y12
+	VPXOR        Y9, Y3, Y3
+	VPXOR        Y12, Y3, Y3
+	VPMULUDQ     Y10, Y4, Y4
+	VPMULUDQ     Y11, Y6, Y6
+	VPSHUFD      $0xb1, Y6, Y12
+	VPXOR        Y8, Y5, Y5
+	VPXOR        Y12, Y5, Y5
+	VPSHUFD      $0xb1, Y4, Y12
+	VPXOR        Y9, Y7, Y7
+	VPXOR        Y12, Y7, Y7
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y1, Y1
+	VPMULUDQ     Y11, Y3, Y3
+	VPSHUFD      $0xb1, Y3, Y12
+	VPXOR        Y8, Y2, Y2
+	VPXOR        Y12, Y2, Y2
+	VPSHUFD      $0xb1, Y1, Y12
+	VPXOR        Y9, Y0, Y0
+	VPXOR        Y12, Y0, Y0
+	VPMULUDQ     Y10, Y5, Y5
+	VPMULUDQ     Y11, Y7, Y7
+	VPSHUFD      $0xb1, Y7, Y12
+	VPXOR        Y8, Y6, Y6
+	VPXOR        Y12, Y6, Y6
+	VPSHUFD      $0xb1, Y5, Y12
+	VPXOR        Y9, Y4, Y4
+	VPXOR        Y12, Y4, Y4
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y2, Y2
+	VPMULUDQ     Y11, Y0, Y0
+	VPSHUFD      $0xb1, Y0, Y12
+	VPXOR        Y8, Y3, Y3
+	VPXOR        Y12, Y3, Y3
+	VPSHUFD      $0xb1, Y2, Y12
+	VPXOR        Y9, Y1, Y1
+	VPXOR        Y12, Y1, Y1
+	VPMULUDQ     Y10, Y6, Y6
+	VPMULUDQ     Y11, Y4, Y4
+	VPSHUFD      $0xb1, Y4, Y12
+	VPXOR        Y8, Y7, Y7
+	VPXOR        Y12, Y7, Y7
+	VPSHUFD      $0xb1, Y6, Y12
+	VPXOR        Y9, Y5, Y5
+	VPXOR        Y12, Y5, Y5
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y3, Y3
+	VPMULUDQ     Y11, Y1, Y1
+	VPSHUFD      $0xb1, Y1, Y12
+	VPXOR        Y8, Y0, Y0
+	VPXOR        Y12, Y0, Y0
+	VPSHUFD      $0xb1, Y3, Y12
+	VPXOR        Y9, Y2, Y2
+	VPXOR        Y12, Y2, Y2
+	VPMULUDQ     Y10, Y7, Y7
+	VPMULUDQ     Y11, Y5, Y5
+	VPSHUFD      $0xb1, Y5, Y12
+	VPXOR        Y8, Y4, Y4
+	VPXOR        Y12, Y4, Y4
+	VPSHUFD      $0xb1, Y7, Y12
+	VPXOR        Y9, Y6, Y6
+	VPXOR        Y12, Y6, Y6
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y0, Y0
+	VPMULUDQ     Y11, Y2, Y2
+	VPSHUFD      $0xb1, Y2, Y12
+	VPXOR        Y8, Y1, Y1
+	VPXOR        Y12, Y1, Y1
+	VPSHUFD      $0xb1, Y0, Y12
+	VPXOR        Y9, Y3, Y3
+	VPXOR        Y12, Y3, Y3
+	VPMULUDQ     Y10, Y4, Y4
+	VPMULUDQ     Y11, Y6, Y6
+	VPSHUFD      $0xb1, Y6, Y12
+	VPXOR        Y8, Y5, Y5
+	VPXOR        Y12, Y5, Y5
+	VPSHUFD      $0xb1, Y4, Y12
+	VPXOR        Y9, Y7, Y7
+	VPXOR        Y12, Y7, Y7
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y1, Y1
+	VPMULUDQ     Y11, Y3, Y3
+	VPSHUFD      $0xb1, Y3, Y12
+	VPXOR        Y8, Y2, Y2
+	VPXOR        Y12, Y2, Y2
+	VPSHUFD      $0xb1, Y1, Y12
+	VPXOR        Y9, Y0, Y0
+	VPXOR        Y12, Y0, Y0
+	VPMULUDQ     Y10, Y5, Y5
+	VPMULUDQ     Y11, Y7, Y7
+	VPSHUFD      $0xb1, Y7, Y12
+	VPXOR        Y8, Y6, Y6
+	VPXOR        Y12, Y6, Y6
+	VPSHUFD      $0xb1, Y5, Y12
+	VPXOR        Y9, Y4, Y4
+	VPXOR        Y12, Y4, Y4
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y2, Y2
+	VPMULUDQ     Y11, Y0, Y0
+	VPSHUFD      $0xb1, Y0, Y12
+	VPXOR        Y8, Y3, Y3
+	VPXOR        Y12, Y3, Y3
+	VPSHUFD      $0xb1, Y2, Y12
+	VPXOR        Y9, Y1, Y1
+	VPXOR        Y12, Y1, Y1
+	VPMULUDQ     Y10, Y6, Y6
+	VPMULUDQ     Y11, Y4, Y4
+	VPSHUFD      $0xb1, Y4, Y12
+	VPXOR        Y8, Y7, Y7
+	VPXOR        Y12, Y7, Y7
+	VPSHUFD      $0xb1, Y6, Y12
+	VPXOR        Y9, Y5, Y5
+	VPXOR        Y12, Y5, Y5
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y3, Y3
+	VPMULUDQ     Y11, Y1, Y1
+	VPSHUFD      $0xb1, Y1, Y12
+	VPXOR        Y8, Y0, Y0
+	VPXOR        Y12, Y0, Y0
+	VPSHUFD      $0xb1, Y3, Y12
+	VPXOR        Y9, Y2, Y2
+	VPXOR        Y12, Y2, Y2
+	VPMULUDQ     Y10, Y7, Y7
+	VPMULUDQ     Y11, Y5, Y5
+	VPSHUFD      $0xb1, Y5, Y12
+	VPXOR        Y8, Y4, Y4
+	VPXOR        Y12, Y4, Y4
+	VPSHUFD      $0xb1, Y7, Y12
+	VPXOR        Y9, Y6, Y6
+	VPXOR        Y12, Y6, Y6
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y0, Y0
+	VPMULUDQ     Y11, Y2, Y2
+	VPSHUFD      $0xb1, Y2, Y12
+	VPXOR        Y8, Y1, Y1
+	VPXOR        Y12, Y1, Y1
+	VPSHUFD      $0xb1, Y0, Y12
+	VPXOR        Y9, Y3, Y3
+	VPXOR        Y12, Y3, Y3
+	VPMULUDQ     Y10, Y4, Y4
+	VPMULUDQ     Y11, Y6, Y6
+	VPSHUFD      $0xb1, Y6, Y12
+	VPXOR        Y8, Y5, Y5
+	VPXOR        Y12, Y5, Y5
+	VPSHUFD      $0xb1, Y4, Y12
+	VPXOR        Y9, Y7, Y7
+	VPXOR        Y12, Y7, Y7
+	VPADDD       constants_avx2<>+4480(SB), Y8, Y8
+	VPADDD       constants_avx2<>+4544(SB), Y9, Y9
+	VPMULUDQ     Y10, Y1, Y1
+	VPMULUDQ     Y11, Y3, Y3
+	VPSHUFD      $0xb1, Y3, Y12
+	VPXOR        Y8, Y2, Y2
+	VPXOR        Y12, Y2, Y2
+	VPSHUFD      $0xb1, Y1, Y12
+	VPXOR        Y9, Y0, Y0
+	VPXOR        Y12, Y0, Y0
+	VPMULUDQ     Y10, Y5, Y5
+	VPMULUDQ     Y11, Y7, Y7
+	VPSHUFD      $0xb1, Y7, Y10
+	VPXOR        Y8, Y6, Y6
+	VPXOR        Y10, Y6, Y6
+	VPSHUFD      $0xb1, Y5, Y8
+	VPXOR        Y9, Y4, Y4
+	VPXOR        Y8, Y4, Y4
+	VPUNPCKLDQ   Y3, Y2, Y8
+	VPUNPCKLDQ   Y1, Y0, Y9
+	VPUNPCKLQDQ  Y9, Y8, Y8
+	VMOVUPS      Y8, (DX)
+	ADDQ         $0x20, DX
+	VPUNPCKHDQ   Y3, Y2, Y2
+	VPUNPCKHDQ   Y1, Y0, Y0
+	VPUNPCKLQDQ  Y0, Y2, Y2
+	VMOVUPS      Y2, (DX)
+	ADDQ         $0x20, DX
+	VPUNPCKLDQ   Y7, Y6, Y0
+	VPUNPCKLDQ   Y5, Y4, Y1
+	VPUNPCKLQDQ  Y1, Y0, Y0
+	VMOVUPS      Y0, (DX)
+	ADDQ         $0x20, DX
+	VPUNPCKHDQ   Y7, Y6, Y0
+	VPUNPCKHDQ   Y5, Y4, Y1
+	VPUNPCKLQDQ  Y1, Y0, Y0
+	VMOVUPS      Y0, (DX)
+	ADDQ         $0x20, DX
+	SUBQ         $0x01, CX
+	JMP          eight
+
+eightDone:
 	VZEROUPPER
 	RET
 
@@ -19626,116 +19697,212 @@ DATA constants_avx2<>+3760(SB)/4, $0xffff0000
 DATA constants_avx2<>+3764(SB)/4, $0xffff0000
 DATA constants_avx2<>+3768(SB)/4, $0xffff0000
 DATA constants_avx2<>+3772(SB)/4, $0xffff0000
-DATA constants_avx2<>+3776(SB)/4, $0x4b400080
-DATA constants_avx2<>+3780(SB)/4, $0x4b400080
-DATA constants_avx2<>+3784(SB)/4, $0x4b400080
-DATA constants_avx2<>+3788(SB)/4, $0x4b400080
-DATA constants_avx2<>+3792(SB)/4, $0x4b400080
-DATA constants_avx2<>+3796(SB)/4, $0x4b400080
-DATA constants_avx2<>+3800(SB)/4, $0x4b400080
-DATA constants_avx2<>+3804(SB)/4, $0x4b400080
-DATA constants_avx2<>+3808(SB)/4, $0x4b400080
-DATA constants_avx2<>+3812(SB)/4, $0x4b400080
-DATA constants_avx2<>+3816(SB)/4, $0x4b400080
-DATA constants_avx2<>+3820(SB)/4, $0x4b400080
-DATA constants_avx2<>+3824(SB)/4, $0x4b400080
-DATA constants_avx2<>+3828(SB)/4, $0x4b400080
-DATA constants_avx2<>+3832(SB)/4, $0x4b400080
-DATA constants_avx2<>+3836(SB)/4, $0x4b400080
-DATA constants_avx2<>+3840(SB)/4, $0x8b400000
-DATA constants_avx2<>+3844(SB)/4, $0x8b400000
-DATA constants_avx2<>+3848(SB)/4, $0x8b400000
-DATA constants_avx2<>+3852(SB)/4, $0x8b400000
-DATA constants_avx2<>+3856(SB)/4, $0x8b400000
-DATA constants_avx2<>+3860(SB)/4, $0x8b400000
-DATA constants_avx2<>+3864(SB)/4, $0x8b400000
-DATA constants_avx2<>+3868(SB)/4, $0x8b400000
-DATA constants_avx2<>+3872(SB)/4, $0x8b400000
-DATA constants_avx2<>+3876(SB)/4, $0x8b400000
-DATA constants_avx2<>+3880(SB)/4, $0x8b400000
-DATA constants_avx2<>+3884(SB)/4, $0x8b400000
-DATA constants_avx2<>+3888(SB)/4, $0x8b400000
-DATA constants_avx2<>+3892(SB)/4, $0x8b400000
-DATA constants_avx2<>+3896(SB)/4, $0x8b400000
-DATA constants_avx2<>+3900(SB)/4, $0x8b400000
-DATA constants_avx2<>+3904(SB)/4, $0x2d000200
-DATA constants_avx2<>+3908(SB)/4, $0x2d000200
-DATA constants_avx2<>+3912(SB)/4, $0x2d000200
-DATA constants_avx2<>+3916(SB)/4, $0x2d000200
-DATA constants_avx2<>+3920(SB)/4, $0x2d000200
-DATA constants_avx2<>+3924(SB)/4, $0x2d000200
-DATA constants_avx2<>+3928(SB)/4, $0x2d000200
-DATA constants_avx2<>+3932(SB)/4, $0x2d000200
-DATA constants_avx2<>+3936(SB)/4, $0x2d000200
-DATA constants_avx2<>+3940(SB)/4, $0x2d000200
-DATA constants_avx2<>+3944(SB)/4, $0x2d000200
-DATA constants_avx2<>+3948(SB)/4, $0x2d000200
-DATA constants_avx2<>+3952(SB)/4, $0x2d000200
-DATA constants_avx2<>+3956(SB)/4, $0x2d000200
-DATA constants_avx2<>+3960(SB)/4, $0x2d000200
-DATA constants_avx2<>+3964(SB)/4, $0x2d000200
-DATA constants_avx2<>+3968(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3972(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3976(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3980(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3984(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3988(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3992(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3996(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4000(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4004(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4008(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4012(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4016(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4020(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4024(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4028(SB)/4, $0xd2511f53
-DATA constants_avx2<>+4032(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4036(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4040(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4044(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4048(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4052(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4056(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4060(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4064(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4068(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4072(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4076(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4080(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4084(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4088(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4092(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+4096(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4100(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4104(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4108(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4112(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4116(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4120(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4124(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4128(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4132(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4136(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4140(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4144(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4148(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4152(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4156(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+4160(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4164(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4168(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4172(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4176(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4180(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4184(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4188(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4192(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4196(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4200(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4204(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4208(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4212(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4216(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4220(SB)/4, $0xbb67ae85
-GLOBL constants_avx2<>(SB), RODATA|NOPTR, $4224
+DATA constants_avx2<>+3776(SB)/4, $0x0d800000
+DATA constants_avx2<>+3780(SB)/4, $0x0d800000
+DATA constants_avx2<>+3784(SB)/4, $0x0d800000
+DATA constants_avx2<>+3788(SB)/4, $0x0d800000
+DATA constants_avx2<>+3792(SB)/4, $0x0d800000
+DATA constants_avx2<>+3796(SB)/4, $0x0d800000
+DATA constants_avx2<>+3800(SB)/4, $0x0d800000
+DATA constants_avx2<>+3804(SB)/4, $0x0d800000
+DATA constants_avx2<>+3808(SB)/4, $0x0d800000
+DATA constants_avx2<>+3812(SB)/4, $0x0d800000
+DATA constants_avx2<>+3816(SB)/4, $0x0d800000
+DATA constants_avx2<>+3820(SB)/4, $0x0d800000
+DATA constants_avx2<>+3824(SB)/4, $0x0d800000
+DATA constants_avx2<>+3828(SB)/4, $0x0d800000
+DATA constants_avx2<>+3832(SB)/4, $0x0d800000
+DATA constants_avx2<>+3836(SB)/4, $0x0d800000
+DATA constants_avx2<>+3840(SB)/4, $0x40400000
+DATA constants_avx2<>+3844(SB)/4, $0x40400000
+DATA constants_avx2<>+3848(SB)/4, $0x40400000
+DATA constants_avx2<>+3852(SB)/4, $0x40400000
+DATA constants_avx2<>+3856(SB)/4, $0x40400000
+DATA constants_avx2<>+3860(SB)/4, $0x40400000
+DATA constants_avx2<>+3864(SB)/4, $0x40400000
+DATA constants_avx2<>+3868(SB)/4, $0x40400000
+DATA constants_avx2<>+3872(SB)/4, $0x40400000
+DATA constants_avx2<>+3876(SB)/4, $0x40400000
+DATA constants_avx2<>+3880(SB)/4, $0x40400000
+DATA constants_avx2<>+3884(SB)/4, $0x40400000
+DATA constants_avx2<>+3888(SB)/4, $0x40400000
+DATA constants_avx2<>+3892(SB)/4, $0x40400000
+DATA constants_avx2<>+3896(SB)/4, $0x40400000
+DATA constants_avx2<>+3900(SB)/4, $0x40400000
+DATA constants_avx2<>+3904(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3908(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3912(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3916(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3920(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3924(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3928(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3932(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3936(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3940(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3944(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3948(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3952(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3956(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3960(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3964(SB)/4, $0x7f7fffff
+DATA constants_avx2<>+3968(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3972(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3976(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3980(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3984(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3988(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3992(SB)/4, $0x42fe0000
+DATA constants_avx2<>+3996(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4000(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4004(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4008(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4012(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4016(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4020(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4024(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4028(SB)/4, $0x42fe0000
+DATA constants_avx2<>+4032(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4036(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4040(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4044(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4048(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4052(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4056(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4060(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4064(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4068(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4072(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4076(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4080(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4084(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4088(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4092(SB)/4, $0xfffffffe
+DATA constants_avx2<>+4096(SB)/4, $0x4b400080
+DATA constants_avx2<>+4100(SB)/4, $0x4b400080
+DATA constants_avx2<>+4104(SB)/4, $0x4b400080
+DATA constants_avx2<>+4108(SB)/4, $0x4b400080
+DATA constants_avx2<>+4112(SB)/4, $0x4b400080
+DATA constants_avx2<>+4116(SB)/4, $0x4b400080
+DATA constants_avx2<>+4120(SB)/4, $0x4b400080
+DATA constants_avx2<>+4124(SB)/4, $0x4b400080
+DATA constants_avx2<>+4128(SB)/4, $0x4b400080
+DATA constants_avx2<>+4132(SB)/4, $0x4b400080
+DATA constants_avx2<>+4136(SB)/4, $0x4b400080
+DATA constants_avx2<>+4140(SB)/4, $0x4b400080
+DATA constants_avx2<>+4144(SB)/4, $0x4b400080
+DATA constants_avx2<>+4148(SB)/4, $0x4b400080
+DATA constants_avx2<>+4152(SB)/4, $0x4b400080
+DATA constants_avx2<>+4156(SB)/4, $0x4b400080
+DATA constants_avx2<>+4160(SB)/4, $0x8b400000
+DATA constants_avx2<>+4164(SB)/4, $0x8b400000
+DATA constants_avx2<>+4168(SB)/4, $0x8b400000
+DATA constants_avx2<>+4172(SB)/4, $0x8b400000
+DATA constants_avx2<>+4176(SB)/4, $0x8b400000
+DATA constants_avx2<>+4180(SB)/4, $0x8b400000
+DATA constants_avx2<>+4184(SB)/4, $0x8b400000
+DATA constants_avx2<>+4188(SB)/4, $0x8b400000
+DATA constants_avx2<>+4192(SB)/4, $0x8b400000
+DATA constants_avx2<>+4196(SB)/4, $0x8b400000
+DATA constants_avx2<>+4200(SB)/4, $0x8b400000
+DATA constants_avx2<>+4204(SB)/4, $0x8b400000
+DATA constants_avx2<>+4208(SB)/4, $0x8b400000
+DATA constants_avx2<>+4212(SB)/4, $0x8b400000
+DATA constants_avx2<>+4216(SB)/4, $0x8b400000
+DATA constants_avx2<>+4220(SB)/4, $0x8b400000
+DATA constants_avx2<>+4224(SB)/4, $0x2d000200
+DATA constants_avx2<>+4228(SB)/4, $0x2d000200
+DATA constants_avx2<>+4232(SB)/4, $0x2d000200
+DATA constants_avx2<>+4236(SB)/4, $0x2d000200
+DATA constants_avx2<>+4240(SB)/4, $0x2d000200
+DATA constants_avx2<>+4244(SB)/4, $0x2d000200
+DATA constants_avx2<>+4248(SB)/4, $0x2d000200
+DATA constants_avx2<>+4252(SB)/4, $0x2d000200
+DATA constants_avx2<>+4256(SB)/4, $0x2d000200
+DATA constants_avx2<>+4260(SB)/4, $0x2d000200
+DATA constants_avx2<>+4264(SB)/4, $0x2d000200
+DATA constants_avx2<>+4268(SB)/4, $0x2d000200
+DATA constants_avx2<>+4272(SB)/4, $0x2d000200
+DATA constants_avx2<>+4276(SB)/4, $0x2d000200
+DATA constants_avx2<>+4280(SB)/4, $0x2d000200
+DATA constants_avx2<>+4284(SB)/4, $0x2d000200
+DATA constants_avx2<>+4288(SB)/4, $0x00000000
+DATA constants_avx2<>+4292(SB)/4, $0x00000000
+DATA constants_avx2<>+4296(SB)/4, $0x00000002
+DATA constants_avx2<>+4300(SB)/4, $0x00000000
+DATA constants_avx2<>+4304(SB)/4, $0x00000001
+DATA constants_avx2<>+4308(SB)/4, $0x00000000
+DATA constants_avx2<>+4312(SB)/4, $0x00000003
+DATA constants_avx2<>+4316(SB)/4, $0x00000000
+DATA constants_avx2<>+4320(SB)/4, $0x00000000
+DATA constants_avx2<>+4324(SB)/4, $0x00000000
+DATA constants_avx2<>+4328(SB)/4, $0x00000000
+DATA constants_avx2<>+4332(SB)/4, $0x00000000
+DATA constants_avx2<>+4336(SB)/4, $0x00000000
+DATA constants_avx2<>+4340(SB)/4, $0x00000000
+DATA constants_avx2<>+4344(SB)/4, $0x00000000
+DATA constants_avx2<>+4348(SB)/4, $0x00000000
+DATA constants_avx2<>+4352(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4356(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4360(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4364(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4368(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4372(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4376(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4380(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4384(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4388(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4392(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4396(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4400(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4404(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4408(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4412(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4416(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4420(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4424(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4428(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4432(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4436(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4440(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4444(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4448(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4452(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4456(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4460(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4464(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4468(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4472(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4476(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4480(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4484(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4488(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4492(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4496(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4500(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4504(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4508(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4512(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4516(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4520(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4524(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4528(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4532(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4536(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4540(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4544(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4548(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4552(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4556(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4560(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4564(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4568(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4572(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4576(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4580(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4584(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4588(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4592(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4596(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4600(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4604(SB)/4, $0xbb67ae85
+GLOBL constants_avx2<>(SB), RODATA|NOPTR, $4608

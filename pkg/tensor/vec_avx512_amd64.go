@@ -131,7 +131,19 @@ func vecMaxAbs_avx512(p *vector)
 func vecExpSum_avx512(p *vector)
 
 //go:noescape
-func vecSoftmaxBack_avx512(p *vector)
+func vecRowsMax_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsExpSum_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsScale_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsDot_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsSoftmaxBack_avx512(p *vectorTile)
 
 //go:noescape
 func vecChannel_avx512(p *vector)
@@ -314,10 +326,19 @@ func vecPush16_avx512(p *vector)
 func vecPop16_avx512(p *vector)
 
 //go:noescape
-func vecTopOfA_avx512(p *vector)
+func vecRowsMul_avx512(p *vectorTile)
 
 //go:noescape
-func vecTopOfB_avx512(p *vector)
+func vecRowsTopOfPairs_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsTop_avx512(p *vectorTile)
+
+//go:noescape
+func vecRowsSquares_avx512(p *vectorTile)
+
+//go:noescape
+func vecUnits_avx512(p *vector)
 
 //go:noescape
 func vecTopsOfA_avx512(p *vector)
@@ -326,16 +347,16 @@ func vecTopsOfA_avx512(p *vector)
 func vecTopsOfB_avx512(p *vector)
 
 //go:noescape
-func vecBytesOfRow_avx512(p *vector)
+func vecRowsBytes_avx512(p *vectorTile)
 
 //go:noescape
 func vecBytesOfColumns_avx512(p *vector)
 
 //go:noescape
-func vecScaleSums_avx512(p *vector)
+func vecRowsScaleSums_avx512(p *vectorTile)
 
 //go:noescape
-func vecQuantizeSums_avx512(p *vector)
+func vecRowsQuantizeSums_avx512(p *vectorTile)
 
 //go:noescape
 func vecSignedButterflies_avx512(p *vector)
@@ -378,6 +399,9 @@ func columns_avx512(p *vector)
 
 //go:noescape
 func columnProducts_avx512(p *vector)
+
+//go:noescape
+func philox_avx512(p *vector)
 
 // vectors_avx512 lists the kernels.
 func vectors_avx512() vectors {
@@ -424,7 +448,11 @@ func vectors_avx512() vectors {
 		opMax:               vecMax_avx512,
 		opMaxAbs:            vecMaxAbs_avx512,
 		opExpSum:            vecExpSum_avx512,
-		opSoftmaxBack:       vecSoftmaxBack_avx512,
+		opRowsMax:           vecRowsMax_avx512,
+		opRowsExpSum:        vecRowsExpSum_avx512,
+		opRowsScale:         vecRowsScale_avx512,
+		opRowsDot:           vecRowsDot_avx512,
+		opRowsSoftmaxBack:   vecRowsSoftmaxBack_avx512,
 		opChannel:           vecChannel_avx512,
 		opSquares:           vecSquares_avx512,
 		opPixelSquares:      vecPixelSquares_avx512,
@@ -485,14 +513,17 @@ func vectors_avx512() vectors {
 		opPop8:              vecPop8_avx512,
 		opPush16:            vecPush16_avx512,
 		opPop16:             vecPop16_avx512,
-		opTopOfA:            vecTopOfA_avx512,
-		opTopOfB:            vecTopOfB_avx512,
+		opRowsMul:           vecRowsMul_avx512,
+		opRowsTopOfPairs:    vecRowsTopOfPairs_avx512,
+		opRowsTop:           vecRowsTop_avx512,
+		opRowsSquares:       vecRowsSquares_avx512,
+		opUnits:             vecUnits_avx512,
 		opTopsOfA:           vecTopsOfA_avx512,
 		opTopsOfB:           vecTopsOfB_avx512,
-		opBytesOfRow:        vecBytesOfRow_avx512,
+		opRowsBytes:         vecRowsBytes_avx512,
 		opBytesOfColumns:    vecBytesOfColumns_avx512,
-		opScaleSums:         vecScaleSums_avx512,
-		opQuantizeSums:      vecQuantizeSums_avx512,
+		opRowsScaleSums:     vecRowsScaleSums_avx512,
+		opRowsQuantizeSums:  vecRowsQuantizeSums_avx512,
 		opSignedButterflies: vecSignedButterflies_avx512,
 		opButterflies:       vecButterflies_avx512,
 		opGroupBounds:       vecGroupBounds_avx512,

@@ -5,25 +5,25 @@
 #include "textflag.h"
 
 // func vecAdd_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecAdd_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
 	VADDPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -32,22 +32,15 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VADDPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -55,25 +48,25 @@ done:
 	RET
 
 // func vecSub_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSub_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -82,22 +75,15 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -105,25 +91,25 @@ done:
 	RET
 
 // func vecMul_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecMul_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
 	VMULPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -132,22 +118,15 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VMULPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -155,25 +134,25 @@ done:
 	RET
 
 // func vecDiv_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecDiv_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
 	VDIVPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -182,22 +161,15 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VDIVPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -205,25 +177,25 @@ done:
 	RET
 
 // func vecAddInt_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecAddInt_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
 	VPADDD     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -232,22 +204,15 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VPADDD     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -255,23 +220,23 @@ done:
 	RET
 
 // func vecScale_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecScale_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z1
 	VMULPS     Z0, Z1, Z1
-	VMOVUPS    Z1, (SI)(DX*1)
+	VMOVUPS    Z1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -280,20 +245,13 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
 	VMULPS     Z0, Z1, Z0
-	VMOVUPS    Z0, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -301,26 +259,26 @@ done:
 	RET
 
 // func vecAxpy_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecAxpy_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z1
-	VMOVUPS     (SI)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z1
+	VMOVUPS     (DI)(DX*1), Z2
 	VFMADD231PS Z1, Z0, Z2
-	VMOVUPS     Z2, (DI)(DX*1)
+	VMOVUPS     Z2, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -329,22 +287,15 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z1
-	VMOVUPS.Z   (SI)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z2
 	VFMADD231PS Z1, Z0, Z2
-	VMOVUPS     Z2, K1, (DI)(DX*1)
+	VMOVUPS     Z2, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -352,21 +303,21 @@ done:
 	RET
 
 // func vecCopy_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecCopy_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    Z0, (SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -375,19 +326,12 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS    Z0, K1, (SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -395,13 +339,13 @@ done:
 	RET
 
 // func vecFill_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecFill_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	VBROADCASTSS 88(AX), Z0
 	MOVQ         56(AX), BX
+	VBROADCASTSS 88(AX), Z0
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -416,13 +360,6 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       SI, SI
-	CMPQ       CX, $0x00
-	CMOVQLT    SI, CX
-	MOVQ       $0x00000010, SI
-	CMPQ       CX, SI
-	CMOVQGT    SI, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
 	PREFETCHT0 2048(BX)(DX*1)
@@ -434,29 +371,29 @@ done:
 	RET
 
 // func vecExp_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecExp_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
 	VBROADCASTSS     constants_avx512<>+0(SB), Z4
 	VMINPS           Z0, Z4, Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z4
@@ -533,10 +470,10 @@ abreast:
 	VSCALEFPS        Z5, Z1, Z1
 	VSCALEFPS        Z6, Z2, Z2
 	VSCALEFPS        Z7, Z3, Z3
-	VMOVUPS          Z0, (SI)(DX*1)
-	VMOVUPS          Z1, 64(SI)(DX*1)
-	VMOVUPS          Z2, 128(SI)(DX*1)
-	VMOVUPS          Z3, 192(SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -547,9 +484,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z1
 	VMINPS           Z0, Z1, Z0
 	VBROADCASTSS     constants_avx512<>+64(SB), Z1
@@ -569,7 +506,7 @@ loop:
 	VFMADD231PS      Z3, Z2, Z0
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
 	VSCALEFPS        Z1, Z0, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -578,18 +515,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z1
 	VMINPS           Z0, Z1, Z0
 	VBROADCASTSS     constants_avx512<>+64(SB), Z1
@@ -609,7 +539,7 @@ rest:
 	VFMADD231PS      Z3, Z2, Z0
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
 	VSCALEFPS        Z1, Z0, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -617,20 +547,20 @@ done:
 	RET
 
 // func vecLog_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecLog_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z0, K1
 	VMULPS.BCST      constants_avx512<>+896(SB), Z0, Z1
 	VBLENDMPS        Z1, Z0, K1, Z2
@@ -670,7 +600,7 @@ loop:
 	VADDPS           Z0, Z0, Z1
 	VBLENDMPS        Z0, Z1, K2, Z6
 	VBLENDMPS        Z5, Z6, K1, Z7
-	VMOVUPS          Z7, (SI)(DX*1)
+	VMOVUPS          Z7, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -679,18 +609,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z0, K2
 	VMULPS.BCST      constants_avx512<>+896(SB), Z0, Z1
 	VBLENDMPS        Z1, Z0, K2, Z8
@@ -730,7 +653,7 @@ rest:
 	VADDPS           Z0, Z0, Z1
 	VBLENDMPS        Z0, Z1, K3, Z12
 	VBLENDMPS        Z11, Z12, K2, Z13
-	VMOVUPS          Z13, K1, (SI)(DX*1)
+	VMOVUPS          Z13, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -738,29 +661,29 @@ done:
 	RET
 
 // func vecTanh_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecTanh_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z0, Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z5
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z6
@@ -869,10 +792,10 @@ abreast:
 	VPORD            Z1, Z5, Z1
 	VPORD            Z2, Z6, Z2
 	VPORD            Z3, Z7, Z3
-	VMOVUPS          Z0, (SI)(DX*1)
-	VMOVUPS          Z1, 64(SI)(DX*1)
-	VMOVUPS          Z2, 128(SI)(DX*1)
-	VMOVUPS          Z3, 192(SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -883,9 +806,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z0, Z1
 	VADDPS           Z1, Z1, Z1
 	VBROADCASTSS     constants_avx512<>+2048(SB), Z2
@@ -913,7 +836,7 @@ loop:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z0, Z0
 	VPORD            Z0, Z1, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -922,18 +845,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z0, Z1
 	VADDPS           Z1, Z1, Z1
 	VBROADCASTSS     constants_avx512<>+2048(SB), Z2
@@ -961,7 +877,7 @@ rest:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z0, Z0
 	VPORD            Z0, Z1, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -969,29 +885,29 @@ done:
 	RET
 
 // func vecSigmoid_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSigmoid_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
 	VMOVUPS          Z0, Z4
 	VMOVUPS          Z1, Z5
 	VMOVUPS          Z2, Z6
@@ -1100,10 +1016,10 @@ abreast:
 	VDIVPS           Z1, Z9, Z1
 	VDIVPS           Z2, Z10, Z2
 	VDIVPS           Z3, Z11, Z3
-	VMOVUPS          Z0, (SI)(DX*1)
-	VMOVUPS          Z1, 64(SI)(DX*1)
-	VMOVUPS          Z2, 128(SI)(DX*1)
-	VMOVUPS          Z3, 192(SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -1114,9 +1030,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -1144,7 +1060,7 @@ loop:
 	VBLENDMPS        Z0, Z1, K1, Z12
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
 	VDIVPS           Z0, Z12, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -1153,18 +1069,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -1192,7 +1101,7 @@ rest:
 	VBLENDMPS        Z0, Z1, K2, Z13
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
 	VDIVPS           Z0, Z13, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -1200,26 +1109,26 @@ done:
 	RET
 
 // func vecNormal_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecNormal_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x30, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
 	VMOVUPS          Z0, Z3
 	VMOVUPS          Z1, Z4
 	VMOVUPS          Z2, Z5
@@ -1373,9 +1282,9 @@ abreast:
 	VBLENDMPS        Z0, Z5, K1, Z6
 	VBLENDMPS        Z1, Z3, K2, Z7
 	VBLENDMPS        Z2, Z4, K3, Z8
-	VMOVUPS          Z6, (SI)(DX*1)
-	VMOVUPS          Z7, 64(SI)(DX*1)
-	VMOVUPS          Z8, 128(SI)(DX*1)
+	VMOVUPS          Z6, (BX)(DX*1)
+	VMOVUPS          Z7, 64(BX)(DX*1)
+	VMOVUPS          Z8, 128(BX)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -1386,9 +1295,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -1440,7 +1349,7 @@ loop:
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VSUBPS           Z1, Z0, Z0
 	VBLENDMPS        Z0, Z1, K1, Z9
-	VMOVUPS          Z9, (SI)(DX*1)
+	VMOVUPS          Z9, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -1449,18 +1358,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -1512,7 +1414,7 @@ rest:
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VSUBPS           Z1, Z0, Z0
 	VBLENDMPS        Z0, Z1, K2, Z10
-	VMOVUPS          Z10, K1, (SI)(DX*1)
+	VMOVUPS          Z10, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -1520,24 +1422,24 @@ done:
 	RET
 
 // func vecFromInt_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecFromInt_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z1
 	VCVTDQ2PS  Z1, Z1
 	VMULPS     Z0, Z1, Z1
-	VMOVUPS    Z1, (SI)(DX*1)
+	VMOVUPS    Z1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -1546,21 +1448,14 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
 	VCVTDQ2PS  Z1, Z1
 	VMULPS     Z0, Z1, Z0
-	VMOVUPS    Z0, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -1568,28 +1463,28 @@ done:
 	RET
 
 // func vecDrain_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecDrain_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z2
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z2
 	VCVTDQ2PS    Z2, Z2
 	VMULPS       Z0, Z2, Z2
 	VMULPS       Z1, Z2, Z2
-	VMOVUPS      Z2, (SI)(DX*1)
-	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VMOVUPS      Z2, (BX)(DX*1)
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VMOVUPS      Z2, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -1598,24 +1493,17 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z2
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z2
 	VCVTDQ2PS    Z2, Z2
 	VMULPS       Z0, Z2, Z0
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      Z0, K1, (SI)(DX*1)
-	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VMOVUPS      Z0, K1, (BX)(DX*1)
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -1623,31 +1511,31 @@ done:
 	RET
 
 // func vecQuantize_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecQuantize_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), DI
 	VMOVUPS      160(AX), Z1
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (DI)(DX*1), Z2
 	VMOVUPS     Z2, Z3
 	VPANDD.BCST constants_avx512<>+1984(SB), Z3, Z3
 	VMOVUPS     (SI)(DX*1), Z4
 	VMULPS      Z0, Z2, Z2
 	VCVTPS2DQ   Z2, Z2
 	VPADDD      Z2, Z4, Z2
-	VMOVUPS     Z2, (DI)(DX*1)
+	VMOVUPS     Z2, (BX)(DX*1)
 	VPMAXSD     Z3, Z1, Z1
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -1657,26 +1545,19 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), R8
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000010, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
 	MOVQ        (R8)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(SI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (DI)(DX*1), K1, Z2
 	VMOVUPS     Z2, Z3
 	VPANDD.BCST constants_avx512<>+1984(SB), Z3, Z3
 	VMOVUPS.Z   (SI)(DX*1), K1, Z4
 	VMULPS      Z0, Z2, Z0
 	VCVTPS2DQ   Z0, Z0
 	VPADDD      Z0, Z4, Z0
-	VMOVUPS     Z0, K1, (DI)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	VMOVUPS     Z1, Z0
 	VPMAXSD     Z3, Z0, Z0
 	VBLENDMPS   Z0, Z1, K1, Z1
@@ -1688,23 +1569,23 @@ done:
 	RET
 
 // func vecReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (SI)(DX*1)
+	VMOVUPS      Z0, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -1713,21 +1594,14 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -1735,25 +1609,25 @@ done:
 	RET
 
 // func vecLeaky_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecLeaky_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z1
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VMULPS      Z0, Z1, Z2
 	VBLENDMPS   Z1, Z2, K1, Z3
-	VMOVUPS     Z3, (SI)(DX*1)
+	VMOVUPS     Z3, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -1762,22 +1636,15 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000010, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z1
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z1
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VMULPS      Z0, Z1, Z0
 	VBLENDMPS   Z1, Z0, K2, Z4
-	VMOVUPS     Z4, K1, (SI)(DX*1)
+	VMOVUPS     Z4, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -1785,30 +1652,30 @@ done:
 	RET
 
 // func vecELU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecELU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), SI
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z1
-	VMOVUPS          64(BX)(DX*1), Z2
-	VMOVUPS          128(BX)(DX*1), Z3
-	VMOVUPS          192(BX)(DX*1), Z4
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z1
+	VMOVUPS          64(SI)(DX*1), Z2
+	VMOVUPS          128(SI)(DX*1), Z3
+	VMOVUPS          192(SI)(DX*1), Z4
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z2, K2
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z3, K3
@@ -1901,10 +1768,10 @@ abreast:
 	VBLENDMPS        Z2, Z6, K2, Z18
 	VBLENDMPS        Z3, Z7, K3, Z19
 	VBLENDMPS        Z4, Z8, K4, Z20
-	VMOVUPS          Z17, (SI)(DX*1)
-	VMOVUPS          Z18, 64(SI)(DX*1)
-	VMOVUPS          Z19, 128(SI)(DX*1)
-	VMOVUPS          Z20, 192(SI)(DX*1)
+	VMOVUPS          Z17, (BX)(DX*1)
+	VMOVUPS          Z18, 64(BX)(DX*1)
+	VMOVUPS          Z19, 128(BX)(DX*1)
+	VMOVUPS          Z20, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -1915,9 +1782,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z1
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+3008(SB), Z2
 	VMAXPS           Z1, Z2, Z2
@@ -1941,7 +1808,7 @@ loop:
 	VFMADD231PS      Z2, Z3, Z4
 	VMULPS           Z0, Z4, Z2
 	VBLENDMPS        Z1, Z2, K1, Z21
-	VMOVUPS          Z21, (SI)(DX*1)
+	VMOVUPS          Z21, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -1950,18 +1817,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z1
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+3008(SB), Z2
 	VMAXPS           Z1, Z2, Z2
@@ -1985,7 +1845,7 @@ rest:
 	VFMADD231PS      Z2, Z3, Z4
 	VMULPS           Z0, Z4, Z0
 	VBLENDMPS        Z1, Z0, K2, Z22
-	VMOVUPS          Z22, K1, (SI)(DX*1)
+	VMOVUPS          Z22, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -1993,26 +1853,26 @@ done:
 	RET
 
 // func vecGELU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecGELU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x30, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
 	VMOVUPS          Z0, Z3
 	VMOVUPS          Z1, Z4
 	VMOVUPS          Z2, Z5
@@ -2169,9 +2029,9 @@ abreast:
 	VMULPS           Z6, Z0, Z0
 	VMULPS           Z7, Z1, Z1
 	VMULPS           Z8, Z2, Z2
-	VMOVUPS          Z0, (SI)(DX*1)
-	VMOVUPS          Z1, 64(SI)(DX*1)
-	VMOVUPS          Z2, 128(SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -2182,9 +2042,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -2237,7 +2097,7 @@ loop:
 	VSUBPS           Z1, Z2, Z2
 	VBLENDMPS        Z2, Z1, K1, Z9
 	VMULPS           Z9, Z0, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -2246,18 +2106,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -2310,7 +2163,7 @@ rest:
 	VSUBPS           Z1, Z2, Z2
 	VBLENDMPS        Z2, Z1, K2, Z10
 	VMULPS           Z10, Z0, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -2318,29 +2171,29 @@ done:
 	RET
 
 // func vecSiLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSiLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
 	VMOVUPS          Z0, Z4
 	VMOVUPS          Z1, Z5
 	VMOVUPS          Z2, Z6
@@ -2453,10 +2306,10 @@ abreast:
 	VMULPS           Z5, Z1, Z1
 	VMULPS           Z6, Z2, Z2
 	VMULPS           Z7, Z3, Z3
-	VMOVUPS          Z0, (SI)(DX*1)
-	VMOVUPS          Z1, 64(SI)(DX*1)
-	VMOVUPS          Z2, 128(SI)(DX*1)
-	VMOVUPS          Z3, 192(SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -2467,9 +2320,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -2498,7 +2351,7 @@ loop:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
 	VDIVPS           Z1, Z12, Z1
 	VMULPS           Z1, Z0, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -2507,18 +2360,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -2547,7 +2393,7 @@ rest:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
 	VDIVPS           Z1, Z13, Z1
 	VMULPS           Z1, Z0, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -2555,20 +2401,20 @@ done:
 	RET
 
 // func vecSoftplus_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSoftplus_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -2638,7 +2484,7 @@ loop:
 	VBROADCASTSS     constants_avx512<>+1728(SB), Z14
 	VMAXPS           Z0, Z14, Z0
 	VADDPS           Z1, Z0, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -2647,18 +2493,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -2728,7 +2567,7 @@ rest:
 	VBROADCASTSS     constants_avx512<>+1728(SB), Z2
 	VMAXPS           Z0, Z2, Z0
 	VADDPS           Z1, Z0, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -2736,27 +2575,27 @@ done:
 	RET
 
 // func vecReLUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecReLUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z0
+	VMOVUPS      (DI)(DX*1), Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VBLENDMPS    Z0, Z1, K1, Z2
-	VMOVUPS      Z2, (DI)(DX*1)
+	VMOVUPS      Z2, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -2765,24 +2604,17 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
+	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VBLENDMPS    Z0, Z1, K2, Z3
-	VMOVUPS      Z3, K1, (DI)(DX*1)
+	VMOVUPS      Z3, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -2790,28 +2622,28 @@ done:
 	RET
 
 // func vecLeakyBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecLeakyBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z1
-	VMOVUPS     (SI)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z1
+	VMOVUPS     (DI)(DX*1), Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K1
 	VMULPS      Z0, Z1, Z2
 	VBLENDMPS   Z1, Z2, K1, Z3
-	VMOVUPS     Z3, (DI)(DX*1)
+	VMOVUPS     Z3, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -2820,24 +2652,17 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z1
-	VMOVUPS.Z   (SI)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K2
 	VMULPS      Z0, Z1, Z0
 	VBLENDMPS   Z1, Z0, K2, Z4
-	VMOVUPS     Z4, K1, (DI)(DX*1)
+	VMOVUPS     Z4, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -2845,29 +2670,29 @@ done:
 	RET
 
 // func vecELUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecELUBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z1
-	VMOVUPS     (SI)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z1
+	VMOVUPS     (DI)(DX*1), Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K1
 	VADDPS      Z0, Z2, Z2
 	VMULPS      Z2, Z1, Z2
 	VBLENDMPS   Z1, Z2, K1, Z3
-	VMOVUPS     Z3, (DI)(DX*1)
+	VMOVUPS     Z3, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -2876,25 +2701,18 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z1
-	VMOVUPS.Z   (SI)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K2
 	VADDPS      Z0, Z2, Z0
 	VMULPS      Z0, Z1, Z0
 	VBLENDMPS   Z1, Z0, K2, Z4
-	VMOVUPS     Z4, K1, (DI)(DX*1)
+	VMOVUPS     Z4, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -2902,28 +2720,28 @@ done:
 	RET
 
 // func vecSigmoidBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSigmoidBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z0
+	VMOVUPS      (DI)(DX*1), Z1
 	VBROADCASTSS constants_avx512<>+768(SB), Z2
 	VSUBPS       Z1, Z2, Z2
 	VMULPS       Z2, Z1, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      Z0, (DI)(DX*1)
+	VMOVUPS      Z0, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -2932,25 +2750,18 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
+	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+768(SB), Z2
 	VSUBPS       Z1, Z2, Z2
 	VMULPS       Z2, Z1, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      Z0, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -2958,28 +2769,28 @@ done:
 	RET
 
 // func vecTanhBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecTanhBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          (SI)(DX*1), Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          (DI)(DX*1), Z1
 	VMOVUPS          Z1, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VFMADD213PS.BCST constants_avx512<>+768(SB), Z1, Z2
 	VMULPS           Z2, Z0, Z0
-	VMOVUPS          Z0, (DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -2988,25 +2799,18 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R8, R8
-	CMPQ             CX, $0x00
-	CMOVQLT          R8, CX
-	MOVQ             $0x00000010, R8
-	CMPQ             CX, R8
-	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
-	VMOVUPS.Z        (SI)(DX*1), K1, Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
+	VMOVUPS.Z        (DI)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VFMADD213PS.BCST constants_avx512<>+768(SB), Z1, Z2
 	VMULPS           Z2, Z0, Z0
-	VMOVUPS          Z0, K1, (DI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -3014,14 +2818,14 @@ done:
 	RET
 
 // func vecGELUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecGELUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x30, CX
 	JLT  few
 
@@ -3029,15 +2833,15 @@ abreast:
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
 	PREFETCHT0       2112(DI)(DX*1)
 	PREFETCHT0       2176(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	VMOVUPS          (DI)(DX*1), Z0
+	VMOVUPS          64(DI)(DX*1), Z1
+	VMOVUPS          128(DI)(DX*1), Z2
 	VMOVUPS          Z0, Z3
 	VMOVUPS          Z1, Z4
 	VMOVUPS          Z2, Z5
@@ -3203,9 +3007,9 @@ abreast:
 	VMULPS           Z6, Z0, Z0
 	VMULPS           Z7, Z1, Z1
 	VMULPS           Z8, Z2, Z2
-	VMOVUPS          Z0, (DI)(DX*1)
-	VMOVUPS          Z1, 64(DI)(DX*1)
-	VMOVUPS          Z2, 128(DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -3217,9 +3021,9 @@ few:
 
 loop:
 	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (DI)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -3275,7 +3079,7 @@ loop:
 	VFMADD231PS      Z1, Z0, Z9
 	VMOVUPS          (SI)(DX*1), Z0
 	VMULPS           Z9, Z0, Z0
-	VMOVUPS          Z0, (DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -3284,19 +3088,12 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R8, R8
-	CMPQ             CX, $0x00
-	CMOVQLT          R8, CX
-	MOVQ             $0x00000010, R8
-	CMPQ             CX, R8
-	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
 	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (DI)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -3352,7 +3149,7 @@ rest:
 	VFMADD231PS      Z1, Z0, Z10
 	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMULPS           Z10, Z0, Z0
-	VMOVUPS          Z0, K1, (DI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -3360,22 +3157,18 @@ done:
 	RET
 
 // func vecSiLUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSiLUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
@@ -3384,14 +3177,18 @@ abreast:
 	PREFETCHT0       2112(DI)(DX*1)
 	PREFETCHT0       2176(DI)(DX*1)
 	PREFETCHT0       2240(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
-	VMOVUPS          (SI)(DX*1), Z4
-	VMOVUPS          64(SI)(DX*1), Z5
-	VMOVUPS          128(SI)(DX*1), Z6
-	VMOVUPS          192(SI)(DX*1), Z7
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
+	VMOVUPS          (DI)(DX*1), Z4
+	VMOVUPS          64(DI)(DX*1), Z5
+	VMOVUPS          128(DI)(DX*1), Z6
+	VMOVUPS          192(DI)(DX*1), Z7
 	VMOVUPS          Z4, Z8
 	VMOVUPS          Z5, Z9
 	VMOVUPS          Z6, Z10
@@ -3520,10 +3317,10 @@ abreast:
 	VMULPS           Z9, Z1, Z1
 	VMULPS           Z10, Z2, Z2
 	VMULPS           Z11, Z3, Z3
-	VMOVUPS          Z0, (DI)(DX*1)
-	VMOVUPS          Z1, 64(DI)(DX*1)
-	VMOVUPS          Z2, 128(DI)(DX*1)
-	VMOVUPS          Z3, 192(DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -3534,11 +3331,11 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          (SI)(DX*1), Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          (DI)(DX*1), Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
@@ -3571,7 +3368,7 @@ loop:
 	VSUBPS           Z2, Z3, Z3
 	VFMADD231PS      Z3, Z1, Z2
 	VMULPS           Z2, Z0, Z0
-	VMOVUPS          Z0, (DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -3580,20 +3377,13 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R8, R8
-	CMPQ             CX, $0x00
-	CMOVQLT          R8, CX
-	MOVQ             $0x00000010, R8
-	CMPQ             CX, R8
-	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
-	VMOVUPS.Z        (SI)(DX*1), K1, Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
+	VMOVUPS.Z        (DI)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
@@ -3626,7 +3416,7 @@ rest:
 	VSUBPS           Z2, Z3, Z3
 	VFMADD231PS      Z3, Z1, Z2
 	VMULPS           Z2, Z0, Z0
-	VMOVUPS          Z0, K1, (DI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -3634,22 +3424,18 @@ done:
 	RET
 
 // func vecSoftplusBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSoftplusBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
@@ -3658,14 +3444,18 @@ abreast:
 	PREFETCHT0       2112(DI)(DX*1)
 	PREFETCHT0       2176(DI)(DX*1)
 	PREFETCHT0       2240(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
-	VMOVUPS          (SI)(DX*1), Z4
-	VMOVUPS          64(SI)(DX*1), Z5
-	VMOVUPS          128(SI)(DX*1), Z6
-	VMOVUPS          192(SI)(DX*1), Z7
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
+	VMOVUPS          (DI)(DX*1), Z4
+	VMOVUPS          64(DI)(DX*1), Z5
+	VMOVUPS          128(DI)(DX*1), Z6
+	VMOVUPS          192(DI)(DX*1), Z7
 	VMOVUPS          Z4, Z8
 	VMOVUPS          Z5, Z9
 	VMOVUPS          Z6, Z10
@@ -3778,10 +3568,10 @@ abreast:
 	VMULPS           Z5, Z1, Z1
 	VMULPS           Z6, Z2, Z2
 	VMULPS           Z7, Z3, Z3
-	VMOVUPS          Z0, (DI)(DX*1)
-	VMOVUPS          Z1, 64(DI)(DX*1)
-	VMOVUPS          Z2, 128(DI)(DX*1)
-	VMOVUPS          Z3, 192(DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -3792,11 +3582,11 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          (SI)(DX*1), Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          (DI)(DX*1), Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
@@ -3825,7 +3615,7 @@ loop:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z16, Z1
 	VMULPS           Z1, Z0, Z0
-	VMOVUPS          Z0, (DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -3834,20 +3624,13 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R8, R8
-	CMPQ             CX, $0x00
-	CMOVQLT          R8, CX
-	MOVQ             $0x00000010, R8
-	CMPQ             CX, R8
-	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
-	VMOVUPS.Z        (SI)(DX*1), K1, Z1
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
+	VMOVUPS.Z        (DI)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
@@ -3876,7 +3659,7 @@ rest:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z17, Z1
 	VMULPS           Z1, Z0, Z0
-	VMOVUPS          Z0, K1, (DI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -3884,25 +3667,25 @@ done:
 	RET
 
 // func vecReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (SI)(DX*1)
+	VMOVUPS      Z0, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -3911,23 +3694,16 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -3935,29 +3711,29 @@ done:
 	RET
 
 // func vecReLU6Back_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecReLU6Back_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z0
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z0, K2
 	KANDW        K1, K2, K1
 	VMOVUPS      (SI)(DX*1), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
 	VBLENDMPS    Z0, Z3, K1, Z1
-	VMOVUPS      Z1, (DI)(DX*1)
+	VMOVUPS      Z1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -3966,26 +3742,19 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z0
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z0, K2
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z0, K3
 	KANDW        K2, K3, K2
 	VMOVUPS.Z    (SI)(DX*1), K1, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VBLENDMPS    Z0, Z1, K2, Z2
-	VMOVUPS      Z2, K1, (DI)(DX*1)
+	VMOVUPS      Z2, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -3993,20 +3762,20 @@ done:
 	RET
 
 // func vecHardSwish_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecHardSwish_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z1
 	VADDPS.BCST  constants_avx512<>+704(SB), Z1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
@@ -4014,7 +3783,7 @@ loop:
 	VBROADCASTSS constants_avx512<>+768(SB), Z2
 	VMINPS       Z1, Z2, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      Z0, (SI)(DX*1)
+	VMOVUPS      Z0, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -4023,18 +3792,11 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z1
 	VADDPS.BCST  constants_avx512<>+704(SB), Z1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
@@ -4042,7 +3804,7 @@ rest:
 	VBROADCASTSS constants_avx512<>+768(SB), Z2
 	VMINPS       Z1, Z2, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -4050,22 +3812,22 @@ done:
 	RET
 
 // func vecHardSwishBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecHardSwishBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z0
 	VADDPS.BCST  constants_avx512<>+704(SB), Z0, Z3
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
@@ -4079,7 +3841,7 @@ loop:
 	VBLENDMPS    Z0, Z3, K1, Z1
 	VMOVUPS      (SI)(DX*1), Z0
 	VMULPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (DI)(DX*1)
+	VMOVUPS      Z0, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -4088,19 +3850,12 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z0
 	VADDPS.BCST  constants_avx512<>+704(SB), Z0, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
@@ -4114,7 +3869,7 @@ rest:
 	VBLENDMPS    Z0, Z1, K2, Z2
 	VMOVUPS.Z    (SI)(DX*1), K1, Z0
 	VMULPS       Z0, Z2, Z0
-	VMOVUPS      Z0, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -4122,29 +3877,29 @@ done:
 	RET
 
 // func vecGELUTanh_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecGELUTanh_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
-	VMOVUPS          192(BX)(DX*1), Z3
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
+	VMOVUPS          64(SI)(DX*1), Z1
+	VMOVUPS          128(SI)(DX*1), Z2
+	VMOVUPS          192(SI)(DX*1), Z3
 	VMULPS           Z0, Z0, Z4
 	VMULPS           Z1, Z1, Z5
 	VMULPS           Z2, Z2, Z6
@@ -4273,10 +4028,10 @@ abreast:
 	VMULPS           Z5, Z1, Z1
 	VMULPS           Z6, Z2, Z2
 	VMULPS           Z7, Z3, Z3
-	VMOVUPS          Z0, (SI)(DX*1)
-	VMOVUPS          Z1, 64(SI)(DX*1)
-	VMOVUPS          Z2, 128(SI)(DX*1)
-	VMOVUPS          Z3, 192(SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
+	VMOVUPS          Z3, 192(BX)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -4287,9 +4042,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z1
 	VMULPS.BCST      constants_avx512<>+3200(SB), Z1, Z1
@@ -4322,7 +4077,7 @@ loop:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z12, Z1
 	VMULPS           Z1, Z0, Z0
-	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -4331,18 +4086,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             DI, DI
-	CMPQ             CX, $0x00
-	CMOVQLT          DI, CX
-	MOVQ             $0x00000010, DI
-	CMPQ             CX, DI
-	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z1
 	VMULPS.BCST      constants_avx512<>+3200(SB), Z1, Z1
@@ -4375,7 +4123,7 @@ rest:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z13, Z1
 	VMULPS           Z1, Z0, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -4383,14 +4131,14 @@ done:
 	RET
 
 // func vecGELUTanhBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecGELUTanhBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
+	MOVQ 56(AX), BX
 	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 16(AX), DI
 	SUBQ $0x30, CX
 	JLT  few
 
@@ -4398,15 +4146,15 @@ abreast:
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
 	PREFETCHT0       2112(DI)(DX*1)
 	PREFETCHT0       2176(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	VMOVUPS          (DI)(DX*1), Z0
+	VMOVUPS          64(DI)(DX*1), Z1
+	VMOVUPS          128(DI)(DX*1), Z2
 	VMULPS           Z0, Z0, Z3
 	VMULPS           Z1, Z1, Z4
 	VMULPS           Z2, Z2, Z5
@@ -4536,9 +4284,9 @@ abreast:
 	VMULPS           Z0, Z14, Z0
 	VMULPS           Z1, Z15, Z1
 	VMULPS           Z2, Z16, Z2
-	VMOVUPS          Z0, (DI)(DX*1)
-	VMOVUPS          Z1, 64(DI)(DX*1)
-	VMOVUPS          Z2, 128(DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
+	VMOVUPS          Z1, 64(BX)(DX*1)
+	VMOVUPS          Z2, 128(BX)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -4550,9 +4298,9 @@ few:
 
 loop:
 	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (DI)(DX*1), Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z2
 	VMULPS.BCST      constants_avx512<>+3200(SB), Z2, Z2
@@ -4596,7 +4344,7 @@ loop:
 	VMULPS           Z1, Z0, Z0
 	VADDPS           Z0, Z2, Z0
 	VMULPS           Z0, Z3, Z0
-	VMOVUPS          Z0, (DI)(DX*1)
+	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -4605,19 +4353,12 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R8, R8
-	CMPQ             CX, $0x00
-	CMOVQLT          R8, CX
-	MOVQ             $0x00000010, R8
-	CMPQ             CX, R8
-	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
 	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (DI)(DX*1), K1, Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z2
 	VMULPS.BCST      constants_avx512<>+3200(SB), Z2, Z2
@@ -4661,7 +4402,7 @@ rest:
 	VMULPS           Z1, Z0, Z0
 	VADDPS           Z0, Z2, Z0
 	VMULPS           Z0, Z3, Z0
-	VMOVUPS          Z0, K1, (DI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -4669,7 +4410,7 @@ done:
 	RET
 
 // func vecSum_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSum_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4691,13 +4432,6 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), SI
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (SI)(CX*8), CX
 	KMOVW      (CX), K1
 	PREFETCHT0 2048(BX)(DX*1)
@@ -4713,7 +4447,7 @@ done:
 	RET
 
 // func vecDot_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecDot_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4738,13 +4472,6 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), DI
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(BX)(DX*1)
@@ -4762,7 +4489,7 @@ done:
 	RET
 
 // func vecMax_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecMax_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4784,13 +4511,6 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), SI
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (SI)(CX*8), CX
 	KMOVW      (CX), K1
 	PREFETCHT0 2048(BX)(DX*1)
@@ -4806,7 +4526,7 @@ done:
 	RET
 
 // func vecMaxAbs_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecMaxAbs_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4829,13 +4549,6 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), SI
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000010, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (SI)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(BX)(DX*1)
@@ -4852,31 +4565,31 @@ done:
 	RET
 
 // func vecExpSum_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecExpSum_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), SI
 	VMOVUPS      160(AX), Z1
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2240(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2112(SI)(DX*1)
 	PREFETCHT0       2176(SI)(DX*1)
 	PREFETCHT0       2240(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z2
-	VMOVUPS          64(BX)(DX*1), Z3
-	VMOVUPS          128(BX)(DX*1), Z4
-	VMOVUPS          192(BX)(DX*1), Z5
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z2
+	VMOVUPS          64(SI)(DX*1), Z3
+	VMOVUPS          128(SI)(DX*1), Z4
+	VMOVUPS          192(SI)(DX*1), Z5
 	VSUBPS           Z0, Z2, Z2
 	VSUBPS           Z0, Z3, Z3
 	VSUBPS           Z0, Z4, Z4
@@ -4957,13 +4670,13 @@ abreast:
 	VSCALEFPS        Z7, Z3, Z3
 	VSCALEFPS        Z8, Z4, Z4
 	VSCALEFPS        Z9, Z5, Z5
-	VMOVUPS          Z2, (SI)(DX*1)
+	VMOVUPS          Z2, (BX)(DX*1)
 	VADDPS           Z2, Z1, Z1
-	VMOVUPS          Z3, 64(SI)(DX*1)
+	VMOVUPS          Z3, 64(BX)(DX*1)
 	VADDPS           Z3, Z1, Z1
-	VMOVUPS          Z4, 128(SI)(DX*1)
+	VMOVUPS          Z4, 128(BX)(DX*1)
 	VADDPS           Z4, Z1, Z1
-	VMOVUPS          Z5, 192(SI)(DX*1)
+	VMOVUPS          Z5, 192(BX)(DX*1)
 	VADDPS           Z5, Z1, Z1
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
@@ -4975,9 +4688,9 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z2
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z2
 	VSUBPS           Z0, Z2, Z2
 	VBROADCASTSS     constants_avx512<>+0(SB), Z3
 	VMINPS           Z2, Z3, Z2
@@ -4998,7 +4711,7 @@ loop:
 	VFMADD231PS      Z5, Z4, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
 	VSCALEFPS        Z3, Z2, Z2
-	VMOVUPS          Z2, (SI)(DX*1)
+	VMOVUPS          Z2, (BX)(DX*1)
 	VADDPS           Z2, Z1, Z1
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
@@ -5008,18 +4721,11 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), DI
-	SUBQ             $0x00, CX
-	XORQ             R8, R8
-	CMPQ             CX, $0x00
-	CMOVQLT          R8, CX
-	MOVQ             $0x00000010, R8
-	CMPQ             CX, R8
-	CMOVQGT          R8, CX
 	MOVQ             (DI)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z2
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z2
 	VSUBPS           Z0, Z2, Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z2
 	VMINPS           Z0, Z2, Z0
@@ -5040,7 +4746,7 @@ rest:
 	VFMADD231PS      Z4, Z3, Z0
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
 	VSCALEFPS        Z2, Z0, Z0
-	VMOVUPS          Z0, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	VMOVUPS          Z1, Z2
 	VADDPS           Z0, Z2, Z2
 	VBLENDMPS        Z2, Z1, K1, Z1
@@ -5051,28 +4757,27 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecSoftmaxBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
-TEXT ·vecSoftmaxBack_avx512(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
+// func vecRowsMax_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsMax_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	XORQ SI, SI
+	MOVQ CX, DI
+
+row:
+	VBROADCASTSS constants_avx512<>+1856(SB), Z0
+	MOVQ         DI, CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
-	MOVQ         8(AX), SI
-	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	VMOVUPS    (BX)(DX*1), Z1
-	VMOVUPS    (SI)(DX*1), Z2
-	VSUBPS     Z0, Z2, Z2
-	VMULPS     Z2, Z1, Z1
-	VMOVUPS    Z1, (DI)(DX*1)
+	VMAXPS     Z0, Z1, Z0
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -5080,50 +4785,448 @@ loop:
 rest:
 	ADDQ       $0x10, CX
 	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
+	MOVQ       80(AX), R8
+	MOVQ       (R8)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	VMOVUPS.Z  (BX)(DX*1), K1, Z1
-	VMOVUPS.Z  (SI)(DX*1), K1, Z2
-	VSUBPS     Z0, Z2, Z0
-	VMULPS     Z0, Z1, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, Z2
+	VMAXPS     Z2, Z1, Z2
+	VBLENDMPS  Z2, Z0, K1, Z0
 	ADDQ       $0x00000040, DX
 
 done:
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VMAXPS     Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VMAXPS     Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VMAXPS     Z1, Z0, Z0
+	VSHUFPS    $0xb1, Z0, Z0, Z1
+	VMAXPS     Z1, Z0, Z0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(SI*4)
+	ADDQ       304(AX), BX
+	ADDQ       296(AX), DI
+	INCQ       SI
+	CMPQ       SI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsExpSum_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsExpSum_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Z0
+	XORQ         DI, DI
+	MOVQ         CX, R8
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(DI*4), Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	MOVQ         R8, CX
+	XORQ         DX, DX
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z2
+	VMOVUPS          64(SI)(DX*1), Z3
+	VMOVUPS          128(SI)(DX*1), Z4
+	VMOVUPS          192(SI)(DX*1), Z5
+	VSUBPS           Z0, Z2, Z2
+	VSUBPS           Z0, Z3, Z3
+	VSUBPS           Z0, Z4, Z4
+	VSUBPS           Z0, Z5, Z5
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z2, Z6, Z2
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z3, Z6, Z3
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z4, Z6, Z4
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z5, Z6, Z5
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z2, Z6, Z2
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z3, Z6, Z3
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z4, Z6, Z4
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z5, Z6, Z5
+	VBROADCASTSS     constants_avx512<>+128(SB), Z6
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z6
+	VBROADCASTSS     constants_avx512<>+128(SB), Z7
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z7
+	VBROADCASTSS     constants_avx512<>+128(SB), Z8
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z8
+	VBROADCASTSS     constants_avx512<>+128(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z9
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z6
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z7
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z8
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z7, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z9, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z7, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z9, Z5
+	VBROADCASTSS     constants_avx512<>+384(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z10
+	VBROADCASTSS     constants_avx512<>+384(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z11
+	VBROADCASTSS     constants_avx512<>+384(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z12
+	VBROADCASTSS     constants_avx512<>+384(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z10
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z11
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z10
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z11
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z10
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z11
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z10
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z11
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z13
+	VMULPS           Z2, Z2, Z14
+	VMULPS           Z3, Z3, Z15
+	VMULPS           Z4, Z4, Z16
+	VMULPS           Z5, Z5, Z17
+	VFMADD231PS      Z14, Z10, Z2
+	VFMADD231PS      Z15, Z11, Z3
+	VFMADD231PS      Z16, Z12, Z4
+	VFMADD231PS      Z17, Z13, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
+	VSCALEFPS        Z6, Z2, Z2
+	VSCALEFPS        Z7, Z3, Z3
+	VSCALEFPS        Z8, Z4, Z4
+	VSCALEFPS        Z9, Z5, Z5
+	VMOVUPS          Z2, (BX)(DX*1)
+	VADDPS           Z2, Z1, Z1
+	VMOVUPS          Z3, 64(BX)(DX*1)
+	VADDPS           Z3, Z1, Z1
+	VMOVUPS          Z4, 128(BX)(DX*1)
+	VADDPS           Z4, Z1, Z1
+	VMOVUPS          Z5, 192(BX)(DX*1)
+	VADDPS           Z5, Z1, Z1
+	ADDQ             $0x00000100, DX
+	SUBQ             $0x40, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS          (SI)(DX*1), Z2
+	VSUBPS           Z0, Z2, Z2
+	VBROADCASTSS     constants_avx512<>+0(SB), Z3
+	VMINPS           Z2, Z3, Z2
+	VBROADCASTSS     constants_avx512<>+64(SB), Z3
+	VMAXPS           Z2, Z3, Z2
+	VBROADCASTSS     constants_avx512<>+128(SB), Z3
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
+	VBROADCASTSS     constants_avx512<>+384(SB), Z4
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
+	VMULPS           Z2, Z2, Z5
+	VFMADD231PS      Z5, Z4, Z2
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
+	VMOVUPS          Z2, (BX)(DX*1)
+	VADDPS           Z2, Z1, Z1
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), R9
+	MOVQ             (R9)(CX*8), CX
+	KMOVW            (CX), K1
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	VMOVUPS.Z        (SI)(DX*1), K1, Z2
+	VSUBPS           Z0, Z2, Z0
+	VBROADCASTSS     constants_avx512<>+0(SB), Z2
+	VMINPS           Z0, Z2, Z0
+	VBROADCASTSS     constants_avx512<>+64(SB), Z2
+	VMAXPS           Z0, Z2, Z0
+	VBROADCASTSS     constants_avx512<>+128(SB), Z2
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z0, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z0
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z0
+	VBROADCASTSS     constants_avx512<>+384(SB), Z3
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z0, Z3
+	VMULPS           Z0, Z0, Z4
+	VFMADD231PS      Z4, Z3, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
+	VSCALEFPS        Z2, Z0, Z0
+	VMOVUPS          Z0, K1, (BX)(DX*1)
+	VMOVUPS          Z1, Z2
+	VADDPS           Z0, Z2, Z2
+	VBLENDMPS        Z2, Z1, K1, Z1
+	ADDQ             $0x00000040, DX
+
+done:
+	VSHUFF32X4 $0x4e, Z1, Z1, Z0
+	VADDPS     Z0, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z0
+	VADDPS     Z0, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z0
+	VADDPS     Z0, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z0
+	VADDPS     Z0, Z1, Z1
+	MOVQ       360(AX), CX
+	VMOVSS     X1, (CX)(DI*4)
+	ADDQ       336(AX), BX
+	ADDQ       304(AX), SI
+	ADDQ       296(AX), R8
+	INCQ       DI
+	CMPQ       DI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsScale_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsScale_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 88(AX), Z0
+	XORQ         DI, DI
+	MOVQ         CX, R8
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(DI*4), Z0
+	MOVQ         R8, CX
+	XORQ         DX, DX
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    Z1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R9
+	MOVQ       (R9)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 296(AX), R8
+	INCQ DI
+	CMPQ DI, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsDot_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsDot_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	XORQ DI, DI
+	MOVQ CX, R8
+
+row:
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
+	MOVQ         R8, CX
+	XORQ         DX, DX
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (BX)(DX*1), Z1
+	VMOVUPS     (SI)(DX*1), Z2
+	VFMADD231PS Z1, Z2, Z0
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), R9
+	MOVQ        (R9)(CX*8), CX
+	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS.Z   (BX)(DX*1), K1, Z1
+	VMOVUPS.Z   (SI)(DX*1), K1, Z2
+	VMOVUPS     Z0, Z3
+	VFMADD231PS Z1, Z2, Z3
+	VBLENDMPS   Z3, Z0, K1, Z0
+	ADDQ        $0x00000040, DX
+
+done:
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFPS    $0xb1, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(DI*4)
+	ADDQ       304(AX), BX
+	ADDQ       312(AX), SI
+	ADDQ       296(AX), R8
+	INCQ       DI
+	CMPQ       DI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsSoftmaxBack_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsSoftmaxBack_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	VBROADCASTSS 88(AX), Z0
+	XORQ         R8, R8
+	MOVQ         CX, R9
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R8*4), Z0
+	MOVQ         R9, CX
+	XORQ         DX, DX
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z1
+	VMOVUPS    (SI)(DX*1), Z2
+	VSUBPS     Z0, Z2, Z2
+	VMULPS     Z2, Z1, Z1
+	VMOVUPS    Z1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R10
+	MOVQ       (R10)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMOVUPS.Z  (SI)(DX*1), K1, Z2
+	VSUBPS     Z0, Z2, Z0
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 312(AX), DI
+	ADDQ 296(AX), R9
+	INCQ R8
+	CMPQ R8, 288(AX)
+	JLT  row
 	VZEROUPPER
 	RET
 
 // func vecChannel_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecChannel_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z2
 	VMULPS     Z0, Z2, Z2
 	VSUBPS     Z1, Z2, Z2
-	VMOVUPS    Z2, (SI)(DX*1)
+	VMOVUPS    Z2, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -5132,21 +5235,14 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z2
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z2
 	VMULPS     Z0, Z2, Z0
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -5154,7 +5250,7 @@ done:
 	RET
 
 // func vecSquares_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSquares_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5178,13 +5274,6 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), SI
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000010, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (SI)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(BX)(DX*1)
@@ -5201,27 +5290,27 @@ done:
 	RET
 
 // func vecPixelSquares_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelSquares_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 24(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z0
-	VMOVUPS     (SI)(DX*1), Z1
-	VSUBPS      Z1, Z0, Z0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z0
 	VMOVUPS     (DI)(DX*1), Z1
+	VSUBPS      Z1, Z0, Z0
+	VMOVUPS     (BX)(DX*1), Z1
 	VFMADD231PS Z0, Z0, Z1
-	VMOVUPS     Z1, (DI)(DX*1)
+	VMOVUPS     Z1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -5230,24 +5319,17 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z0
-	VMOVUPS.Z   (SI)(DX*1), K1, Z1
-	VSUBPS      Z1, Z0, Z0
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z0
 	VMOVUPS.Z   (DI)(DX*1), K1, Z1
+	VSUBPS      Z1, Z0, Z0
+	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VFMADD231PS Z0, Z0, Z1
-	VMOVUPS     Z1, K1, (DI)(DX*1)
+	VMOVUPS     Z1, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -5255,32 +5337,32 @@ done:
 	RET
 
 // func vecPixelMax_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelMax_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         56(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         64(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z1
-	VMOVUPS    (SI)(DX*1), Z2
+	VMOVUPS    (DI)(DX*1), Z1
+	VMOVUPS    (BX)(DX*1), Z2
 	VCMPPS     $0x16, Z2, Z1, K1
 	VCMPPS     $0x00, Z2, Z2, K2
 	KANDW      K1, K2, K1
 	VBLENDMPS  Z1, Z2, K1, Z3
-	VMOVUPS    (DI)(DX*1), Z1
+	VMOVUPS    (SI)(DX*1), Z1
 	VBLENDMPS  Z0, Z1, K1, Z4
-	VMOVUPS    Z3, (SI)(DX*1)
-	VMOVUPS    Z4, (DI)(DX*1)
+	VMOVUPS    Z3, (BX)(DX*1)
+	VMOVUPS    Z4, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -5289,28 +5371,21 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z1
-	VMOVUPS.Z  (SI)(DX*1), K1, Z2
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMOVUPS.Z  (BX)(DX*1), K1, Z2
 	VCMPPS     $0x16, Z2, Z1, K2
 	VCMPPS     $0x00, Z2, Z2, K3
 	KANDW      K2, K3, K2
 	VBLENDMPS  Z1, Z2, K2, Z5
-	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
 	VBLENDMPS  Z0, Z1, K2, Z6
-	VMOVUPS    Z5, K1, (SI)(DX*1)
-	VMOVUPS    Z6, K1, (DI)(DX*1)
+	VMOVUPS    Z5, K1, (BX)(DX*1)
+	VMOVUPS    Z6, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -5318,33 +5393,33 @@ done:
 	RET
 
 // func vecPixel_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixel_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 8(AX), R8
+	MOVQ 24(AX), R9
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Z0
+	VMOVUPS    (R9)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
 	VMOVUPS    (DI)(DX*1), Z1
 	VMULPS     Z1, Z0, Z0
-	VMOVUPS    (R8)(DX*1), Z1
+	VMOVUPS    (BX)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (R9)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -5353,28 +5428,21 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000010, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (R8)(DX*1), K1, Z0
+	VMOVUPS.Z  (R9)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
 	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VMULPS     Z1, Z0, Z0
-	VMOVUPS.Z  (R8)(DX*1), K1, Z1
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (R9)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -5382,37 +5450,37 @@ done:
 	RET
 
 // func vecPixelPlus_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelPlus_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
+	MOVQ 8(AX), R8
 	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 24(AX), R10
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Z0
+	VMOVUPS    (R10)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
 	VMOVUPS    (DI)(DX*1), Z1
 	VMULPS     Z1, Z0, Z0
-	VMOVUPS    (R8)(DX*1), Z1
+	VMOVUPS    (BX)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
 	VMOVUPS    (R9)(DX*1), Z1
 	VADDPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (R10)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -5421,31 +5489,24 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000010, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (R8)(DX*1), K1, Z0
+	VMOVUPS.Z  (R10)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
 	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VMULPS     Z1, Z0, Z0
-	VMOVUPS.Z  (R8)(DX*1), K1, Z1
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
 	VMOVUPS.Z  (R9)(DX*1), K1, Z1
 	VADDPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (R10)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -5453,35 +5514,35 @@ done:
 	RET
 
 // func vecPixelSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelSums_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 24(AX), R8
-	MOVQ 64(AX), R9
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(R9)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z0
-	VMOVUPS     (SI)(DX*1), Z1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (DI)(DX*1), Z0
+	VMOVUPS     (BX)(DX*1), Z1
 	VADDPS      Z0, Z1, Z1
-	VMOVUPS     (DI)(DX*1), Z2
-	VMOVUPS     (R8)(DX*1), Z3
-	VSUBPS      Z3, Z2, Z2
+	VMOVUPS     (R8)(DX*1), Z2
 	VMOVUPS     (R9)(DX*1), Z3
+	VSUBPS      Z3, Z2, Z2
+	VMOVUPS     (SI)(DX*1), Z3
 	VFMADD231PS Z2, Z0, Z3
-	VMOVUPS     Z1, (SI)(DX*1)
-	VMOVUPS     Z3, (R9)(DX*1)
+	VMOVUPS     Z1, (BX)(DX*1)
+	VMOVUPS     Z3, (SI)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -5490,30 +5551,23 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R10, R10
-	CMPQ        CX, $0x00
-	CMOVQLT     R10, CX
-	MOVQ        $0x00000010, R10
-	CMPQ        CX, R10
-	CMOVQGT     R10, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(R9)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z0
-	VMOVUPS.Z   (SI)(DX*1), K1, Z1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS.Z   (DI)(DX*1), K1, Z0
+	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VADDPS      Z0, Z1, Z1
-	VMOVUPS.Z   (DI)(DX*1), K1, Z2
-	VMOVUPS.Z   (R8)(DX*1), K1, Z3
-	VSUBPS      Z3, Z2, Z2
+	VMOVUPS.Z   (R8)(DX*1), K1, Z2
 	VMOVUPS.Z   (R9)(DX*1), K1, Z3
+	VSUBPS      Z3, Z2, Z2
+	VMOVUPS.Z   (SI)(DX*1), K1, Z3
 	VFMADD231PS Z2, Z0, Z3
-	VMOVUPS     Z1, K1, (SI)(DX*1)
-	VMOVUPS     Z3, K1, (R9)(DX*1)
+	VMOVUPS     Z1, K1, (BX)(DX*1)
+	VMOVUPS     Z3, K1, (SI)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -5521,41 +5575,41 @@ done:
 	RET
 
 // func vecPixelBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 8(AX), R8
-	MOVQ 48(AX), R9
-	MOVQ 64(AX), R10
-	MOVQ 56(AX), R11
+	MOVQ 48(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 32(AX), R8
+	MOVQ 8(AX), R9
+	MOVQ 16(AX), R10
+	MOVQ 24(AX), R11
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	VMOVUPS    (R10)(DX*1), Z0
+	VMOVUPS    (R11)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    (DI)(DX*1), Z1
-	VMOVUPS    (R8)(DX*1), Z2
-	VMULPS     Z2, Z1, Z1
+	VMOVUPS    (R8)(DX*1), Z1
 	VMOVUPS    (R9)(DX*1), Z2
+	VMULPS     Z2, Z1, Z1
+	VMOVUPS    (BX)(DX*1), Z2
 	VMULPS     Z0, Z2, Z0
 	VSUBPS     Z0, Z1, Z0
-	VMOVUPS    (R10)(DX*1), Z1
+	VMOVUPS    (DI)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (R11)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -5564,34 +5618,27 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R12, R12
-	CMPQ       CX, $0x00
-	CMOVQLT    R12, CX
-	MOVQ       $0x00000010, R12
-	CMPQ       CX, R12
-	CMOVQGT    R12, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS.Z  (R10)(DX*1), K1, Z0
+	VMOVUPS.Z  (R11)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS.Z  (DI)(DX*1), K1, Z1
-	VMOVUPS.Z  (R8)(DX*1), K1, Z2
-	VMULPS     Z2, Z1, Z1
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
 	VMOVUPS.Z  (R9)(DX*1), K1, Z2
+	VMULPS     Z2, Z1, Z1
+	VMOVUPS.Z  (BX)(DX*1), K1, Z2
 	VMULPS     Z0, Z2, Z0
 	VSUBPS     Z0, Z1, Z0
-	VMOVUPS.Z  (R10)(DX*1), K1, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (R11)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -5599,35 +5646,35 @@ done:
 	RET
 
 // func vecPixelReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 8(AX), R8
+	MOVQ 24(AX), R9
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z0
+	VMOVUPS      (R9)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS      (DI)(DX*1), Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      (R8)(DX*1), Z1
+	VMOVUPS      (BX)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (R9)(DX*1)
+	VMOVUPS      Z0, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -5636,30 +5683,23 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R10, R10
-	CMPQ         CX, $0x00
-	CMOVQLT      R10, CX
-	MOVQ         $0x00000010, R10
-	CMPQ         CX, R10
-	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R8)(DX*1), K1, Z0
+	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS.Z    (R8)(DX*1), K1, Z1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (R9)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -5667,39 +5707,39 @@ done:
 	RET
 
 // func vecPixelPlusReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelPlusReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
+	MOVQ 8(AX), R8
 	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 24(AX), R10
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z0
+	VMOVUPS      (R10)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS      (DI)(DX*1), Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      (R8)(DX*1), Z1
+	VMOVUPS      (BX)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS      (R9)(DX*1), Z1
 	VADDPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (R10)(DX*1)
+	VMOVUPS      Z0, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -5708,33 +5748,26 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R11, R11
-	CMPQ         CX, $0x00
-	CMOVQLT      R11, CX
-	MOVQ         $0x00000010, R11
-	CMPQ         CX, R11
-	CMOVQGT      R11, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R8)(DX*1), K1, Z0
+	VMOVUPS.Z    (R10)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS.Z    (R8)(DX*1), K1, Z1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VADDPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (R10)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -5742,46 +5775,46 @@ done:
 	RET
 
 // func vecPixelSumsReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelSumsReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 32(AX), R8
 	MOVQ 8(AX), R9
-	MOVQ 56(AX), R10
-	MOVQ 64(AX), R11
+	MOVQ 16(AX), R10
+	MOVQ 24(AX), R11
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
 	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	VMOVUPS      (R10)(DX*1), Z0
+	VMOVUPS      (R11)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      (DI)(DX*1), Z1
+	VMOVUPS      (R8)(DX*1), Z1
 	VMULPS       Z1, Z0, Z1
-	VMOVUPS      (R8)(DX*1), Z4
+	VMOVUPS      (BX)(DX*1), Z4
 	VSUBPS       Z4, Z1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VMOVUPS      (R9)(DX*1), Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VBLENDMPS    Z1, Z4, K1, Z2
-	VMOVUPS      (R10)(DX*1), Z1
+	VMOVUPS      (SI)(DX*1), Z1
 	VADDPS       Z2, Z1, Z1
-	VMOVUPS      (R11)(DX*1), Z4
+	VMOVUPS      (DI)(DX*1), Z4
 	VFMADD231PS  Z0, Z2, Z4
-	VMOVUPS      Z1, (R10)(DX*1)
-	VMOVUPS      Z4, (R11)(DX*1)
+	VMOVUPS      Z1, (SI)(DX*1)
+	VMOVUPS      Z4, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -5790,39 +5823,32 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R12, R12
-	CMPQ         CX, $0x00
-	CMOVQLT      R12, CX
-	MOVQ         $0x00000010, R12
-	CMPQ         CX, R12
-	CMOVQGT      R12, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R10)(DX*1), K1, Z0
+	VMOVUPS.Z    (R11)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS.Z    (DI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R8)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z1
-	VMOVUPS.Z    (R8)(DX*1), K1, Z2
+	VMOVUPS.Z    (BX)(DX*1), K1, Z2
 	VSUBPS       Z2, Z1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VBLENDMPS    Z1, Z2, K2, Z3
-	VMOVUPS.Z    (R10)(DX*1), K1, Z1
+	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VADDPS       Z3, Z1, Z1
-	VMOVUPS.Z    (R11)(DX*1), K1, Z2
+	VMOVUPS.Z    (DI)(DX*1), K1, Z2
 	VFMADD231PS  Z0, Z3, Z2
-	VMOVUPS      Z1, K1, (R10)(DX*1)
-	VMOVUPS      Z2, K1, (R11)(DX*1)
+	VMOVUPS      Z1, K1, (SI)(DX*1)
+	VMOVUPS      Z2, K1, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -5830,23 +5856,35 @@ done:
 	RET
 
 // func vecPixelBackReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelBackReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 56(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 48(AX), SI
+	MOVQ 56(AX), DI
+	MOVQ 64(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x40, CX
 	JLT  few
 
 abreast:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2176(R10)(DX*1)
+	PREFETCHT0   2240(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2176(R11)(DX*1)
+	PREFETCHT0   2240(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2112(R12)(DX*1)
+	PREFETCHT0   2176(R12)(DX*1)
+	PREFETCHT0   2240(R12)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2112(R9)(DX*1)
 	PREFETCHT0   2176(R9)(DX*1)
@@ -5867,42 +5905,30 @@ abreast:
 	PREFETCHT0   2112(R8)(DX*1)
 	PREFETCHT0   2176(R8)(DX*1)
 	PREFETCHT0   2240(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2112(R10)(DX*1)
-	PREFETCHT0   2176(R10)(DX*1)
-	PREFETCHT0   2240(R10)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2112(R12)(DX*1)
-	PREFETCHT0   2176(R12)(DX*1)
-	PREFETCHT0   2240(R12)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2112(R11)(DX*1)
-	PREFETCHT0   2176(R11)(DX*1)
-	PREFETCHT0   2240(R11)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      64(BX)(DX*1), Z1
-	VMOVUPS      128(BX)(DX*1), Z2
-	VMOVUPS      192(BX)(DX*1), Z3
-	VMOVUPS      (SI)(DX*1), Z4
-	VMOVUPS      64(SI)(DX*1), Z5
-	VMOVUPS      128(SI)(DX*1), Z6
-	VMOVUPS      192(SI)(DX*1), Z7
+	VMOVUPS      (R11)(DX*1), Z0
+	VMOVUPS      64(R11)(DX*1), Z1
+	VMOVUPS      128(R11)(DX*1), Z2
+	VMOVUPS      192(R11)(DX*1), Z3
+	VMOVUPS      (R12)(DX*1), Z4
+	VMOVUPS      64(R12)(DX*1), Z5
+	VMOVUPS      128(R12)(DX*1), Z6
+	VMOVUPS      192(R12)(DX*1), Z7
 	VSUBPS       Z4, Z0, Z0
 	VSUBPS       Z5, Z1, Z1
 	VSUBPS       Z6, Z2, Z2
 	VSUBPS       Z7, Z3, Z3
-	VMOVUPS      (DI)(DX*1), Z4
-	VMOVUPS      64(DI)(DX*1), Z5
-	VMOVUPS      128(DI)(DX*1), Z6
-	VMOVUPS      192(DI)(DX*1), Z7
+	VMOVUPS      (R9)(DX*1), Z4
+	VMOVUPS      64(R9)(DX*1), Z5
+	VMOVUPS      128(R9)(DX*1), Z6
+	VMOVUPS      192(R9)(DX*1), Z7
 	VMULPS       Z4, Z0, Z14
 	VMULPS       Z5, Z1, Z15
 	VMULPS       Z6, Z2, Z16
 	VMULPS       Z7, Z3, Z17
-	VMOVUPS      (R8)(DX*1), Z18
-	VMOVUPS      64(R8)(DX*1), Z19
-	VMOVUPS      128(R8)(DX*1), Z20
-	VMOVUPS      192(R8)(DX*1), Z21
+	VMOVUPS      (BX)(DX*1), Z18
+	VMOVUPS      64(BX)(DX*1), Z19
+	VMOVUPS      128(BX)(DX*1), Z20
+	VMOVUPS      192(BX)(DX*1), Z21
 	VSUBPS       Z18, Z14, Z14
 	VSUBPS       Z19, Z15, Z15
 	VSUBPS       Z20, Z16, Z16
@@ -5911,10 +5937,10 @@ abreast:
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z15, K2
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z16, K3
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z17, K4
-	VMOVUPS      (R9)(DX*1), Z14
-	VMOVUPS      64(R9)(DX*1), Z15
-	VMOVUPS      128(R9)(DX*1), Z16
-	VMOVUPS      192(R9)(DX*1), Z17
+	VMOVUPS      (R10)(DX*1), Z14
+	VMOVUPS      64(R10)(DX*1), Z15
+	VMOVUPS      128(R10)(DX*1), Z16
+	VMOVUPS      192(R10)(DX*1), Z17
 	VBROADCASTSS constants_avx512<>+1728(SB), Z18
 	VBLENDMPS    Z14, Z18, K1, Z8
 	VBROADCASTSS constants_avx512<>+1728(SB), Z14
@@ -5927,10 +5953,10 @@ abreast:
 	VMULPS       Z9, Z5, Z5
 	VMULPS       Z10, Z6, Z6
 	VMULPS       Z11, Z7, Z7
-	VMOVUPS      (R10)(DX*1), Z14
-	VMOVUPS      64(R10)(DX*1), Z15
-	VMOVUPS      128(R10)(DX*1), Z16
-	VMOVUPS      192(R10)(DX*1), Z17
+	VMOVUPS      (SI)(DX*1), Z14
+	VMOVUPS      64(SI)(DX*1), Z15
+	VMOVUPS      128(SI)(DX*1), Z16
+	VMOVUPS      192(SI)(DX*1), Z17
 	VMULPS       Z0, Z14, Z0
 	VMULPS       Z1, Z15, Z1
 	VMULPS       Z2, Z16, Z2
@@ -5939,18 +5965,18 @@ abreast:
 	VSUBPS       Z1, Z5, Z1
 	VSUBPS       Z2, Z6, Z2
 	VSUBPS       Z3, Z7, Z3
-	VMOVUPS      (R11)(DX*1), Z4
-	VMOVUPS      64(R11)(DX*1), Z5
-	VMOVUPS      128(R11)(DX*1), Z6
-	VMOVUPS      192(R11)(DX*1), Z7
+	VMOVUPS      (R8)(DX*1), Z4
+	VMOVUPS      64(R8)(DX*1), Z5
+	VMOVUPS      128(R8)(DX*1), Z6
+	VMOVUPS      192(R8)(DX*1), Z7
 	VSUBPS       Z4, Z0, Z0
 	VSUBPS       Z5, Z1, Z1
 	VSUBPS       Z6, Z2, Z2
 	VSUBPS       Z7, Z3, Z3
-	VMOVUPS      Z0, (R12)(DX*1)
-	VMOVUPS      Z1, 64(R12)(DX*1)
-	VMOVUPS      Z2, 128(R12)(DX*1)
-	VMOVUPS      Z3, 192(R12)(DX*1)
+	VMOVUPS      Z0, (DI)(DX*1)
+	VMOVUPS      Z1, 64(DI)(DX*1)
+	VMOVUPS      Z2, 128(DI)(DX*1)
+	VMOVUPS      Z3, 192(DI)(DX*1)
 	ADDQ         $0x00000100, DX
 	SUBQ         $0x40, CX
 	JGE          abreast
@@ -5961,32 +5987,32 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	VMOVUPS      (R11)(DX*1), Z0
+	VMOVUPS      (R12)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      (DI)(DX*1), Z1
+	VMOVUPS      (R9)(DX*1), Z1
 	VMULPS       Z1, Z0, Z2
-	VMOVUPS      (R8)(DX*1), Z3
+	VMOVUPS      (BX)(DX*1), Z3
 	VSUBPS       Z3, Z2, Z2
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z2, K1
-	VMOVUPS      (R9)(DX*1), Z2
+	VMOVUPS      (R10)(DX*1), Z2
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
 	VBLENDMPS    Z2, Z3, K1, Z12
 	VMULPS       Z12, Z1, Z1
-	VMOVUPS      (R10)(DX*1), Z2
+	VMOVUPS      (SI)(DX*1), Z2
 	VMULPS       Z0, Z2, Z0
 	VSUBPS       Z0, Z1, Z0
-	VMOVUPS      (R11)(DX*1), Z1
+	VMOVUPS      (R8)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      Z0, (R12)(DX*1)
+	VMOVUPS      Z0, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -5995,41 +6021,34 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R13, R13
-	CMPQ         CX, $0x00
-	CMOVQLT      R13, CX
-	MOVQ         $0x00000010, R13
-	CMPQ         CX, R13
-	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R11)(DX*1), K1, Z0
+	VMOVUPS.Z    (R12)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS.Z    (DI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z2
-	VMOVUPS.Z    (R8)(DX*1), K1, Z3
+	VMOVUPS.Z    (BX)(DX*1), K1, Z3
 	VSUBPS       Z3, Z2, Z2
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z2, K2
-	VMOVUPS.Z    (R9)(DX*1), K1, Z2
+	VMOVUPS.Z    (R10)(DX*1), K1, Z2
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
 	VBLENDMPS    Z2, Z3, K2, Z13
 	VMULPS       Z13, Z1, Z1
-	VMOVUPS.Z    (R10)(DX*1), K1, Z2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z2
 	VMULPS       Z0, Z2, Z0
 	VSUBPS       Z0, Z1, Z0
-	VMOVUPS.Z    (R11)(DX*1), K1, Z1
+	VMOVUPS.Z    (R8)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      Z0, K1, (R12)(DX*1)
+	VMOVUPS      Z0, K1, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6037,37 +6056,37 @@ done:
 	RET
 
 // func vecPixelReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 8(AX), R8
+	MOVQ 24(AX), R9
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z0
+	VMOVUPS      (R9)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS      (DI)(DX*1), Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      (R8)(DX*1), Z1
+	VMOVUPS      (BX)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (R9)(DX*1)
+	VMOVUPS      Z0, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6076,32 +6095,25 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R10, R10
-	CMPQ         CX, $0x00
-	CMOVQLT      R10, CX
-	MOVQ         $0x00000010, R10
-	CMPQ         CX, R10
-	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R8)(DX*1), K1, Z0
+	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS.Z    (R8)(DX*1), K1, Z1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (R9)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6109,33 +6121,33 @@ done:
 	RET
 
 // func vecPixelPlusReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelPlusReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
+	MOVQ 8(AX), R8
 	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 24(AX), R10
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z0
+	VMOVUPS      (R10)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS      (DI)(DX*1), Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS      (R8)(DX*1), Z1
+	VMOVUPS      (BX)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS      (R9)(DX*1), Z1
 	VADDPS       Z1, Z0, Z0
@@ -6143,7 +6155,7 @@ loop:
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, (R10)(DX*1)
+	VMOVUPS      Z0, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6152,27 +6164,20 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R11, R11
-	CMPQ         CX, $0x00
-	CMOVQLT      R11, CX
-	MOVQ         $0x00000010, R11
-	CMPQ         CX, R11
-	CMOVQGT      R11, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R8)(DX*1), K1, Z0
+	VMOVUPS.Z    (R10)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z0
-	VMOVUPS.Z    (R8)(DX*1), K1, Z1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
 	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VADDPS       Z1, Z0, Z0
@@ -6180,7 +6185,7 @@ rest:
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (R10)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6188,35 +6193,35 @@ done:
 	RET
 
 // func vecPixelSumsReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelSumsReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 32(AX), R8
 	MOVQ 8(AX), R9
-	MOVQ 56(AX), R10
-	MOVQ 64(AX), R11
+	MOVQ 16(AX), R10
+	MOVQ 24(AX), R11
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
 	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	VMOVUPS      (R10)(DX*1), Z0
+	VMOVUPS      (R11)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      (DI)(DX*1), Z1
+	VMOVUPS      (R8)(DX*1), Z1
 	VMULPS       Z1, Z0, Z1
-	VMOVUPS      (R8)(DX*1), Z4
+	VMOVUPS      (BX)(DX*1), Z4
 	VSUBPS       Z4, Z1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z1, K2
@@ -6224,12 +6229,12 @@ loop:
 	VMOVUPS      (R9)(DX*1), Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VBLENDMPS    Z1, Z4, K1, Z2
-	VMOVUPS      (R10)(DX*1), Z1
+	VMOVUPS      (SI)(DX*1), Z1
 	VADDPS       Z2, Z1, Z1
-	VMOVUPS      (R11)(DX*1), Z4
+	VMOVUPS      (DI)(DX*1), Z4
 	VFMADD231PS  Z0, Z2, Z4
-	VMOVUPS      Z1, (R10)(DX*1)
-	VMOVUPS      Z4, (R11)(DX*1)
+	VMOVUPS      Z1, (SI)(DX*1)
+	VMOVUPS      Z4, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6238,28 +6243,21 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R12, R12
-	CMPQ         CX, $0x00
-	CMOVQLT      R12, CX
-	MOVQ         $0x00000010, R12
-	CMPQ         CX, R12
-	CMOVQGT      R12, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R10)(DX*1), K1, Z0
+	VMOVUPS.Z    (R11)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS.Z    (DI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R8)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z1
-	VMOVUPS.Z    (R8)(DX*1), K1, Z2
+	VMOVUPS.Z    (BX)(DX*1), K1, Z2
 	VSUBPS       Z2, Z1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z1, K3
@@ -6267,12 +6265,12 @@ rest:
 	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VBLENDMPS    Z1, Z2, K2, Z3
-	VMOVUPS.Z    (R10)(DX*1), K1, Z1
+	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VADDPS       Z3, Z1, Z1
-	VMOVUPS.Z    (R11)(DX*1), K1, Z2
+	VMOVUPS.Z    (DI)(DX*1), K1, Z2
 	VFMADD231PS  Z0, Z3, Z2
-	VMOVUPS      Z1, K1, (R10)(DX*1)
-	VMOVUPS      Z2, K1, (R11)(DX*1)
+	VMOVUPS      Z1, K1, (SI)(DX*1)
+	VMOVUPS      Z2, K1, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6280,51 +6278,51 @@ done:
 	RET
 
 // func vecPixelBackReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPixelBackReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 56(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 48(AX), SI
+	MOVQ 56(AX), DI
+	MOVQ 64(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	VMOVUPS      (R11)(DX*1), Z0
+	VMOVUPS      (R12)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      (DI)(DX*1), Z1
+	VMOVUPS      (R9)(DX*1), Z1
 	VMULPS       Z1, Z0, Z4
-	VMOVUPS      (R8)(DX*1), Z5
+	VMOVUPS      (BX)(DX*1), Z5
 	VSUBPS       Z5, Z4, Z4
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z4, K2
 	KANDW        K1, K2, K1
-	VMOVUPS      (R9)(DX*1), Z4
+	VMOVUPS      (R10)(DX*1), Z4
 	VBROADCASTSS constants_avx512<>+1728(SB), Z5
 	VBLENDMPS    Z4, Z5, K1, Z2
 	VMULPS       Z2, Z1, Z1
-	VMOVUPS      (R10)(DX*1), Z4
+	VMOVUPS      (SI)(DX*1), Z4
 	VMULPS       Z0, Z4, Z0
 	VSUBPS       Z0, Z1, Z0
-	VMOVUPS      (R11)(DX*1), Z1
+	VMOVUPS      (R8)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      Z0, (R12)(DX*1)
+	VMOVUPS      Z0, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6333,43 +6331,36 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R13, R13
-	CMPQ         CX, $0x00
-	CMOVQLT      R13, CX
-	MOVQ         $0x00000010, R13
-	CMPQ         CX, R13
-	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R11)(DX*1), K1, Z0
+	VMOVUPS.Z    (R12)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS.Z    (DI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R9)(DX*1), K1, Z1
 	VMULPS       Z1, Z0, Z2
-	VMOVUPS.Z    (R8)(DX*1), K1, Z4
+	VMOVUPS.Z    (BX)(DX*1), K1, Z4
 	VSUBPS       Z4, Z2, Z2
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z2, K2
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z2, K3
 	KANDW        K2, K3, K2
-	VMOVUPS.Z    (R9)(DX*1), K1, Z2
+	VMOVUPS.Z    (R10)(DX*1), K1, Z2
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VBLENDMPS    Z2, Z4, K2, Z3
 	VMULPS       Z3, Z1, Z1
-	VMOVUPS.Z    (R10)(DX*1), K1, Z2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z2
 	VMULPS       Z0, Z2, Z0
 	VSUBPS       Z0, Z1, Z0
-	VMOVUPS.Z    (R11)(DX*1), K1, Z1
+	VMOVUPS.Z    (R8)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
-	VMOVUPS      Z0, K1, (R12)(DX*1)
+	VMOVUPS      Z0, K1, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6377,27 +6368,27 @@ done:
 	RET
 
 // func vecPlane_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlane_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z3
 	VSUBPS     Z0, Z3, Z3
 	VMULPS     Z1, Z3, Z3
 	VSUBPS     Z2, Z3, Z3
-	VMOVUPS    Z3, (SI)(DX*1)
+	VMOVUPS    Z3, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -6406,22 +6397,15 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000010, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z3
 	VSUBPS     Z0, Z3, Z0
 	VMULPS     Z1, Z0, Z0
 	VSUBPS     Z2, Z0, Z0
-	VMOVUPS    Z0, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -6429,31 +6413,31 @@ done:
 	RET
 
 // func vecPlanePlus_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlanePlus_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z3
 	VSUBPS     Z0, Z3, Z3
 	VMULPS     Z1, Z3, Z3
 	VSUBPS     Z2, Z3, Z3
-	VMOVUPS    (SI)(DX*1), Z4
+	VMOVUPS    (DI)(DX*1), Z4
 	VADDPS     Z4, Z3, Z3
-	VMOVUPS    Z3, (DI)(DX*1)
+	VMOVUPS    Z3, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -6462,25 +6446,18 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z3
 	VSUBPS     Z0, Z3, Z0
 	VMULPS     Z1, Z0, Z0
 	VSUBPS     Z2, Z0, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VADDPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -6488,7 +6465,7 @@ done:
 	RET
 
 // func vecPlaneSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneSums_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6517,13 +6494,6 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), DI
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(BX)(DX*1)
@@ -6546,33 +6516,33 @@ done:
 	RET
 
 // func vecPlaneBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         8(AX), SI
 	VBROADCASTSS 104(AX), Z2
 	VBROADCASTSS 112(AX), Z3
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z4
 	VSUBPS     Z0, Z4, Z4
 	VMOVUPS    (SI)(DX*1), Z5
 	VMULPS     Z5, Z1, Z5
 	VMULPS     Z4, Z2, Z4
 	VSUBPS     Z4, Z5, Z4
 	VSUBPS     Z3, Z4, Z4
-	VMOVUPS    Z4, (DI)(DX*1)
+	VMOVUPS    Z4, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -6581,26 +6551,19 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (DI)(DX*1), K1, Z4
 	VSUBPS     Z0, Z4, Z0
 	VMOVUPS.Z  (SI)(DX*1), K1, Z4
 	VMULPS     Z4, Z1, Z1
 	VMULPS     Z0, Z2, Z0
 	VSUBPS     Z0, Z1, Z0
 	VSUBPS     Z3, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -6608,29 +6571,29 @@ done:
 	RET
 
 // func vecPlaneReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
 	VSUBPS       Z2, Z3, Z3
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VMAXPS       Z3, Z4, Z3
-	VMOVUPS      Z3, (SI)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6639,24 +6602,17 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
 	VSUBPS       Z2, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6664,33 +6620,33 @@ done:
 	RET
 
 // func vecPlanePlusReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlanePlusReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
 	VSUBPS       Z2, Z3, Z3
-	VMOVUPS      (SI)(DX*1), Z4
+	VMOVUPS      (DI)(DX*1), Z4
 	VADDPS       Z4, Z3, Z3
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VMAXPS       Z3, Z4, Z3
-	VMOVUPS      Z3, (DI)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6699,27 +6655,20 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
 	VSUBPS       Z2, Z0, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VADDPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6727,30 +6676,30 @@ done:
 	RET
 
 // func vecPlaneSumsReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneSumsReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         8(AX), SI
 	VMOVUPS      160(AX), Z3
 	VMOVUPS      224(AX), Z4
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z5
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z8
 	VSUBPS       Z2, Z8, Z8
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z8, K1
-	VMOVUPS      (SI)(DX*1), Z8
+	VMOVUPS      (BX)(DX*1), Z8
 	VBROADCASTSS constants_avx512<>+1728(SB), Z9
 	VBLENDMPS    Z8, Z9, K1, Z6
 	VADDPS       Z6, Z3, Z3
@@ -6763,23 +6712,16 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), DI
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (DI)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z5
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z1
 	VSUBPS       Z2, Z1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VBLENDMPS    Z1, Z2, K2, Z7
 	VMOVUPS      Z3, Z1
@@ -6797,19 +6739,19 @@ done:
 	RET
 
 // func vecPlaneBackReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneBackReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 120(AX), Z2
-	MOVQ         8(AX), SI
 	VBROADCASTSS 104(AX), Z3
 	VBROADCASTSS 112(AX), Z4
-	MOVQ         56(AX), DI
 	SUBQ         $0x40, CX
 	JLT          few
 
@@ -6818,18 +6760,18 @@ abreast:
 	PREFETCHT0   2112(SI)(DX*1)
 	PREFETCHT0   2176(SI)(DX*1)
 	PREFETCHT0   2240(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2112(BX)(DX*1)
-	PREFETCHT0   2176(BX)(DX*1)
-	PREFETCHT0   2240(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2112(DI)(DX*1)
 	PREFETCHT0   2176(DI)(DX*1)
 	PREFETCHT0   2240(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z5
-	VMOVUPS      64(BX)(DX*1), Z6
-	VMOVUPS      128(BX)(DX*1), Z7
-	VMOVUPS      192(BX)(DX*1), Z8
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z5
+	VMOVUPS      64(DI)(DX*1), Z6
+	VMOVUPS      128(DI)(DX*1), Z7
+	VMOVUPS      192(DI)(DX*1), Z8
 	VSUBPS       Z0, Z5, Z5
 	VSUBPS       Z0, Z6, Z6
 	VSUBPS       Z0, Z7, Z7
@@ -6874,10 +6816,10 @@ abreast:
 	VSUBPS       Z4, Z6, Z6
 	VSUBPS       Z4, Z7, Z7
 	VSUBPS       Z4, Z8, Z8
-	VMOVUPS      Z5, (DI)(DX*1)
-	VMOVUPS      Z6, 64(DI)(DX*1)
-	VMOVUPS      Z7, 128(DI)(DX*1)
-	VMOVUPS      Z8, 192(DI)(DX*1)
+	VMOVUPS      Z5, (BX)(DX*1)
+	VMOVUPS      Z6, 64(BX)(DX*1)
+	VMOVUPS      Z7, 128(BX)(DX*1)
+	VMOVUPS      Z8, 192(BX)(DX*1)
 	ADDQ         $0x00000100, DX
 	SUBQ         $0x40, CX
 	JGE          abreast
@@ -6889,9 +6831,9 @@ few:
 
 loop:
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z5
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z6
 	VSUBPS       Z2, Z6, Z6
@@ -6903,7 +6845,7 @@ loop:
 	VMULPS       Z5, Z3, Z5
 	VSUBPS       Z5, Z6, Z5
 	VSUBPS       Z4, Z5, Z5
-	VMOVUPS      Z5, (DI)(DX*1)
+	VMOVUPS      Z5, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6912,19 +6854,12 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z5
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z5
 	VSUBPS       Z2, Z5, Z2
@@ -6936,7 +6871,7 @@ rest:
 	VMULPS       Z0, Z3, Z0
 	VSUBPS       Z0, Z1, Z0
 	VSUBPS       Z4, Z0, Z0
-	VMOVUPS      Z0, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -6944,23 +6879,23 @@ done:
 	RET
 
 // func vecPlaneReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
 	VSUBPS       Z2, Z3, Z3
@@ -6968,7 +6903,7 @@ loop:
 	VMAXPS       Z3, Z4, Z3
 	VBROADCASTSS constants_avx512<>+3136(SB), Z4
 	VMINPS       Z3, Z4, Z3
-	VMOVUPS      Z3, (SI)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -6977,18 +6912,11 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
 	VSUBPS       Z2, Z0, Z0
@@ -6996,7 +6924,7 @@ rest:
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -7004,35 +6932,35 @@ done:
 	RET
 
 // func vecPlanePlusReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlanePlusReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
 	VSUBPS       Z2, Z3, Z3
-	VMOVUPS      (SI)(DX*1), Z4
+	VMOVUPS      (DI)(DX*1), Z4
 	VADDPS       Z4, Z3, Z3
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VMAXPS       Z3, Z4, Z3
 	VBROADCASTSS constants_avx512<>+3136(SB), Z4
 	VMINPS       Z3, Z4, Z3
-	VMOVUPS      Z3, (DI)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -7041,29 +6969,22 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
 	VSUBPS       Z2, Z0, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (DI)(DX*1), K1, Z1
 	VADDPS       Z1, Z0, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
 	VBROADCASTSS constants_avx512<>+3136(SB), Z1
 	VMINPS       Z0, Z1, Z0
-	VMOVUPS      Z0, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -7071,32 +6992,32 @@ done:
 	RET
 
 // func vecPlaneSumsReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneSumsReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         8(AX), SI
 	VMOVUPS      160(AX), Z3
 	VMOVUPS      224(AX), Z4
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z5
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z8
 	VSUBPS       Z2, Z8, Z8
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z8, K1
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z8, K2
 	KANDW        K1, K2, K1
-	VMOVUPS      (SI)(DX*1), Z8
+	VMOVUPS      (BX)(DX*1), Z8
 	VBROADCASTSS constants_avx512<>+1728(SB), Z9
 	VBLENDMPS    Z8, Z9, K1, Z6
 	VADDPS       Z6, Z3, Z3
@@ -7109,25 +7030,18 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), DI
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (DI)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z5
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z1
 	VSUBPS       Z2, Z1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z1, K3
 	KANDW        K2, K3, K2
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VBLENDMPS    Z1, Z2, K2, Z7
 	VMOVUPS      Z3, Z1
@@ -7145,27 +7059,27 @@ done:
 	RET
 
 // func vecPlaneBackReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPlaneBackReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         16(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 120(AX), Z2
-	MOVQ         8(AX), SI
 	VBROADCASTSS 104(AX), Z3
 	VBROADCASTSS 112(AX), Z4
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z5
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z8
 	VSUBPS       Z2, Z8, Z8
@@ -7179,7 +7093,7 @@ loop:
 	VMULPS       Z5, Z3, Z5
 	VSUBPS       Z5, Z8, Z5
 	VSUBPS       Z4, Z5, Z5
-	VMOVUPS      Z5, (DI)(DX*1)
+	VMOVUPS      Z5, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -7188,19 +7102,12 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R8, R8
-	CMPQ         CX, $0x00
-	CMOVQLT      R8, CX
-	MOVQ         $0x00000010, R8
-	CMPQ         CX, R8
-	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z5
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z5
 	VSUBPS       Z2, Z5, Z2
@@ -7214,7 +7121,7 @@ rest:
 	VMULPS       Z0, Z3, Z0
 	VSUBPS       Z0, Z1, Z0
 	VSUBPS       Z4, Z0, Z0
-	VMOVUPS      Z0, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -7222,29 +7129,29 @@ done:
 	RET
 
 // func vecChannels_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecChannels_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 56(AX), R8
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 24(AX), R8
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
-	VMULPS     Z1, Z0, Z0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
 	VMOVUPS    (DI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    (R8)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (R8)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7253,25 +7160,18 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000010, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
-	VMULPS     Z1, Z0, Z0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
 	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7279,37 +7179,37 @@ done:
 	RET
 
 // func vecChannelsBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecChannelsBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 24(AX), BX
-	MOVQ 8(AX), SI
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R10)(DX*1), Z0
+	VMOVUPS    (R8)(DX*1), Z1
 	VMULPS     Z1, Z0, Z0
 	VMOVUPS    (DI)(DX*1), Z1
-	VMOVUPS    (R8)(DX*1), Z2
+	VMOVUPS    (R9)(DX*1), Z2
 	VMULPS     Z2, Z1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    (R9)(DX*1), Z1
+	VMOVUPS    (BX)(DX*1), Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, (R10)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7318,31 +7218,24 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R11, R11
-	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000010, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (R10)(DX*1), K1, Z0
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
 	VMULPS     Z1, Z0, Z0
 	VMOVUPS.Z  (DI)(DX*1), K1, Z1
-	VMOVUPS.Z  (R8)(DX*1), K1, Z2
+	VMOVUPS.Z  (R9)(DX*1), K1, Z2
 	VMULPS     Z2, Z1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS.Z  (R9)(DX*1), K1, Z1
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
 	VSUBPS     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (R10)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7350,24 +7243,24 @@ done:
 	RET
 
 // func vecCentre_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecCentre_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         56(AX), SI
 	VMOVUPS      160(AX), Z1
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z2
 	VSUBPS      Z0, Z2, Z2
-	VMOVUPS     Z2, (SI)(DX*1)
+	VMOVUPS     Z2, (BX)(DX*1)
 	VFMADD231PS Z2, Z2, Z1
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -7377,20 +7270,13 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), DI
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VSUBPS      Z0, Z2, Z0
-	VMOVUPS     Z0, K1, (SI)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	VMOVUPS     Z1, Z2
 	VFMADD231PS Z0, Z0, Z2
 	VBLENDMPS   Z2, Z1, K1, Z1
@@ -7402,34 +7288,34 @@ done:
 	RET
 
 // func vecNormalize_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecNormalize_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
-	MOVQ         24(AX), DI
-	MOVQ         56(AX), R8
-	MOVQ         64(AX), R9
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z1
 	VMULPS     Z0, Z1, Z1
-	VMOVUPS    (SI)(DX*1), Z2
+	VMOVUPS    (R8)(DX*1), Z2
 	VMULPS     Z2, Z1, Z2
-	VMOVUPS    (DI)(DX*1), Z3
+	VMOVUPS    (R9)(DX*1), Z3
 	VADDPS     Z3, Z2, Z2
-	VMOVUPS    Z1, (R8)(DX*1)
-	VMOVUPS    Z2, (R9)(DX*1)
+	VMOVUPS    Z1, (BX)(DX*1)
+	VMOVUPS    Z2, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7438,28 +7324,21 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000010, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VMULPS     Z0, Z1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
 	VMULPS     Z1, Z0, Z1
-	VMOVUPS.Z  (DI)(DX*1), K1, Z2
+	VMOVUPS.Z  (R9)(DX*1), K1, Z2
 	VADDPS     Z2, Z1, Z1
-	VMOVUPS    Z0, K1, (R8)(DX*1)
-	VMOVUPS    Z1, K1, (R9)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	VMOVUPS    Z1, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7467,7 +7346,7 @@ done:
 	RET
 
 // func vecNormSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecNormSums_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -7498,13 +7377,6 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), R8
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000010, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
 	MOVQ        (R8)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(BX)(DX*1)
@@ -7529,35 +7401,35 @@ done:
 	RET
 
 // func vecNormBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecNormBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         24(AX), DI
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         56(AX), R8
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z3
-	VMOVUPS    (SI)(DX*1), Z4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z3
+	VMOVUPS    (DI)(DX*1), Z4
 	VMULPS     Z4, Z3, Z3
 	VSUBPS     Z0, Z3, Z3
-	VMOVUPS    (DI)(DX*1), Z4
+	VMOVUPS    (R8)(DX*1), Z4
 	VMULPS     Z1, Z4, Z4
 	VSUBPS     Z4, Z3, Z3
 	VMULPS     Z2, Z3, Z3
-	VMOVUPS    Z3, (R8)(DX*1)
+	VMOVUPS    Z3, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7566,28 +7438,21 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000010, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z3
-	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z3
+	VMOVUPS.Z  (DI)(DX*1), K1, Z4
 	VMULPS     Z4, Z3, Z3
 	VSUBPS     Z0, Z3, Z0
-	VMOVUPS.Z  (DI)(DX*1), K1, Z3
+	VMOVUPS.Z  (R8)(DX*1), K1, Z3
 	VMULPS     Z1, Z3, Z1
 	VSUBPS     Z1, Z0, Z0
 	VMULPS     Z2, Z0, Z0
-	VMOVUPS    Z0, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7595,7 +7460,7 @@ done:
 	RET
 
 // func vecNormBackAdd_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecNormBackAdd_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7603,8 +7468,8 @@ TEXT ·vecNormBackAdd_avx512(SB), $0-8
 	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	MOVQ         16(AX), DI
-	VBROADCASTSS 88(AX), Z0
 	MOVQ         24(AX), R8
+	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
 	SUBQ         $0x10, CX
@@ -7634,13 +7499,6 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000010, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
 	PREFETCHT0 2048(SI)(DX*1)
@@ -7665,30 +7523,30 @@ done:
 	RET
 
 // func vecRootNorm_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRootNorm_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z1
 	VMULPS     Z0, Z1, Z1
-	VMOVUPS    (SI)(DX*1), Z2
+	VMOVUPS    (R8)(DX*1), Z2
 	VMULPS     Z2, Z1, Z2
-	VMOVUPS    Z1, (DI)(DX*1)
-	VMOVUPS    Z2, (R8)(DX*1)
+	VMOVUPS    Z1, (BX)(DX*1)
+	VMOVUPS    Z2, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7697,25 +7555,18 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000010, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VMULPS     Z0, Z1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
 	VMULPS     Z1, Z0, Z1
-	VMOVUPS    Z0, K1, (DI)(DX*1)
-	VMOVUPS    Z1, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	VMOVUPS    Z1, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7723,32 +7574,32 @@ done:
 	RET
 
 // func vecRootNormBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRootNormBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	VBROADCASTSS 88(AX), Z0
-	MOVQ         24(AX), BX
+	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
+	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), R8
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (R8)(DX*1), Z2
 	VMOVUPS     (SI)(DX*1), Z3
 	VMOVUPS     (DI)(DX*1), Z4
 	VMULPS      Z4, Z3, Z3
 	VFMADD231PS Z2, Z0, Z3
 	VMULPS      Z1, Z3, Z2
-	VMOVUPS     Z2, (R8)(DX*1)
+	VMOVUPS     Z2, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -7757,26 +7608,19 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000010, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
 	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (R8)(DX*1), K1, Z2
 	VMOVUPS.Z   (SI)(DX*1), K1, Z3
 	VMOVUPS.Z   (DI)(DX*1), K1, Z4
 	VMULPS      Z4, Z3, Z3
 	VFMADD231PS Z2, Z0, Z3
 	VMULPS      Z1, Z3, Z0
-	VMOVUPS     Z0, K1, (R8)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -7784,29 +7628,29 @@ done:
 	RET
 
 // func vecRootNormBackAdd_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRootNormBackAdd_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
 	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         24(AX), SI
-	MOVQ         8(AX), DI
-	MOVQ         16(AX), R8
 	VBROADCASTSS 96(AX), Z1
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
-	VMOVUPS     (SI)(DX*1), Z3
-	VMOVUPS     (DI)(DX*1), Z4
-	VMOVUPS     (R8)(DX*1), Z5
+	VMOVUPS     (R8)(DX*1), Z3
+	VMOVUPS     (SI)(DX*1), Z4
+	VMOVUPS     (DI)(DX*1), Z5
 	VMULPS      Z5, Z4, Z4
 	VFMADD231PS Z3, Z0, Z4
 	VMULPS      Z1, Z4, Z3
@@ -7820,23 +7664,16 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000010, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(DI)(DX*1)
 	PREFETCHT0  2048(R8)(DX*1)
-	PREFETCHT0  2048(SI)(DX*1)
 	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
-	VMOVUPS.Z   (SI)(DX*1), K1, Z3
-	VMOVUPS.Z   (DI)(DX*1), K1, Z4
-	VMOVUPS.Z   (R8)(DX*1), K1, Z5
+	VMOVUPS.Z   (R8)(DX*1), K1, Z3
+	VMOVUPS.Z   (SI)(DX*1), K1, Z4
+	VMOVUPS.Z   (DI)(DX*1), K1, Z5
 	VMULPS      Z5, Z4, Z4
 	VFMADD231PS Z3, Z0, Z4
 	VMULPS      Z1, Z4, Z0
@@ -7849,30 +7686,30 @@ done:
 	RET
 
 // func vecSGD_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSGD_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), DI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z2
-	VMOVUPS    (SI)(DX*1), Z3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z2
+	VMOVUPS    (DI)(DX*1), Z3
 	VMULPS     Z2, Z1, Z4
 	VADDPS     Z4, Z3, Z3
 	VMULPS     Z3, Z0, Z3
 	VSUBPS     Z3, Z2, Z2
-	VMOVUPS    Z2, (DI)(DX*1)
+	VMOVUPS    Z2, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7881,25 +7718,18 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z2
-	VMOVUPS.Z  (SI)(DX*1), K1, Z3
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z2
+	VMOVUPS.Z  (DI)(DX*1), K1, Z3
 	VMULPS     Z2, Z1, Z1
 	VADDPS     Z1, Z3, Z1
 	VMULPS     Z1, Z0, Z0
 	VSUBPS     Z0, Z2, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7907,39 +7737,39 @@ done:
 	RET
 
 // func vecMomentum_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecMomentum_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         24(AX), DI
-	MOVQ         64(AX), R8
-	MOVQ         56(AX), R9
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z3
-	VMOVUPS    (SI)(DX*1), Z4
+	VMOVUPS    (DI)(DX*1), Z3
+	VMOVUPS    (R8)(DX*1), Z4
 	VMULPS     Z3, Z1, Z5
 	VADDPS     Z5, Z4, Z4
-	VMOVUPS    (DI)(DX*1), Z5
+	VMOVUPS    (R9)(DX*1), Z5
 	VMULPS     Z5, Z2, Z5
 	VADDPS     Z4, Z5, Z4
 	VMULPS     Z4, Z0, Z5
 	VSUBPS     Z5, Z3, Z3
-	VMOVUPS    Z4, (R8)(DX*1)
-	VMOVUPS    Z3, (R9)(DX*1)
+	VMOVUPS    Z4, (SI)(DX*1)
+	VMOVUPS    Z3, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -7948,31 +7778,24 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000010, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z3
-	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMOVUPS.Z  (DI)(DX*1), K1, Z3
+	VMOVUPS.Z  (R8)(DX*1), K1, Z4
 	VMULPS     Z3, Z1, Z1
 	VADDPS     Z1, Z4, Z1
-	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMOVUPS.Z  (R9)(DX*1), K1, Z4
 	VMULPS     Z4, Z2, Z2
 	VADDPS     Z1, Z2, Z1
 	VMULPS     Z1, Z0, Z0
 	VSUBPS     Z0, Z3, Z0
-	VMOVUPS    Z1, K1, (R8)(DX*1)
-	VMOVUPS    Z0, K1, (R9)(DX*1)
+	VMOVUPS    Z1, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -7980,41 +7803,41 @@ done:
 	RET
 
 // func vecNesterov_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecNesterov_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         24(AX), DI
-	MOVQ         64(AX), R8
-	MOVQ         56(AX), R9
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z3
-	VMOVUPS    (SI)(DX*1), Z4
+	VMOVUPS    (DI)(DX*1), Z3
+	VMOVUPS    (R8)(DX*1), Z4
 	VMULPS     Z3, Z1, Z5
 	VADDPS     Z5, Z4, Z4
-	VMOVUPS    (DI)(DX*1), Z5
+	VMOVUPS    (R9)(DX*1), Z5
 	VMULPS     Z5, Z2, Z5
 	VADDPS     Z4, Z5, Z5
 	VMULPS     Z5, Z2, Z6
 	VADDPS     Z6, Z4, Z4
 	VMULPS     Z4, Z0, Z4
 	VSUBPS     Z4, Z3, Z3
-	VMOVUPS    Z5, (R8)(DX*1)
-	VMOVUPS    Z3, (R9)(DX*1)
+	VMOVUPS    Z5, (SI)(DX*1)
+	VMOVUPS    Z3, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -8023,33 +7846,26 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000010, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z3
-	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMOVUPS.Z  (DI)(DX*1), K1, Z3
+	VMOVUPS.Z  (R8)(DX*1), K1, Z4
 	VMULPS     Z3, Z1, Z1
 	VADDPS     Z1, Z4, Z1
-	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMOVUPS.Z  (R9)(DX*1), K1, Z4
 	VMULPS     Z4, Z2, Z4
 	VADDPS     Z1, Z4, Z4
 	VMULPS     Z4, Z2, Z2
 	VADDPS     Z2, Z1, Z1
 	VMULPS     Z1, Z0, Z0
 	VSUBPS     Z0, Z3, Z0
-	VMOVUPS    Z4, K1, (R8)(DX*1)
-	VMOVUPS    Z0, K1, (R9)(DX*1)
+	VMOVUPS    Z4, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -8057,43 +7873,31 @@ done:
 	RET
 
 // func vecAdam_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecAdam_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         72(AX), DI
+	MOVQ         32(AX), R8
+	MOVQ         8(AX), R9
+	MOVQ         16(AX), R10
+	MOVQ         24(AX), R11
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Z2
 	VBROADCASTSS 112(AX), Z3
-	MOVQ         32(AX), R8
 	VBROADCASTSS 120(AX), Z4
 	VBROADCASTSS 144(AX), Z5
 	VBROADCASTSS 152(AX), Z6
 	VBROADCASTSS 128(AX), Z7
 	VBROADCASTSS 136(AX), Z8
-	MOVQ         56(AX), R9
-	MOVQ         64(AX), R10
-	MOVQ         72(AX), R11
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2176(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2176(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2112(R9)(DX*1)
 	PREFETCHT0 2176(R9)(DX*1)
@@ -8103,21 +7907,33 @@ abreast:
 	PREFETCHT0 2048(R11)(DX*1)
 	PREFETCHT0 2112(R11)(DX*1)
 	PREFETCHT0 2176(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z9
-	VMOVUPS    64(BX)(DX*1), Z10
-	VMOVUPS    128(BX)(DX*1), Z11
-	VMOVUPS    (SI)(DX*1), Z12
-	VMOVUPS    64(SI)(DX*1), Z13
-	VMOVUPS    128(SI)(DX*1), Z14
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	PREFETCHT0 2176(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2176(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2176(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2176(DI)(DX*1)
+	VMOVUPS    (R9)(DX*1), Z9
+	VMOVUPS    64(R9)(DX*1), Z10
+	VMOVUPS    128(R9)(DX*1), Z11
+	VMOVUPS    (R10)(DX*1), Z12
+	VMOVUPS    64(R10)(DX*1), Z13
+	VMOVUPS    128(R10)(DX*1), Z14
 	VMULPS     Z9, Z0, Z15
 	VMULPS     Z10, Z0, Z16
 	VMULPS     Z11, Z0, Z17
 	VADDPS     Z15, Z12, Z12
 	VADDPS     Z16, Z13, Z13
 	VADDPS     Z17, Z14, Z14
-	VMOVUPS    (DI)(DX*1), Z15
-	VMOVUPS    64(DI)(DX*1), Z16
-	VMOVUPS    128(DI)(DX*1), Z17
+	VMOVUPS    (R11)(DX*1), Z15
+	VMOVUPS    64(R11)(DX*1), Z16
+	VMOVUPS    128(R11)(DX*1), Z17
 	VMULPS     Z15, Z1, Z15
 	VMULPS     Z16, Z1, Z16
 	VMULPS     Z17, Z1, Z17
@@ -8163,15 +7979,15 @@ abreast:
 	VSUBPS     Z18, Z9, Z9
 	VSUBPS     Z19, Z10, Z10
 	VSUBPS     Z20, Z11, Z11
-	VMOVUPS    Z9, (R9)(DX*1)
-	VMOVUPS    Z15, (R10)(DX*1)
-	VMOVUPS    Z12, (R11)(DX*1)
-	VMOVUPS    Z10, 64(R9)(DX*1)
-	VMOVUPS    Z16, 64(R10)(DX*1)
-	VMOVUPS    Z13, 64(R11)(DX*1)
-	VMOVUPS    Z11, 128(R9)(DX*1)
-	VMOVUPS    Z17, 128(R10)(DX*1)
-	VMOVUPS    Z14, 128(R11)(DX*1)
+	VMOVUPS    Z9, (BX)(DX*1)
+	VMOVUPS    Z15, (SI)(DX*1)
+	VMOVUPS    Z12, (DI)(DX*1)
+	VMOVUPS    Z10, 64(BX)(DX*1)
+	VMOVUPS    Z16, 64(SI)(DX*1)
+	VMOVUPS    Z13, 64(DI)(DX*1)
+	VMOVUPS    Z11, 128(BX)(DX*1)
+	VMOVUPS    Z17, 128(SI)(DX*1)
+	VMOVUPS    Z14, 128(DI)(DX*1)
 	ADDQ       $0x000000c0, DX
 	SUBQ       $0x30, CX
 	JGE        abreast
@@ -8182,18 +7998,18 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
 	PREFETCHT0 2048(R11)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z9
-	VMOVUPS    (SI)(DX*1), Z10
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (R9)(DX*1), Z9
+	VMOVUPS    (R10)(DX*1), Z10
 	VMULPS     Z9, Z0, Z11
 	VADDPS     Z11, Z10, Z10
-	VMOVUPS    (DI)(DX*1), Z11
+	VMOVUPS    (R11)(DX*1), Z11
 	VMULPS     Z11, Z1, Z11
 	VMULPS     Z10, Z2, Z12
 	VADDPS     Z12, Z11, Z11
@@ -8209,9 +8025,9 @@ loop:
 	VMULPS     Z11, Z8, Z13
 	VDIVPS     Z12, Z13, Z12
 	VSUBPS     Z12, Z9, Z9
-	VMOVUPS    Z9, (R9)(DX*1)
-	VMOVUPS    Z11, (R10)(DX*1)
-	VMOVUPS    Z10, (R11)(DX*1)
+	VMOVUPS    Z9, (BX)(DX*1)
+	VMOVUPS    Z11, (SI)(DX*1)
+	VMOVUPS    Z10, (DI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -8220,27 +8036,20 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R12, R12
-	CMPQ       CX, $0x00
-	CMOVQLT    R12, CX
-	MOVQ       $0x00000010, R12
-	CMPQ       CX, R12
-	CMOVQGT    R12, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
 	PREFETCHT0 2048(R11)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z9
-	VMOVUPS.Z  (SI)(DX*1), K1, Z10
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (R9)(DX*1), K1, Z9
+	VMOVUPS.Z  (R10)(DX*1), K1, Z10
 	VMULPS     Z9, Z0, Z0
 	VADDPS     Z0, Z10, Z0
-	VMOVUPS.Z  (DI)(DX*1), K1, Z10
+	VMOVUPS.Z  (R11)(DX*1), K1, Z10
 	VMULPS     Z10, Z1, Z1
 	VMULPS     Z0, Z2, Z2
 	VADDPS     Z2, Z1, Z1
@@ -8256,9 +8065,9 @@ rest:
 	VMULPS     Z1, Z8, Z4
 	VDIVPS     Z2, Z4, Z2
 	VSUBPS     Z2, Z3, Z2
-	VMOVUPS    Z2, K1, (R9)(DX*1)
-	VMOVUPS    Z1, K1, (R10)(DX*1)
-	VMOVUPS    Z0, K1, (R11)(DX*1)
+	VMOVUPS    Z2, K1, (BX)(DX*1)
+	VMOVUPS    Z1, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (DI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -8266,29 +8075,29 @@ done:
 	RET
 
 // func vecKeep_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecKeep_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z2
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z2
 	VPSRLD       $0x08, Z2, Z2
 	VCVTDQ2PS    Z2, Z2
 	VMULPS.BCST  constants_avx512<>+3392(SB), Z2, Z2
 	VCMPPS       $0x11, Z0, Z2, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VBLENDMPS    Z1, Z2, K1, Z3
-	VMOVUPS      Z3, (SI)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -8297,25 +8106,18 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         DI, DI
-	CMPQ         CX, $0x00
-	CMOVQLT      DI, CX
-	MOVQ         $0x00000010, DI
-	CMPQ         CX, DI
-	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z2
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z2
 	VPSRLD       $0x08, Z2, Z2
 	VCVTDQ2PS    Z2, Z2
 	VMULPS.BCST  constants_avx512<>+3392(SB), Z2, Z2
 	VCMPPS       $0x11, Z0, Z2, K2
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VBLENDMPS    Z1, Z0, K2, Z4
-	VMOVUPS      Z4, K1, (SI)(DX*1)
+	VMOVUPS      Z4, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -8323,27 +8125,27 @@ done:
 	RET
 
 // func vecUniform_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecUniform_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), SI
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS     (BX)(DX*1), Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*1), Z2
 	VPSRLD      $0x08, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
 	VMULPS.BCST constants_avx512<>+3392(SB), Z2, Z2
 	VFMADD213PS Z1, Z0, Z2
-	VMOVUPS     Z2, (SI)(DX*1)
+	VMOVUPS     Z2, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -8352,23 +8154,16 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000010, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
-	PREFETCHT0  2048(BX)(DX*1)
 	PREFETCHT0  2048(SI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z2
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VPSRLD      $0x08, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
 	VMULPS.BCST constants_avx512<>+3392(SB), Z2, Z2
 	VFMADD213PS Z1, Z0, Z2
-	VMOVUPS     Z2, K1, (SI)(DX*1)
+	VMOVUPS     Z2, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -8381,32 +8176,32 @@ TEXT ·vecMaxPool_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*2)
-	PREFETCHT0   2112(BX)(DX*2)
-	PREFETCHT0   2048(SI)(DX*2)
-	PREFETCHT0   2112(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	VMOVUPS      (BX)(DX*2), Z2
-	VMOVUPS      64(BX)(DX*2), Z3
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2112(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2112(R8)(DX*2)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (DI)(DX*2), Z2
+	VMOVUPS      64(DI)(DX*2), Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z5
 	VMOVUPS      Z2, Z4
 	VPERMT2PS    Z3, Z5, Z4
 	VMOVUPS      constants_avx512<>+3520(SB), Z5
 	VMOVUPS      Z2, Z2
 	VPERMT2PS    Z3, Z5, Z2
-	VMOVUPS      (SI)(DX*2), Z3
-	VMOVUPS      64(SI)(DX*2), Z5
+	VMOVUPS      (R8)(DX*2), Z3
+	VMOVUPS      64(R8)(DX*2), Z5
 	VMOVUPS      constants_avx512<>+3456(SB), Z7
 	VMOVUPS      Z3, Z6
 	VPERMT2PS    Z5, Z7, Z6
@@ -8444,8 +8239,8 @@ loop:
 	VBLENDMPS    Z3, Z4, K1, Z2
 	VMOVUPS      Z5, Z3
 	VBLENDMPS    Z9, Z5, K1, Z3
-	VMOVUPS      Z2, (DI)(DX*1)
-	VMOVUPS      Z3, (R8)(DX*1)
+	VMOVUPS      Z2, (BX)(DX*1)
+	VMOVUPS      Z3, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -8455,52 +8250,37 @@ rest:
 	JEQ          done
 	MOVQ         80(AX), AX
 	MOVQ         CX, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
-	MOVQ         $0x00000010, R10
-	CMPQ         R9, R10
-	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	KMOVW        (R9), K1
 	MOVQ         CX, R9
 	ADDQ         R9, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
 	MOVQ         $0x00000010, R10
 	CMPQ         R9, R10
 	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	KMOVW        (R9), K2
 	ADDQ         CX, CX
-	SUBQ         $0x10, CX
 	XORQ         R9, R9
-	CMPQ         CX, $0x00
+	SUBQ         $0x10, CX
 	CMOVQLT      R9, CX
-	MOVQ         $0x00000010, R9
-	CMPQ         CX, R9
-	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K3
-	PREFETCHT0   2048(BX)(DX*2)
-	PREFETCHT0   2112(BX)(DX*2)
-	PREFETCHT0   2048(SI)(DX*2)
-	PREFETCHT0   2112(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(R8)(DX*1)
-	VMOVUPS.Z    (BX)(DX*2), K2, Z2
-	VMOVUPS.Z    64(BX)(DX*2), K3, Z3
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2112(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2112(R8)(DX*2)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (DI)(DX*2), K2, Z2
+	VMOVUPS.Z    64(DI)(DX*2), K3, Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z5
 	VMOVUPS      Z2, Z4
 	VPERMT2PS    Z3, Z5, Z4
 	VMOVUPS      constants_avx512<>+3520(SB), Z5
 	VMOVUPS      Z2, Z2
 	VPERMT2PS    Z3, Z5, Z2
-	VMOVUPS.Z    (SI)(DX*2), K2, Z3
-	VMOVUPS.Z    64(SI)(DX*2), K3, Z5
+	VMOVUPS.Z    (R8)(DX*2), K2, Z3
+	VMOVUPS.Z    64(R8)(DX*2), K3, Z5
 	VMOVUPS      constants_avx512<>+3456(SB), Z7
 	VMOVUPS      Z3, Z6
 	VPERMT2PS    Z5, Z7, Z6
@@ -8538,8 +8318,8 @@ rest:
 	VBLENDMPS    Z3, Z0, K2, Z1
 	VMOVUPS      Z4, Z0
 	VBLENDMPS    Z7, Z4, K2, Z0
-	VMOVUPS      Z1, K1, (DI)(DX*1)
-	VMOVUPS      Z0, K1, (R8)(DX*1)
+	VMOVUPS      Z1, K1, (BX)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -8552,34 +8332,34 @@ TEXT ·vecMaxPool3_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
+	MOVQ         40(AX), BX
+	MOVQ         48(AX), SI
+	MOVQ         56(AX), DI
+	MOVQ         64(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
-	MOVQ         32(AX), R8
-	MOVQ         40(AX), R9
-	MOVQ         48(AX), R10
-	MOVQ         56(AX), R11
-	MOVQ         64(AX), R12
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2112(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*2)
+	PREFETCHT0   2112(R11)(DX*2)
+	PREFETCHT0   2048(R12)(DX*2)
+	PREFETCHT0   2112(R12)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
+	PREFETCHT0   2112(R9)(DX*2)
 	PREFETCHT0   2048(BX)(DX*2)
 	PREFETCHT0   2112(BX)(DX*2)
 	PREFETCHT0   2048(SI)(DX*2)
 	PREFETCHT0   2112(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2112(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	PREFETCHT0   2112(R8)(DX*2)
-	PREFETCHT0   2048(R9)(DX*2)
-	PREFETCHT0   2112(R9)(DX*2)
-	PREFETCHT0   2048(R10)(DX*2)
-	PREFETCHT0   2112(R10)(DX*2)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	MOVQ         DX, R13
 	SHRQ         $0x02, R13
 	VMOVD        R13, X2
@@ -8587,16 +8367,16 @@ loop:
 	VPADDD       constants_avx512<>+3584(SB), Z2, Z2
 	VPADDD       Z2, Z2, Z2
 	VPADDD       Z2, Z0, Z2
-	VMOVUPS      (BX)(DX*2), Z3
-	VMOVUPS      64(BX)(DX*2), Z4
+	VMOVUPS      (R10)(DX*2), Z3
+	VMOVUPS      64(R10)(DX*2), Z4
 	VMOVUPS      constants_avx512<>+3456(SB), Z6
 	VMOVUPS      Z3, Z5
 	VPERMT2PS    Z4, Z6, Z5
 	VMOVUPS      constants_avx512<>+3520(SB), Z6
 	VMOVUPS      Z3, Z3
 	VPERMT2PS    Z4, Z6, Z3
-	VMOVUPS      (SI)(DX*2), Z3
-	VMOVUPS      64(SI)(DX*2), Z4
+	VMOVUPS      (R11)(DX*2), Z3
+	VMOVUPS      64(R11)(DX*2), Z4
 	VMOVUPS      constants_avx512<>+3456(SB), Z7
 	VMOVUPS      Z3, Z6
 	VPERMT2PS    Z4, Z7, Z6
@@ -8620,8 +8400,8 @@ loop:
 	VMOVUPS      Z5, Z3
 	VBLENDMPS    Z4, Z5, K1, Z3
 	VPADDD       Z1, Z2, Z2
-	VMOVUPS      (DI)(DX*2), Z4
-	VMOVUPS      64(DI)(DX*2), Z5
+	VMOVUPS      (R12)(DX*2), Z4
+	VMOVUPS      64(R12)(DX*2), Z5
 	VMOVUPS      constants_avx512<>+3456(SB), Z8
 	VMOVUPS      Z4, Z7
 	VPERMT2PS    Z5, Z8, Z7
@@ -8635,8 +8415,8 @@ loop:
 	VBLENDMPS    Z7, Z6, K1, Z4
 	VMOVUPS      Z3, Z5
 	VBLENDMPS    Z2, Z3, K1, Z5
-	VMOVUPS      (R8)(DX*2), Z3
-	VMOVUPS      64(R8)(DX*2), Z6
+	VMOVUPS      (R9)(DX*2), Z3
+	VMOVUPS      64(R9)(DX*2), Z6
 	VMOVUPS      constants_avx512<>+3456(SB), Z8
 	VMOVUPS      Z3, Z7
 	VPERMT2PS    Z6, Z8, Z7
@@ -8660,8 +8440,8 @@ loop:
 	VMOVUPS      Z4, Z3
 	VBLENDMPS    Z5, Z4, K1, Z3
 	VPADDD       Z1, Z2, Z2
-	VMOVUPS      (R9)(DX*2), Z4
-	VMOVUPS      64(R9)(DX*2), Z5
+	VMOVUPS      (BX)(DX*2), Z4
+	VMOVUPS      64(BX)(DX*2), Z5
 	VMOVUPS      constants_avx512<>+3456(SB), Z8
 	VMOVUPS      Z4, Z7
 	VPERMT2PS    Z5, Z8, Z7
@@ -8675,8 +8455,8 @@ loop:
 	VBLENDMPS    Z7, Z6, K1, Z4
 	VMOVUPS      Z3, Z5
 	VBLENDMPS    Z2, Z3, K1, Z5
-	VMOVUPS      (R10)(DX*2), Z3
-	VMOVUPS      64(R10)(DX*2), Z6
+	VMOVUPS      (SI)(DX*2), Z3
+	VMOVUPS      64(SI)(DX*2), Z6
 	VMOVUPS      constants_avx512<>+3456(SB), Z8
 	VMOVUPS      Z3, Z7
 	VPERMT2PS    Z6, Z8, Z7
@@ -8699,8 +8479,8 @@ loop:
 	VBLENDMPS    Z3, Z8, K1, Z5
 	VMOVUPS      Z4, Z3
 	VBLENDMPS    Z2, Z4, K1, Z3
-	VMOVUPS      Z5, (R11)(DX*1)
-	VMOVUPS      Z3, (R12)(DX*1)
+	VMOVUPS      Z5, (DI)(DX*1)
+	VMOVUPS      Z3, (R8)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -8710,50 +8490,35 @@ rest:
 	JEQ          done
 	MOVQ         80(AX), AX
 	MOVQ         CX, R13
-	SUBQ         $0x00, R13
-	XORQ         R14, R14
-	CMPQ         R13, $0x00
-	CMOVQLT      R14, R13
-	MOVQ         $0x00000010, R14
-	CMPQ         R13, R14
-	CMOVQGT      R14, R13
 	MOVQ         (AX)(R13*8), R13
 	KMOVW        (R13), K1
 	MOVQ         CX, R13
 	ADDQ         R13, R13
-	SUBQ         $0x00, R13
-	XORQ         R14, R14
-	CMPQ         R13, $0x00
-	CMOVQLT      R14, R13
 	MOVQ         $0x00000010, R14
 	CMPQ         R13, R14
 	CMOVQGT      R14, R13
 	MOVQ         (AX)(R13*8), R13
 	KMOVW        (R13), K2
 	ADDQ         CX, CX
-	SUBQ         $0x10, CX
 	XORQ         R13, R13
-	CMPQ         CX, $0x00
+	SUBQ         $0x10, CX
 	CMOVQLT      R13, CX
-	MOVQ         $0x00000010, R13
-	CMPQ         CX, R13
-	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K3
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2112(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*2)
+	PREFETCHT0   2112(R11)(DX*2)
+	PREFETCHT0   2048(R12)(DX*2)
+	PREFETCHT0   2112(R12)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
+	PREFETCHT0   2112(R9)(DX*2)
 	PREFETCHT0   2048(BX)(DX*2)
 	PREFETCHT0   2112(BX)(DX*2)
 	PREFETCHT0   2048(SI)(DX*2)
 	PREFETCHT0   2112(SI)(DX*2)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2112(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	PREFETCHT0   2112(R8)(DX*2)
-	PREFETCHT0   2048(R9)(DX*2)
-	PREFETCHT0   2112(R9)(DX*2)
-	PREFETCHT0   2048(R10)(DX*2)
-	PREFETCHT0   2112(R10)(DX*2)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X2
@@ -8761,16 +8526,16 @@ rest:
 	VPADDD       constants_avx512<>+3584(SB), Z2, Z2
 	VPADDD       Z2, Z2, Z2
 	VPADDD       Z2, Z0, Z0
-	VMOVUPS.Z    (BX)(DX*2), K2, Z2
-	VMOVUPS.Z    64(BX)(DX*2), K3, Z3
+	VMOVUPS.Z    (R10)(DX*2), K2, Z2
+	VMOVUPS.Z    64(R10)(DX*2), K3, Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z5
 	VMOVUPS      Z2, Z4
 	VPERMT2PS    Z3, Z5, Z4
 	VMOVUPS      constants_avx512<>+3520(SB), Z5
 	VMOVUPS      Z2, Z2
 	VPERMT2PS    Z3, Z5, Z2
-	VMOVUPS.Z    (SI)(DX*2), K2, Z2
-	VMOVUPS.Z    64(SI)(DX*2), K3, Z3
+	VMOVUPS.Z    (R11)(DX*2), K2, Z2
+	VMOVUPS.Z    64(R11)(DX*2), K3, Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z6
 	VMOVUPS      Z2, Z5
 	VPERMT2PS    Z3, Z6, Z5
@@ -8794,8 +8559,8 @@ rest:
 	VMOVUPS      Z4, Z2
 	VBLENDMPS    Z3, Z4, K4, Z2
 	VPADDD       Z1, Z0, Z0
-	VMOVUPS.Z    (DI)(DX*2), K2, Z3
-	VMOVUPS.Z    64(DI)(DX*2), K3, Z4
+	VMOVUPS.Z    (R12)(DX*2), K2, Z3
+	VMOVUPS.Z    64(R12)(DX*2), K3, Z4
 	VMOVUPS      constants_avx512<>+3456(SB), Z7
 	VMOVUPS      Z3, Z6
 	VPERMT2PS    Z4, Z7, Z6
@@ -8809,8 +8574,8 @@ rest:
 	VBLENDMPS    Z6, Z5, K4, Z3
 	VMOVUPS      Z2, Z4
 	VBLENDMPS    Z0, Z2, K4, Z4
-	VMOVUPS.Z    (R8)(DX*2), K2, Z2
-	VMOVUPS.Z    64(R8)(DX*2), K3, Z5
+	VMOVUPS.Z    (R9)(DX*2), K2, Z2
+	VMOVUPS.Z    64(R9)(DX*2), K3, Z5
 	VMOVUPS      constants_avx512<>+3456(SB), Z7
 	VMOVUPS      Z2, Z6
 	VPERMT2PS    Z5, Z7, Z6
@@ -8834,8 +8599,8 @@ rest:
 	VMOVUPS      Z3, Z2
 	VBLENDMPS    Z4, Z3, K4, Z2
 	VPADDD       Z1, Z0, Z0
-	VMOVUPS.Z    (R9)(DX*2), K2, Z1
-	VMOVUPS.Z    64(R9)(DX*2), K3, Z3
+	VMOVUPS.Z    (BX)(DX*2), K2, Z1
+	VMOVUPS.Z    64(BX)(DX*2), K3, Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z6
 	VMOVUPS      Z1, Z4
 	VPERMT2PS    Z3, Z6, Z4
@@ -8849,8 +8614,8 @@ rest:
 	VBLENDMPS    Z4, Z5, K4, Z1
 	VMOVUPS      Z2, Z3
 	VBLENDMPS    Z0, Z2, K4, Z3
-	VMOVUPS.Z    (R10)(DX*2), K2, Z2
-	VMOVUPS.Z    64(R10)(DX*2), K3, Z4
+	VMOVUPS.Z    (SI)(DX*2), K2, Z2
+	VMOVUPS.Z    64(SI)(DX*2), K3, Z4
 	VMOVUPS      constants_avx512<>+3456(SB), Z6
 	VMOVUPS      Z2, Z5
 	VPERMT2PS    Z4, Z6, Z5
@@ -8873,8 +8638,8 @@ rest:
 	VBLENDMPS    Z2, Z6, K2, Z3
 	VMOVUPS      Z1, Z2
 	VBLENDMPS    Z0, Z1, K2, Z2
-	VMOVUPS      Z3, K1, (R11)(DX*1)
-	VMOVUPS      Z2, K1, (R12)(DX*1)
+	VMOVUPS      Z3, K1, (DI)(DX*1)
+	VMOVUPS      Z2, K1, (R8)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -8887,24 +8652,24 @@ TEXT ·vecMaxPoolBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2112(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	PREFETCHT0   2112(R8)(DX*2)
-	VMOVUPS      (BX)(DX*1), Z2
-	VMOVUPS      (SI)(DX*1), Z3
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2112(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2112(SI)(DX*2)
+	VMOVUPS      (DI)(DX*1), Z2
+	VMOVUPS      (R8)(DX*1), Z3
 	MOVQ         DX, R9
 	SHRQ         $0x02, R9
 	VMOVD        R9, X4
@@ -8941,16 +8706,16 @@ loop:
 	VMOVUPS      constants_avx512<>+3840(SB), Z5
 	VMOVUPS      Z6, Z6
 	VPERMT2PS    Z4, Z5, Z6
-	VMOVUPS      Z2, (DI)(DX*2)
-	VMOVUPS      Z6, 64(DI)(DX*2)
+	VMOVUPS      Z2, (BX)(DX*2)
+	VMOVUPS      Z6, 64(BX)(DX*2)
 	VMOVUPS      constants_avx512<>+3776(SB), Z4
 	VMOVUPS      Z7, Z2
 	VPERMT2PS    Z3, Z4, Z2
 	VMOVUPS      constants_avx512<>+3840(SB), Z4
 	VMOVUPS      Z7, Z5
 	VPERMT2PS    Z3, Z4, Z5
-	VMOVUPS      Z2, (R8)(DX*2)
-	VMOVUPS      Z5, 64(R8)(DX*2)
+	VMOVUPS      Z2, (SI)(DX*2)
+	VMOVUPS      Z5, 64(SI)(DX*2)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -8960,44 +8725,29 @@ rest:
 	JEQ          done
 	MOVQ         80(AX), AX
 	MOVQ         CX, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
-	MOVQ         $0x00000010, R10
-	CMPQ         R9, R10
-	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	KMOVW        (R9), K1
 	MOVQ         CX, R9
 	ADDQ         R9, R9
-	SUBQ         $0x00, R9
-	XORQ         R10, R10
-	CMPQ         R9, $0x00
-	CMOVQLT      R10, R9
 	MOVQ         $0x00000010, R10
 	CMPQ         R9, R10
 	CMOVQGT      R10, R9
 	MOVQ         (AX)(R9*8), R9
 	KMOVW        (R9), K2
 	ADDQ         CX, CX
-	SUBQ         $0x10, CX
 	XORQ         R9, R9
-	CMPQ         CX, $0x00
+	SUBQ         $0x10, CX
 	CMOVQLT      R9, CX
-	MOVQ         $0x00000010, R9
-	CMPQ         CX, R9
-	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K3
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*2)
-	PREFETCHT0   2112(DI)(DX*2)
-	PREFETCHT0   2048(R8)(DX*2)
-	PREFETCHT0   2112(R8)(DX*2)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z2
-	VMOVUPS.Z    (SI)(DX*1), K1, Z3
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2112(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2112(SI)(DX*2)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z2
+	VMOVUPS.Z    (R8)(DX*1), K1, Z3
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X4
@@ -9034,16 +8784,16 @@ rest:
 	VMOVUPS      constants_avx512<>+3840(SB), Z3
 	VMOVUPS      Z4, Z4
 	VPERMT2PS    Z0, Z3, Z4
-	VMOVUPS      Z2, K2, (DI)(DX*2)
-	VMOVUPS      Z4, K3, 64(DI)(DX*2)
+	VMOVUPS      Z2, K2, (BX)(DX*2)
+	VMOVUPS      Z4, K3, 64(BX)(DX*2)
 	VMOVUPS      constants_avx512<>+3776(SB), Z2
 	VMOVUPS      Z5, Z0
 	VPERMT2PS    Z1, Z2, Z0
 	VMOVUPS      constants_avx512<>+3840(SB), Z2
 	VMOVUPS      Z5, Z3
 	VPERMT2PS    Z1, Z2, Z3
-	VMOVUPS      Z0, K2, (R8)(DX*2)
-	VMOVUPS      Z3, K3, 64(R8)(DX*2)
+	VMOVUPS      Z0, K2, (SI)(DX*2)
+	VMOVUPS      Z3, K3, 64(SI)(DX*2)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -9056,28 +8806,28 @@ TEXT ·vecAvgPool_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*2)
-	PREFETCHT0  2112(BX)(DX*2)
 	PREFETCHT0  2048(SI)(DX*2)
 	PREFETCHT0  2112(SI)(DX*2)
-	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS     (BX)(DX*2), Z0
-	VMOVUPS     64(BX)(DX*2), Z1
+	PREFETCHT0  2048(DI)(DX*2)
+	PREFETCHT0  2112(DI)(DX*2)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (SI)(DX*2), Z0
+	VMOVUPS     64(SI)(DX*2), Z1
 	VMOVUPS     constants_avx512<>+3456(SB), Z3
 	VMOVUPS     Z0, Z2
 	VPERMT2PS   Z1, Z3, Z2
 	VMOVUPS     constants_avx512<>+3520(SB), Z3
 	VMOVUPS     Z0, Z0
 	VPERMT2PS   Z1, Z3, Z0
-	VMOVUPS     (SI)(DX*2), Z1
-	VMOVUPS     64(SI)(DX*2), Z3
+	VMOVUPS     (DI)(DX*2), Z1
+	VMOVUPS     64(DI)(DX*2), Z3
 	VMOVUPS     constants_avx512<>+3456(SB), Z5
 	VMOVUPS     Z1, Z4
 	VPERMT2PS   Z3, Z5, Z4
@@ -9088,7 +8838,7 @@ loop:
 	VADDPS      Z4, Z0, Z0
 	VADDPS      Z1, Z0, Z0
 	VMULPS.BCST constants_avx512<>+3904(SB), Z0, Z0
-	VMOVUPS     Z0, (DI)(DX*1)
+	VMOVUPS     Z0, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -9098,51 +8848,36 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), AX
 	MOVQ        CX, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
-	MOVQ        $0x00000010, R9
-	CMPQ        R8, R9
-	CMOVQGT     R9, R8
 	MOVQ        (AX)(R8*8), R8
 	KMOVW       (R8), K1
 	MOVQ        CX, R8
 	ADDQ        R8, R8
-	SUBQ        $0x00, R8
-	XORQ        R9, R9
-	CMPQ        R8, $0x00
-	CMOVQLT     R9, R8
 	MOVQ        $0x00000010, R9
 	CMPQ        R8, R9
 	CMOVQGT     R9, R8
 	MOVQ        (AX)(R8*8), R8
 	KMOVW       (R8), K2
 	ADDQ        CX, CX
-	SUBQ        $0x10, CX
 	XORQ        R8, R8
-	CMPQ        CX, $0x00
+	SUBQ        $0x10, CX
 	CMOVQLT     R8, CX
-	MOVQ        $0x00000010, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K3
-	PREFETCHT0  2048(BX)(DX*2)
-	PREFETCHT0  2112(BX)(DX*2)
 	PREFETCHT0  2048(SI)(DX*2)
 	PREFETCHT0  2112(SI)(DX*2)
-	PREFETCHT0  2048(DI)(DX*1)
-	VMOVUPS.Z   (BX)(DX*2), K2, Z0
-	VMOVUPS.Z   64(BX)(DX*2), K3, Z1
+	PREFETCHT0  2048(DI)(DX*2)
+	PREFETCHT0  2112(DI)(DX*2)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS.Z   (SI)(DX*2), K2, Z0
+	VMOVUPS.Z   64(SI)(DX*2), K3, Z1
 	VMOVUPS     constants_avx512<>+3456(SB), Z3
 	VMOVUPS     Z0, Z2
 	VPERMT2PS   Z1, Z3, Z2
 	VMOVUPS     constants_avx512<>+3520(SB), Z3
 	VMOVUPS     Z0, Z0
 	VPERMT2PS   Z1, Z3, Z0
-	VMOVUPS.Z   (SI)(DX*2), K2, Z1
-	VMOVUPS.Z   64(SI)(DX*2), K3, Z3
+	VMOVUPS.Z   (DI)(DX*2), K2, Z1
+	VMOVUPS.Z   64(DI)(DX*2), K3, Z3
 	VMOVUPS     constants_avx512<>+3456(SB), Z5
 	VMOVUPS     Z1, Z4
 	VPERMT2PS   Z3, Z5, Z4
@@ -9153,7 +8888,7 @@ rest:
 	VADDPS      Z4, Z0, Z0
 	VADDPS      Z1, Z0, Z0
 	VMULPS.BCST constants_avx512<>+3904(SB), Z0, Z0
-	VMOVUPS     Z0, K1, (DI)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -9166,27 +8901,27 @@ TEXT ·vecSplit_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*2)
-	PREFETCHT0 2112(BX)(DX*2)
+	PREFETCHT0 2048(DI)(DX*2)
+	PREFETCHT0 2112(DI)(DX*2)
+	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*2), Z0
-	VMOVUPS    64(BX)(DX*2), Z1
+	VMOVUPS    (DI)(DX*2), Z0
+	VMOVUPS    64(DI)(DX*2), Z1
 	VMOVUPS    constants_avx512<>+3456(SB), Z3
 	VMOVUPS    Z0, Z2
 	VPERMT2PS  Z1, Z3, Z2
 	VMOVUPS    constants_avx512<>+3520(SB), Z3
 	VMOVUPS    Z0, Z0
 	VPERMT2PS  Z1, Z3, Z0
-	VMOVUPS    Z2, (SI)(DX*1)
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z2, (BX)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -9196,50 +8931,35 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000010, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
 	MOVQ       (AX)(R8*8), R8
 	KMOVW      (R8), K1
 	MOVQ       CX, R8
 	ADDQ       R8, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
 	MOVQ       $0x00000010, R9
 	CMPQ       R8, R9
 	CMOVQGT    R9, R8
 	MOVQ       (AX)(R8*8), R8
 	KMOVW      (R8), K2
 	ADDQ       CX, CX
-	SUBQ       $0x10, CX
 	XORQ       R8, R8
-	CMPQ       CX, $0x00
+	SUBQ       $0x10, CX
 	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K3
-	PREFETCHT0 2048(BX)(DX*2)
-	PREFETCHT0 2112(BX)(DX*2)
+	PREFETCHT0 2048(DI)(DX*2)
+	PREFETCHT0 2112(DI)(DX*2)
+	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*2), K2, Z0
-	VMOVUPS.Z  64(BX)(DX*2), K3, Z1
+	VMOVUPS.Z  (DI)(DX*2), K2, Z0
+	VMOVUPS.Z  64(DI)(DX*2), K3, Z1
 	VMOVUPS    constants_avx512<>+3456(SB), Z3
 	VMOVUPS    Z0, Z2
 	VPERMT2PS  Z1, Z3, Z2
 	VMOVUPS    constants_avx512<>+3520(SB), Z3
 	VMOVUPS    Z0, Z0
 	VPERMT2PS  Z1, Z3, Z0
-	VMOVUPS    Z2, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z2, K1, (BX)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -9252,27 +8972,27 @@ TEXT ·vecJoin_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*2)
-	PREFETCHT0 2112(DI)(DX*2)
-	VMOVUPS    (BX)(DX*1), Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2112(BX)(DX*2)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
 	VMOVUPS    constants_avx512<>+3776(SB), Z3
 	VMOVUPS    Z0, Z2
 	VPERMT2PS  Z1, Z3, Z2
 	VMOVUPS    constants_avx512<>+3840(SB), Z3
 	VMOVUPS    Z0, Z0
 	VPERMT2PS  Z1, Z3, Z0
-	VMOVUPS    Z2, (DI)(DX*2)
-	VMOVUPS    Z0, 64(DI)(DX*2)
+	VMOVUPS    Z2, (BX)(DX*2)
+	VMOVUPS    Z0, 64(BX)(DX*2)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -9282,50 +9002,35 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000010, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
 	MOVQ       (AX)(R8*8), R8
 	KMOVW      (R8), K1
 	MOVQ       CX, R8
 	ADDQ       R8, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
 	MOVQ       $0x00000010, R9
 	CMPQ       R8, R9
 	CMOVQGT    R9, R8
 	MOVQ       (AX)(R8*8), R8
 	KMOVW      (R8), K2
 	ADDQ       CX, CX
-	SUBQ       $0x10, CX
 	XORQ       R8, R8
-	CMPQ       CX, $0x00
+	SUBQ       $0x10, CX
 	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K3
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*2)
-	PREFETCHT0 2112(DI)(DX*2)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2112(BX)(DX*2)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VMOVUPS    constants_avx512<>+3776(SB), Z3
 	VMOVUPS    Z0, Z2
 	VPERMT2PS  Z1, Z3, Z2
 	VMOVUPS    constants_avx512<>+3840(SB), Z3
 	VMOVUPS    Z0, Z0
 	VPERMT2PS  Z1, Z3, Z0
-	VMOVUPS    Z2, K2, (DI)(DX*2)
-	VMOVUPS    Z0, K3, 64(DI)(DX*2)
+	VMOVUPS    Z2, K2, (BX)(DX*2)
+	VMOVUPS    Z0, K3, 64(BX)(DX*2)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -9338,16 +9043,16 @@ TEXT ·vecWiden_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*2)
-	PREFETCHT0  2112(SI)(DX*2)
-	VMOVUPS     (BX)(DX*1), Z0
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*2)
+	PREFETCHT0  2112(BX)(DX*2)
+	VMOVUPS     (SI)(DX*1), Z0
 	VPSLLD      $0x10, Z0, Z1
 	VPANDD.BCST constants_avx512<>+3968(SB), Z0, Z0
 	VMOVUPS     constants_avx512<>+3776(SB), Z3
@@ -9356,8 +9061,8 @@ loop:
 	VMOVUPS     constants_avx512<>+3840(SB), Z3
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z0, Z3, Z1
-	VMOVUPS     Z2, (SI)(DX*2)
-	VMOVUPS     Z1, 64(SI)(DX*2)
+	VMOVUPS     Z2, (BX)(DX*2)
+	VMOVUPS     Z1, 64(BX)(DX*2)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -9367,40 +9072,25 @@ rest:
 	JEQ         done
 	MOVQ        80(AX), AX
 	MOVQ        CX, DI
-	SUBQ        $0x00, DI
-	XORQ        R8, R8
-	CMPQ        DI, $0x00
-	CMOVQLT     R8, DI
-	MOVQ        $0x00000010, R8
-	CMPQ        DI, R8
-	CMOVQGT     R8, DI
 	MOVQ        (AX)(DI*8), DI
 	KMOVW       (DI), K1
 	MOVQ        CX, DI
 	ADDQ        DI, DI
-	SUBQ        $0x00, DI
-	XORQ        R8, R8
-	CMPQ        DI, $0x00
-	CMOVQLT     R8, DI
 	MOVQ        $0x00000010, R8
 	CMPQ        DI, R8
 	CMOVQGT     R8, DI
 	MOVQ        (AX)(DI*8), DI
 	KMOVW       (DI), K2
 	ADDQ        CX, CX
-	SUBQ        $0x10, CX
 	XORQ        DI, DI
-	CMPQ        CX, $0x00
+	SUBQ        $0x10, CX
 	CMOVQLT     DI, CX
-	MOVQ        $0x00000010, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K3
-	PREFETCHT0  2048(BX)(DX*1)
-	PREFETCHT0  2048(SI)(DX*2)
-	PREFETCHT0  2112(SI)(DX*2)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z0
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*2)
+	PREFETCHT0  2112(BX)(DX*2)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z0
 	VPSLLD      $0x10, Z0, Z1
 	VPANDD.BCST constants_avx512<>+3968(SB), Z0, Z0
 	VMOVUPS     constants_avx512<>+3776(SB), Z3
@@ -9409,8 +9099,8 @@ rest:
 	VMOVUPS     constants_avx512<>+3840(SB), Z3
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z0, Z3, Z1
-	VMOVUPS     Z2, K2, (SI)(DX*2)
-	VMOVUPS     Z1, K3, 64(SI)(DX*2)
+	VMOVUPS     Z2, K2, (BX)(DX*2)
+	VMOVUPS     Z1, K3, 64(BX)(DX*2)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -9418,23 +9108,31 @@ done:
 	RET
 
 // func vecLSTM_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecLSTM_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 56(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 72(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 72(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x20, CX
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2112(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2112(R11)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
+	PREFETCHT0       2112(R12)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2112(R9)(DX*1)
 	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2112(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
@@ -9443,16 +9141,8 @@ abreast:
 	PREFETCHT0       2112(DI)(DX*1)
 	PREFETCHT0       2048(R8)(DX*1)
 	PREFETCHT0       2112(R8)(DX*1)
-	PREFETCHT0       2048(R9)(DX*1)
-	PREFETCHT0       2112(R9)(DX*1)
-	PREFETCHT0       2048(R10)(DX*1)
-	PREFETCHT0       2112(R10)(DX*1)
-	PREFETCHT0       2048(R11)(DX*1)
-	PREFETCHT0       2112(R11)(DX*1)
-	PREFETCHT0       2048(R12)(DX*1)
-	PREFETCHT0       2112(R12)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
+	VMOVUPS          (R10)(DX*1), Z0
+	VMOVUPS          64(R10)(DX*1), Z1
 	VMOVUPS          Z0, Z2
 	VMOVUPS          Z1, Z3
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
@@ -9507,8 +9197,8 @@ abreast:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z1
 	VDIVPS           Z0, Z4, Z0
 	VDIVPS           Z1, Z5, Z1
-	VMOVUPS          (SI)(DX*1), Z2
-	VMOVUPS          64(SI)(DX*1), Z3
+	VMOVUPS          (R11)(DX*1), Z2
+	VMOVUPS          64(R11)(DX*1), Z3
 	VMOVUPS          Z2, Z16
 	VMOVUPS          Z3, Z17
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
@@ -9563,8 +9253,8 @@ abreast:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z3
 	VDIVPS           Z2, Z6, Z2
 	VDIVPS           Z3, Z7, Z3
-	VMOVUPS          (DI)(DX*1), Z16
-	VMOVUPS          64(DI)(DX*1), Z17
+	VMOVUPS          (R12)(DX*1), Z16
+	VMOVUPS          64(R12)(DX*1), Z17
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z18
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z19
 	VADDPS           Z18, Z18, Z18
@@ -9619,8 +9309,8 @@ abreast:
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z17, Z17
 	VPORD            Z16, Z18, Z16
 	VPORD            Z17, Z19, Z17
-	VMOVUPS          (R8)(DX*1), Z18
-	VMOVUPS          64(R8)(DX*1), Z19
+	VMOVUPS          (R9)(DX*1), Z18
+	VMOVUPS          64(R9)(DX*1), Z19
 	VMOVUPS          Z18, Z20
 	VMOVUPS          Z19, Z21
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z20, Z20
@@ -9675,8 +9365,8 @@ abreast:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z21, Z19
 	VDIVPS           Z18, Z8, Z18
 	VDIVPS           Z19, Z9, Z19
-	VMOVUPS          (R9)(DX*1), Z20
-	VMOVUPS          64(R9)(DX*1), Z21
+	VMOVUPS          (BX)(DX*1), Z20
+	VMOVUPS          64(BX)(DX*1), Z21
 	VMULPS           Z20, Z2, Z20
 	VMULPS           Z21, Z3, Z21
 	VMULPS           Z16, Z0, Z22
@@ -9741,20 +9431,20 @@ abreast:
 	VPORD            Z23, Z25, Z23
 	VMULPS           Z22, Z18, Z24
 	VMULPS           Z23, Z19, Z25
-	VMOVUPS          Z0, (BX)(DX*1)
-	VMOVUPS          Z2, (SI)(DX*1)
-	VMOVUPS          Z16, (DI)(DX*1)
-	VMOVUPS          Z18, (R8)(DX*1)
-	VMOVUPS          Z20, (R10)(DX*1)
-	VMOVUPS          Z22, (R11)(DX*1)
-	VMOVUPS          Z24, (R12)(DX*1)
-	VMOVUPS          Z1, 64(BX)(DX*1)
-	VMOVUPS          Z3, 64(SI)(DX*1)
-	VMOVUPS          Z17, 64(DI)(DX*1)
-	VMOVUPS          Z19, 64(R8)(DX*1)
-	VMOVUPS          Z21, 64(R10)(DX*1)
-	VMOVUPS          Z23, 64(R11)(DX*1)
-	VMOVUPS          Z25, 64(R12)(DX*1)
+	VMOVUPS          Z0, (R10)(DX*1)
+	VMOVUPS          Z2, (R11)(DX*1)
+	VMOVUPS          Z16, (R12)(DX*1)
+	VMOVUPS          Z18, (R9)(DX*1)
+	VMOVUPS          Z20, (SI)(DX*1)
+	VMOVUPS          Z22, (DI)(DX*1)
+	VMOVUPS          Z24, (R8)(DX*1)
+	VMOVUPS          Z1, 64(R10)(DX*1)
+	VMOVUPS          Z3, 64(R11)(DX*1)
+	VMOVUPS          Z17, 64(R12)(DX*1)
+	VMOVUPS          Z19, 64(R9)(DX*1)
+	VMOVUPS          Z21, 64(SI)(DX*1)
+	VMOVUPS          Z23, 64(DI)(DX*1)
+	VMOVUPS          Z25, 64(R8)(DX*1)
 	ADDQ             $0x00000080, DX
 	SUBQ             $0x20, CX
 	JGE              abreast
@@ -9765,15 +9455,15 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
 	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
 	PREFETCHT0       2048(R8)(DX*1)
-	PREFETCHT0       2048(R9)(DX*1)
-	PREFETCHT0       2048(R10)(DX*1)
-	PREFETCHT0       2048(R11)(DX*1)
-	PREFETCHT0       2048(R12)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	VMOVUPS          (R10)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -9801,7 +9491,7 @@ loop:
 	VBLENDMPS        Z0, Z1, K1, Z10
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
 	VDIVPS           Z0, Z10, Z0
-	VMOVUPS          (SI)(DX*1), Z1
+	VMOVUPS          (R11)(DX*1), Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
@@ -9829,7 +9519,7 @@ loop:
 	VBLENDMPS        Z1, Z2, K1, Z11
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z11, Z1
-	VMOVUPS          (DI)(DX*1), Z2
+	VMOVUPS          (R12)(DX*1), Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z3
 	VADDPS           Z3, Z3, Z3
 	VBROADCASTSS     constants_avx512<>+2048(SB), Z4
@@ -9857,7 +9547,7 @@ loop:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VPORD            Z2, Z3, Z2
-	VMOVUPS          (R8)(DX*1), Z3
+	VMOVUPS          (R9)(DX*1), Z3
 	VMOVUPS          Z3, Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z4
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z4, Z4
@@ -9885,7 +9575,7 @@ loop:
 	VBLENDMPS        Z3, Z4, K1, Z12
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z3
 	VDIVPS           Z3, Z12, Z3
-	VMOVUPS          (R9)(DX*1), Z4
+	VMOVUPS          (BX)(DX*1), Z4
 	VMULPS           Z4, Z1, Z4
 	VMULPS           Z2, Z0, Z5
 	VADDPS           Z5, Z4, Z4
@@ -9918,13 +9608,13 @@ loop:
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z5, Z5
 	VPORD            Z5, Z6, Z5
 	VMULPS           Z5, Z3, Z6
-	VMOVUPS          Z0, (BX)(DX*1)
-	VMOVUPS          Z1, (SI)(DX*1)
-	VMOVUPS          Z2, (DI)(DX*1)
-	VMOVUPS          Z3, (R8)(DX*1)
-	VMOVUPS          Z4, (R10)(DX*1)
-	VMOVUPS          Z5, (R11)(DX*1)
-	VMOVUPS          Z6, (R12)(DX*1)
+	VMOVUPS          Z0, (R10)(DX*1)
+	VMOVUPS          Z1, (R11)(DX*1)
+	VMOVUPS          Z2, (R12)(DX*1)
+	VMOVUPS          Z3, (R9)(DX*1)
+	VMOVUPS          Z4, (SI)(DX*1)
+	VMOVUPS          Z5, (DI)(DX*1)
+	VMOVUPS          Z6, (R8)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -9933,24 +9623,17 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R13, R13
-	CMPQ             CX, $0x00
-	CMOVQLT          R13, CX
-	MOVQ             $0x00000010, R13
-	CMPQ             CX, R13
-	CMOVQGT          R13, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
 	PREFETCHT0       2048(BX)(DX*1)
 	PREFETCHT0       2048(SI)(DX*1)
 	PREFETCHT0       2048(DI)(DX*1)
 	PREFETCHT0       2048(R8)(DX*1)
-	PREFETCHT0       2048(R9)(DX*1)
-	PREFETCHT0       2048(R10)(DX*1)
-	PREFETCHT0       2048(R11)(DX*1)
-	PREFETCHT0       2048(R12)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	VMOVUPS.Z        (R10)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
@@ -9978,7 +9661,7 @@ rest:
 	VBLENDMPS        Z0, Z1, K2, Z13
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
 	VDIVPS           Z0, Z13, Z0
-	VMOVUPS.Z        (SI)(DX*1), K1, Z1
+	VMOVUPS.Z        (R11)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
@@ -10006,7 +9689,7 @@ rest:
 	VBLENDMPS        Z1, Z2, K2, Z14
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z14, Z1
-	VMOVUPS.Z        (DI)(DX*1), K1, Z2
+	VMOVUPS.Z        (R12)(DX*1), K1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z3
 	VADDPS           Z3, Z3, Z3
 	VBROADCASTSS     constants_avx512<>+2048(SB), Z4
@@ -10034,7 +9717,7 @@ rest:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VPORD            Z2, Z3, Z2
-	VMOVUPS.Z        (R8)(DX*1), K1, Z3
+	VMOVUPS.Z        (R9)(DX*1), K1, Z3
 	VMOVUPS          Z3, Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z4
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z4, Z4
@@ -10062,7 +9745,7 @@ rest:
 	VBLENDMPS        Z3, Z4, K2, Z15
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z3
 	VDIVPS           Z3, Z15, Z3
-	VMOVUPS.Z        (R9)(DX*1), K1, Z4
+	VMOVUPS.Z        (BX)(DX*1), K1, Z4
 	VMULPS           Z4, Z1, Z4
 	VMULPS           Z2, Z0, Z5
 	VADDPS           Z5, Z4, Z4
@@ -10095,13 +9778,13 @@ rest:
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z5, Z5
 	VPORD            Z5, Z6, Z5
 	VMULPS           Z5, Z3, Z6
-	VMOVUPS          Z0, K1, (BX)(DX*1)
-	VMOVUPS          Z1, K1, (SI)(DX*1)
-	VMOVUPS          Z2, K1, (DI)(DX*1)
-	VMOVUPS          Z3, K1, (R8)(DX*1)
-	VMOVUPS          Z4, K1, (R10)(DX*1)
-	VMOVUPS          Z5, K1, (R11)(DX*1)
-	VMOVUPS          Z6, K1, (R12)(DX*1)
+	VMOVUPS          Z0, K1, (R10)(DX*1)
+	VMOVUPS          Z1, K1, (R11)(DX*1)
+	VMOVUPS          Z2, K1, (R12)(DX*1)
+	VMOVUPS          Z3, K1, (R9)(DX*1)
+	VMOVUPS          Z4, K1, (SI)(DX*1)
+	VMOVUPS          Z5, K1, (DI)(DX*1)
+	VMOVUPS          Z6, K1, (R8)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -10109,23 +9792,31 @@ done:
 	RET
 
 // func vecLSTMBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecLSTMBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 56(AX), R11
-	MOVQ 64(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 48(AX), SI
+	MOVQ 56(AX), DI
+	MOVQ 64(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x20, CX
 	JLT  few
 
 abreast:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2112(R12)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2112(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
@@ -10134,30 +9825,22 @@ abreast:
 	PREFETCHT0   2112(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2112(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2112(R9)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2112(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2112(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2112(R12)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      64(BX)(DX*1), Z1
-	VMOVUPS      (SI)(DX*1), Z2
-	VMOVUPS      64(SI)(DX*1), Z3
-	VMOVUPS      (DI)(DX*1), Z4
-	VMOVUPS      64(DI)(DX*1), Z5
-	VMOVUPS      (R8)(DX*1), Z6
-	VMOVUPS      64(R8)(DX*1), Z7
-	VMOVUPS      (R9)(DX*1), Z8
-	VMOVUPS      64(R9)(DX*1), Z9
-	VMOVUPS      (R10)(DX*1), Z10
-	VMOVUPS      64(R10)(DX*1), Z11
-	VMOVUPS      (R11)(DX*1), Z12
-	VMOVUPS      64(R11)(DX*1), Z13
-	VMOVUPS      (R12)(DX*1), Z14
-	VMOVUPS      64(R12)(DX*1), Z15
+	VMOVUPS      (R10)(DX*1), Z0
+	VMOVUPS      64(R10)(DX*1), Z1
+	VMOVUPS      (R11)(DX*1), Z2
+	VMOVUPS      64(R11)(DX*1), Z3
+	VMOVUPS      (R12)(DX*1), Z4
+	VMOVUPS      64(R12)(DX*1), Z5
+	VMOVUPS      (R9)(DX*1), Z6
+	VMOVUPS      64(R9)(DX*1), Z7
+	VMOVUPS      (BX)(DX*1), Z8
+	VMOVUPS      64(BX)(DX*1), Z9
+	VMOVUPS      (SI)(DX*1), Z10
+	VMOVUPS      64(SI)(DX*1), Z11
+	VMOVUPS      (DI)(DX*1), Z12
+	VMOVUPS      64(DI)(DX*1), Z13
+	VMOVUPS      (R8)(DX*1), Z14
+	VMOVUPS      64(R8)(DX*1), Z15
 	VMULPS       Z6, Z12, Z16
 	VMULPS       Z7, Z13, Z17
 	VMULPS       Z10, Z10, Z18
@@ -10212,20 +9895,20 @@ abreast:
 	VMULPS       Z5, Z1, Z1
 	VMULPS       Z2, Z14, Z2
 	VMULPS       Z3, Z15, Z3
-	VMOVUPS      Z6, (R8)(DX*1)
-	VMOVUPS      Z10, (BX)(DX*1)
-	VMOVUPS      Z8, (SI)(DX*1)
+	VMOVUPS      Z6, (R9)(DX*1)
+	VMOVUPS      Z10, (R10)(DX*1)
+	VMOVUPS      Z8, (R11)(DX*1)
+	VMOVUPS      Z0, (R12)(DX*1)
+	VMOVUPS      Z2, (R8)(DX*1)
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VMOVUPS      Z0, (DI)(DX*1)
-	VMOVUPS      Z2, (R12)(DX*1)
+	VMOVUPS      Z7, 64(R9)(DX*1)
+	VMOVUPS      Z11, 64(R10)(DX*1)
+	VMOVUPS      Z9, 64(R11)(DX*1)
+	VMOVUPS      Z1, 64(R12)(DX*1)
+	VMOVUPS      Z3, 64(R8)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VMOVUPS      Z0, (R11)(DX*1)
-	VMOVUPS      Z7, 64(R8)(DX*1)
-	VMOVUPS      Z11, 64(BX)(DX*1)
-	VMOVUPS      Z9, 64(SI)(DX*1)
-	VMOVUPS      Z1, 64(DI)(DX*1)
-	VMOVUPS      Z3, 64(R12)(DX*1)
-	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VMOVUPS      Z0, 64(R11)(DX*1)
+	VMOVUPS      Z0, 64(DI)(DX*1)
 	ADDQ         $0x00000080, DX
 	SUBQ         $0x20, CX
 	JGE          abreast
@@ -10236,22 +9919,22 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
-	VMOVUPS      (DI)(DX*1), Z2
-	VMOVUPS      (R8)(DX*1), Z3
-	VMOVUPS      (R9)(DX*1), Z4
-	VMOVUPS      (R10)(DX*1), Z5
-	VMOVUPS      (R11)(DX*1), Z6
-	VMOVUPS      (R12)(DX*1), Z7
+	VMOVUPS      (R10)(DX*1), Z0
+	VMOVUPS      (R11)(DX*1), Z1
+	VMOVUPS      (R12)(DX*1), Z2
+	VMOVUPS      (R9)(DX*1), Z3
+	VMOVUPS      (BX)(DX*1), Z4
+	VMOVUPS      (SI)(DX*1), Z5
+	VMOVUPS      (DI)(DX*1), Z6
+	VMOVUPS      (R8)(DX*1), Z7
 	VMULPS       Z3, Z6, Z8
 	VMULPS       Z5, Z5, Z9
 	VBROADCASTSS constants_avx512<>+768(SB), Z10
@@ -10279,13 +9962,13 @@ loop:
 	VSUBPS       Z2, Z6, Z2
 	VMULPS       Z2, Z0, Z0
 	VMULPS       Z1, Z7, Z1
-	VMOVUPS      Z3, (R8)(DX*1)
-	VMOVUPS      Z5, (BX)(DX*1)
-	VMOVUPS      Z4, (SI)(DX*1)
-	VMOVUPS      Z0, (DI)(DX*1)
-	VMOVUPS      Z1, (R12)(DX*1)
+	VMOVUPS      Z3, (R9)(DX*1)
+	VMOVUPS      Z5, (R10)(DX*1)
+	VMOVUPS      Z4, (R11)(DX*1)
+	VMOVUPS      Z0, (R12)(DX*1)
+	VMOVUPS      Z1, (R8)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VMOVUPS      Z0, (R11)(DX*1)
+	VMOVUPS      Z0, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -10294,31 +9977,24 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R13, R13
-	CMPQ         CX, $0x00
-	CMOVQLT      R13, CX
-	MOVQ         $0x00000010, R13
-	CMPQ         CX, R13
-	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
-	VMOVUPS.Z    (DI)(DX*1), K1, Z2
-	VMOVUPS.Z    (R8)(DX*1), K1, Z3
-	VMOVUPS.Z    (R9)(DX*1), K1, Z4
-	VMOVUPS.Z    (R10)(DX*1), K1, Z5
-	VMOVUPS.Z    (R11)(DX*1), K1, Z6
-	VMOVUPS.Z    (R12)(DX*1), K1, Z7
+	VMOVUPS.Z    (R10)(DX*1), K1, Z0
+	VMOVUPS.Z    (R11)(DX*1), K1, Z1
+	VMOVUPS.Z    (R12)(DX*1), K1, Z2
+	VMOVUPS.Z    (R9)(DX*1), K1, Z3
+	VMOVUPS.Z    (BX)(DX*1), K1, Z4
+	VMOVUPS.Z    (SI)(DX*1), K1, Z5
+	VMOVUPS.Z    (DI)(DX*1), K1, Z6
+	VMOVUPS.Z    (R8)(DX*1), K1, Z7
 	VMULPS       Z3, Z6, Z8
 	VMULPS       Z5, Z5, Z9
 	VBROADCASTSS constants_avx512<>+768(SB), Z10
@@ -10346,13 +10022,13 @@ rest:
 	VSUBPS       Z2, Z6, Z2
 	VMULPS       Z2, Z0, Z0
 	VMULPS       Z1, Z7, Z1
-	VMOVUPS      Z3, K1, (R8)(DX*1)
-	VMOVUPS      Z5, K1, (BX)(DX*1)
-	VMOVUPS      Z4, K1, (SI)(DX*1)
-	VMOVUPS      Z0, K1, (DI)(DX*1)
-	VMOVUPS      Z1, K1, (R12)(DX*1)
+	VMOVUPS      Z3, K1, (R9)(DX*1)
+	VMOVUPS      Z5, K1, (R10)(DX*1)
+	VMOVUPS      Z4, K1, (R11)(DX*1)
+	VMOVUPS      Z0, K1, (R12)(DX*1)
+	VMOVUPS      Z1, K1, (R8)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VMOVUPS      Z0, K1, (R11)(DX*1)
+	VMOVUPS      Z0, K1, (DI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -10360,50 +10036,50 @@ done:
 	RET
 
 // func vecGRU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecGRU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
+	MOVQ 40(AX), BX
 	MOVQ 56(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 64(AX), R8
-	MOVQ 24(AX), R9
-	MOVQ 32(AX), R10
-	MOVQ 40(AX), R11
-	MOVQ 72(AX), R12
+	MOVQ 64(AX), DI
+	MOVQ 72(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x30, CX
 	JLT  few
 
 abreast:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2112(BX)(DX*1)
-	PREFETCHT0       2176(BX)(DX*1)
-	PREFETCHT0       2048(DI)(DX*1)
-	PREFETCHT0       2112(DI)(DX*1)
-	PREFETCHT0       2176(DI)(DX*1)
-	PREFETCHT0       2048(R9)(DX*1)
-	PREFETCHT0       2112(R9)(DX*1)
-	PREFETCHT0       2176(R9)(DX*1)
 	PREFETCHT0       2048(R10)(DX*1)
 	PREFETCHT0       2112(R10)(DX*1)
 	PREFETCHT0       2176(R10)(DX*1)
 	PREFETCHT0       2048(R11)(DX*1)
 	PREFETCHT0       2112(R11)(DX*1)
 	PREFETCHT0       2176(R11)(DX*1)
-	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2112(SI)(DX*1)
-	PREFETCHT0       2176(SI)(DX*1)
-	PREFETCHT0       2048(R8)(DX*1)
-	PREFETCHT0       2112(R8)(DX*1)
-	PREFETCHT0       2176(R8)(DX*1)
 	PREFETCHT0       2048(R12)(DX*1)
 	PREFETCHT0       2112(R12)(DX*1)
 	PREFETCHT0       2176(R12)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
-	VMOVUPS          64(BX)(DX*1), Z1
-	VMOVUPS          128(BX)(DX*1), Z2
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2112(R9)(DX*1)
+	PREFETCHT0       2176(R9)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2112(R8)(DX*1)
+	PREFETCHT0       2176(R8)(DX*1)
+	VMOVUPS          (R10)(DX*1), Z0
+	VMOVUPS          64(R10)(DX*1), Z1
+	VMOVUPS          128(R10)(DX*1), Z2
 	VMOVUPS          (SI)(DX*1), Z3
 	VMOVUPS          64(SI)(DX*1), Z4
 	VMOVUPS          128(SI)(DX*1), Z5
@@ -10491,12 +10167,12 @@ abreast:
 	VDIVPS           Z0, Z6, Z0
 	VDIVPS           Z1, Z7, Z1
 	VDIVPS           Z2, Z8, Z2
-	VMOVUPS          (DI)(DX*1), Z3
-	VMOVUPS          64(DI)(DX*1), Z4
-	VMOVUPS          128(DI)(DX*1), Z5
-	VMOVUPS          (R8)(DX*1), Z16
-	VMOVUPS          64(R8)(DX*1), Z17
-	VMOVUPS          128(R8)(DX*1), Z18
+	VMOVUPS          (R11)(DX*1), Z3
+	VMOVUPS          64(R11)(DX*1), Z4
+	VMOVUPS          128(R11)(DX*1), Z5
+	VMOVUPS          (DI)(DX*1), Z16
+	VMOVUPS          64(DI)(DX*1), Z17
+	VMOVUPS          128(DI)(DX*1), Z18
 	VADDPS           Z16, Z3, Z3
 	VADDPS           Z17, Z4, Z4
 	VADDPS           Z18, Z5, Z5
@@ -10581,12 +10257,12 @@ abreast:
 	VDIVPS           Z3, Z9, Z3
 	VDIVPS           Z4, Z10, Z4
 	VDIVPS           Z5, Z11, Z5
-	VMOVUPS          (R9)(DX*1), Z16
-	VMOVUPS          64(R9)(DX*1), Z17
-	VMOVUPS          128(R9)(DX*1), Z18
-	VMOVUPS          (R10)(DX*1), Z19
-	VMOVUPS          64(R10)(DX*1), Z20
-	VMOVUPS          128(R10)(DX*1), Z21
+	VMOVUPS          (R12)(DX*1), Z16
+	VMOVUPS          64(R12)(DX*1), Z17
+	VMOVUPS          128(R12)(DX*1), Z18
+	VMOVUPS          (R9)(DX*1), Z19
+	VMOVUPS          64(R9)(DX*1), Z20
+	VMOVUPS          128(R9)(DX*1), Z21
 	VMULPS           Z19, Z0, Z19
 	VMULPS           Z20, Z1, Z20
 	VMULPS           Z21, Z2, Z21
@@ -10674,9 +10350,9 @@ abreast:
 	VPORD            Z16, Z19, Z16
 	VPORD            Z17, Z20, Z17
 	VPORD            Z18, Z21, Z18
-	VMOVUPS          (R11)(DX*1), Z19
-	VMOVUPS          64(R11)(DX*1), Z20
-	VMOVUPS          128(R11)(DX*1), Z21
+	VMOVUPS          (BX)(DX*1), Z19
+	VMOVUPS          64(BX)(DX*1), Z20
+	VMOVUPS          128(BX)(DX*1), Z21
 	VSUBPS           Z16, Z19, Z19
 	VSUBPS           Z17, Z20, Z20
 	VSUBPS           Z18, Z21, Z21
@@ -10686,18 +10362,18 @@ abreast:
 	VADDPS           Z19, Z16, Z19
 	VADDPS           Z20, Z17, Z20
 	VADDPS           Z21, Z18, Z21
-	VMOVUPS          Z0, (BX)(DX*1)
-	VMOVUPS          Z3, (DI)(DX*1)
-	VMOVUPS          Z16, (R9)(DX*1)
-	VMOVUPS          Z19, (R12)(DX*1)
-	VMOVUPS          Z1, 64(BX)(DX*1)
-	VMOVUPS          Z4, 64(DI)(DX*1)
-	VMOVUPS          Z17, 64(R9)(DX*1)
-	VMOVUPS          Z20, 64(R12)(DX*1)
-	VMOVUPS          Z2, 128(BX)(DX*1)
-	VMOVUPS          Z5, 128(DI)(DX*1)
-	VMOVUPS          Z18, 128(R9)(DX*1)
-	VMOVUPS          Z21, 128(R12)(DX*1)
+	VMOVUPS          Z0, (R10)(DX*1)
+	VMOVUPS          Z3, (R11)(DX*1)
+	VMOVUPS          Z16, (R12)(DX*1)
+	VMOVUPS          Z19, (R8)(DX*1)
+	VMOVUPS          Z1, 64(R10)(DX*1)
+	VMOVUPS          Z4, 64(R11)(DX*1)
+	VMOVUPS          Z17, 64(R12)(DX*1)
+	VMOVUPS          Z20, 64(R8)(DX*1)
+	VMOVUPS          Z2, 128(R10)(DX*1)
+	VMOVUPS          Z5, 128(R11)(DX*1)
+	VMOVUPS          Z18, 128(R12)(DX*1)
+	VMOVUPS          Z21, 128(R8)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -10708,15 +10384,15 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2048(DI)(DX*1)
-	PREFETCHT0       2048(R9)(DX*1)
 	PREFETCHT0       2048(R10)(DX*1)
 	PREFETCHT0       2048(R11)(DX*1)
-	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2048(R8)(DX*1)
 	PREFETCHT0       2048(R12)(DX*1)
-	VMOVUPS          (BX)(DX*1), Z0
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	VMOVUPS          (R10)(DX*1), Z0
 	VMOVUPS          (SI)(DX*1), Z1
 	VADDPS           Z1, Z0, Z0
 	VMOVUPS          Z0, Z1
@@ -10746,8 +10422,8 @@ loop:
 	VBLENDMPS        Z0, Z1, K1, Z12
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
 	VDIVPS           Z0, Z12, Z0
-	VMOVUPS          (DI)(DX*1), Z1
-	VMOVUPS          (R8)(DX*1), Z2
+	VMOVUPS          (R11)(DX*1), Z1
+	VMOVUPS          (DI)(DX*1), Z2
 	VADDPS           Z2, Z1, Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
@@ -10776,8 +10452,8 @@ loop:
 	VBLENDMPS        Z1, Z2, K1, Z13
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z13, Z1
-	VMOVUPS          (R9)(DX*1), Z2
-	VMOVUPS          (R10)(DX*1), Z3
+	VMOVUPS          (R12)(DX*1), Z2
+	VMOVUPS          (R9)(DX*1), Z3
 	VMULPS           Z3, Z0, Z3
 	VADDPS           Z3, Z2, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z3
@@ -10807,14 +10483,14 @@ loop:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VPORD            Z2, Z3, Z2
-	VMOVUPS          (R11)(DX*1), Z3
+	VMOVUPS          (BX)(DX*1), Z3
 	VSUBPS           Z2, Z3, Z3
 	VMULPS           Z3, Z1, Z3
 	VADDPS           Z3, Z2, Z3
-	VMOVUPS          Z0, (BX)(DX*1)
-	VMOVUPS          Z1, (DI)(DX*1)
-	VMOVUPS          Z2, (R9)(DX*1)
-	VMOVUPS          Z3, (R12)(DX*1)
+	VMOVUPS          Z0, (R10)(DX*1)
+	VMOVUPS          Z1, (R11)(DX*1)
+	VMOVUPS          Z2, (R12)(DX*1)
+	VMOVUPS          Z3, (R8)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -10823,24 +10499,17 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R13, R13
-	CMPQ             CX, $0x00
-	CMOVQLT          R13, CX
-	MOVQ             $0x00000010, R13
-	CMPQ             CX, R13
-	CMOVQGT          R13, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	PREFETCHT0       2048(BX)(DX*1)
-	PREFETCHT0       2048(DI)(DX*1)
-	PREFETCHT0       2048(R9)(DX*1)
 	PREFETCHT0       2048(R10)(DX*1)
 	PREFETCHT0       2048(R11)(DX*1)
-	PREFETCHT0       2048(SI)(DX*1)
-	PREFETCHT0       2048(R8)(DX*1)
 	PREFETCHT0       2048(R12)(DX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	VMOVUPS.Z        (R10)(DX*1), K1, Z0
 	VMOVUPS.Z        (SI)(DX*1), K1, Z1
 	VADDPS           Z1, Z0, Z0
 	VMOVUPS          Z0, Z1
@@ -10870,8 +10539,8 @@ rest:
 	VBLENDMPS        Z0, Z1, K2, Z14
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
 	VDIVPS           Z0, Z14, Z0
-	VMOVUPS.Z        (DI)(DX*1), K1, Z1
-	VMOVUPS.Z        (R8)(DX*1), K1, Z2
+	VMOVUPS.Z        (R11)(DX*1), K1, Z1
+	VMOVUPS.Z        (DI)(DX*1), K1, Z2
 	VADDPS           Z2, Z1, Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
@@ -10900,8 +10569,8 @@ rest:
 	VBLENDMPS        Z1, Z2, K2, Z15
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
 	VDIVPS           Z1, Z15, Z1
-	VMOVUPS.Z        (R9)(DX*1), K1, Z2
-	VMOVUPS.Z        (R10)(DX*1), K1, Z3
+	VMOVUPS.Z        (R12)(DX*1), K1, Z2
+	VMOVUPS.Z        (R9)(DX*1), K1, Z3
 	VMULPS           Z3, Z0, Z3
 	VADDPS           Z3, Z2, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z3
@@ -10931,14 +10600,14 @@ rest:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
 	VPANDD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VPORD            Z2, Z3, Z2
-	VMOVUPS.Z        (R11)(DX*1), K1, Z3
+	VMOVUPS.Z        (BX)(DX*1), K1, Z3
 	VSUBPS           Z2, Z3, Z3
 	VMULPS           Z3, Z1, Z3
 	VADDPS           Z3, Z2, Z3
-	VMOVUPS          Z0, K1, (BX)(DX*1)
-	VMOVUPS          Z1, K1, (DI)(DX*1)
-	VMOVUPS          Z2, K1, (R9)(DX*1)
-	VMOVUPS          Z3, K1, (R12)(DX*1)
+	VMOVUPS          Z0, K1, (R10)(DX*1)
+	VMOVUPS          Z1, K1, (R11)(DX*1)
+	VMOVUPS          Z2, K1, (R12)(DX*1)
+	VMOVUPS          Z3, K1, (R8)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -10946,23 +10615,35 @@ done:
 	RET
 
 // func vecGRUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecGRUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 72(AX), R10
-	MOVQ 56(AX), R11
-	MOVQ 64(AX), R12
+	MOVQ 40(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	MOVQ 72(AX), R8
+	MOVQ 32(AX), R9
+	MOVQ 8(AX), R10
+	MOVQ 16(AX), R11
+	MOVQ 24(AX), R12
 	SUBQ $0x30, CX
 	JLT  few
 
 abreast:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2176(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2176(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2112(R12)(DX*1)
+	PREFETCHT0   2176(R12)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2112(BX)(DX*1)
 	PREFETCHT0   2176(BX)(DX*1)
@@ -10975,36 +10656,24 @@ abreast:
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2112(R8)(DX*1)
 	PREFETCHT0   2176(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2112(R9)(DX*1)
-	PREFETCHT0   2176(R9)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2112(R11)(DX*1)
-	PREFETCHT0   2176(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2112(R12)(DX*1)
-	PREFETCHT0   2176(R12)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2112(R10)(DX*1)
-	PREFETCHT0   2176(R10)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      64(BX)(DX*1), Z1
-	VMOVUPS      128(BX)(DX*1), Z2
-	VMOVUPS      (SI)(DX*1), Z3
-	VMOVUPS      64(SI)(DX*1), Z4
-	VMOVUPS      128(SI)(DX*1), Z5
-	VMOVUPS      (DI)(DX*1), Z6
-	VMOVUPS      64(DI)(DX*1), Z7
-	VMOVUPS      128(DI)(DX*1), Z8
-	VMOVUPS      (R8)(DX*1), Z9
-	VMOVUPS      64(R8)(DX*1), Z10
-	VMOVUPS      128(R8)(DX*1), Z11
-	VMOVUPS      (R9)(DX*1), Z12
-	VMOVUPS      64(R9)(DX*1), Z13
-	VMOVUPS      128(R9)(DX*1), Z14
-	VMOVUPS      (R10)(DX*1), Z15
-	VMOVUPS      64(R10)(DX*1), Z16
-	VMOVUPS      128(R10)(DX*1), Z17
+	VMOVUPS      (R10)(DX*1), Z0
+	VMOVUPS      64(R10)(DX*1), Z1
+	VMOVUPS      128(R10)(DX*1), Z2
+	VMOVUPS      (R11)(DX*1), Z3
+	VMOVUPS      64(R11)(DX*1), Z4
+	VMOVUPS      128(R11)(DX*1), Z5
+	VMOVUPS      (R12)(DX*1), Z6
+	VMOVUPS      64(R12)(DX*1), Z7
+	VMOVUPS      128(R12)(DX*1), Z8
+	VMOVUPS      (R9)(DX*1), Z9
+	VMOVUPS      64(R9)(DX*1), Z10
+	VMOVUPS      128(R9)(DX*1), Z11
+	VMOVUPS      (BX)(DX*1), Z12
+	VMOVUPS      64(BX)(DX*1), Z13
+	VMOVUPS      128(BX)(DX*1), Z14
+	VMOVUPS      (R8)(DX*1), Z15
+	VMOVUPS      64(R8)(DX*1), Z16
+	VMOVUPS      128(R8)(DX*1), Z17
 	VBROADCASTSS constants_avx512<>+768(SB), Z18
 	VSUBPS       Z3, Z18, Z18
 	VBROADCASTSS constants_avx512<>+768(SB), Z19
@@ -11059,27 +10728,27 @@ abreast:
 	VMULPS       Z3, Z15, Z3
 	VMULPS       Z4, Z16, Z4
 	VMULPS       Z5, Z17, Z5
-	VMOVUPS      Z9, (BX)(DX*1)
-	VMOVUPS      Z6, (SI)(DX*1)
-	VMOVUPS      Z21, (DI)(DX*1)
-	VMOVUPS      Z0, (R8)(DX*1)
-	VMOVUPS      Z9, (R11)(DX*1)
-	VMOVUPS      Z6, (R12)(DX*1)
-	VMOVUPS      Z3, (R10)(DX*1)
-	VMOVUPS      Z10, 64(BX)(DX*1)
-	VMOVUPS      Z7, 64(SI)(DX*1)
-	VMOVUPS      Z22, 64(DI)(DX*1)
-	VMOVUPS      Z1, 64(R8)(DX*1)
-	VMOVUPS      Z10, 64(R11)(DX*1)
-	VMOVUPS      Z7, 64(R12)(DX*1)
-	VMOVUPS      Z4, 64(R10)(DX*1)
-	VMOVUPS      Z11, 128(BX)(DX*1)
-	VMOVUPS      Z8, 128(SI)(DX*1)
-	VMOVUPS      Z23, 128(DI)(DX*1)
-	VMOVUPS      Z2, 128(R8)(DX*1)
-	VMOVUPS      Z11, 128(R11)(DX*1)
-	VMOVUPS      Z8, 128(R12)(DX*1)
-	VMOVUPS      Z5, 128(R10)(DX*1)
+	VMOVUPS      Z9, (R10)(DX*1)
+	VMOVUPS      Z6, (R11)(DX*1)
+	VMOVUPS      Z21, (R12)(DX*1)
+	VMOVUPS      Z0, (R9)(DX*1)
+	VMOVUPS      Z9, (SI)(DX*1)
+	VMOVUPS      Z6, (DI)(DX*1)
+	VMOVUPS      Z3, (R8)(DX*1)
+	VMOVUPS      Z10, 64(R10)(DX*1)
+	VMOVUPS      Z7, 64(R11)(DX*1)
+	VMOVUPS      Z22, 64(R12)(DX*1)
+	VMOVUPS      Z1, 64(R9)(DX*1)
+	VMOVUPS      Z10, 64(SI)(DX*1)
+	VMOVUPS      Z7, 64(DI)(DX*1)
+	VMOVUPS      Z4, 64(R8)(DX*1)
+	VMOVUPS      Z11, 128(R10)(DX*1)
+	VMOVUPS      Z8, 128(R11)(DX*1)
+	VMOVUPS      Z23, 128(R12)(DX*1)
+	VMOVUPS      Z2, 128(R9)(DX*1)
+	VMOVUPS      Z11, 128(SI)(DX*1)
+	VMOVUPS      Z8, 128(DI)(DX*1)
+	VMOVUPS      Z5, 128(R8)(DX*1)
 	ADDQ         $0x000000c0, DX
 	SUBQ         $0x30, CX
 	JGE          abreast
@@ -11090,20 +10759,20 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
-	VMOVUPS      (DI)(DX*1), Z2
-	VMOVUPS      (R8)(DX*1), Z3
-	VMOVUPS      (R9)(DX*1), Z4
-	VMOVUPS      (R10)(DX*1), Z5
+	VMOVUPS      (R10)(DX*1), Z0
+	VMOVUPS      (R11)(DX*1), Z1
+	VMOVUPS      (R12)(DX*1), Z2
+	VMOVUPS      (R9)(DX*1), Z3
+	VMOVUPS      (BX)(DX*1), Z4
+	VMOVUPS      (R8)(DX*1), Z5
 	VBROADCASTSS constants_avx512<>+768(SB), Z6
 	VSUBPS       Z1, Z6, Z6
 	VMULPS       Z6, Z5, Z7
@@ -11122,13 +10791,13 @@ loop:
 	VMULPS       Z4, Z3, Z3
 	VMULPS       Z0, Z7, Z0
 	VMULPS       Z1, Z5, Z1
-	VMOVUPS      Z3, (BX)(DX*1)
-	VMOVUPS      Z2, (SI)(DX*1)
-	VMOVUPS      Z7, (DI)(DX*1)
-	VMOVUPS      Z0, (R8)(DX*1)
-	VMOVUPS      Z3, (R11)(DX*1)
-	VMOVUPS      Z2, (R12)(DX*1)
-	VMOVUPS      Z1, (R10)(DX*1)
+	VMOVUPS      Z3, (R10)(DX*1)
+	VMOVUPS      Z2, (R11)(DX*1)
+	VMOVUPS      Z7, (R12)(DX*1)
+	VMOVUPS      Z0, (R9)(DX*1)
+	VMOVUPS      Z3, (SI)(DX*1)
+	VMOVUPS      Z2, (DI)(DX*1)
+	VMOVUPS      Z1, (R8)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -11137,29 +10806,22 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R13, R13
-	CMPQ         CX, $0x00
-	CMOVQLT      R13, CX
-	MOVQ         $0x00000010, R13
-	CMPQ         CX, R13
-	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(R11)(DX*1)
-	PREFETCHT0   2048(R12)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
-	VMOVUPS.Z    (DI)(DX*1), K1, Z2
-	VMOVUPS.Z    (R8)(DX*1), K1, Z3
-	VMOVUPS.Z    (R9)(DX*1), K1, Z4
-	VMOVUPS.Z    (R10)(DX*1), K1, Z5
+	VMOVUPS.Z    (R10)(DX*1), K1, Z0
+	VMOVUPS.Z    (R11)(DX*1), K1, Z1
+	VMOVUPS.Z    (R12)(DX*1), K1, Z2
+	VMOVUPS.Z    (R9)(DX*1), K1, Z3
+	VMOVUPS.Z    (BX)(DX*1), K1, Z4
+	VMOVUPS.Z    (R8)(DX*1), K1, Z5
 	VBROADCASTSS constants_avx512<>+768(SB), Z6
 	VSUBPS       Z1, Z6, Z6
 	VMULPS       Z6, Z5, Z7
@@ -11178,13 +10840,13 @@ rest:
 	VMULPS       Z4, Z3, Z3
 	VMULPS       Z0, Z7, Z0
 	VMULPS       Z1, Z5, Z1
-	VMOVUPS      Z3, K1, (BX)(DX*1)
-	VMOVUPS      Z2, K1, (SI)(DX*1)
-	VMOVUPS      Z7, K1, (DI)(DX*1)
-	VMOVUPS      Z0, K1, (R8)(DX*1)
-	VMOVUPS      Z3, K1, (R11)(DX*1)
-	VMOVUPS      Z2, K1, (R12)(DX*1)
-	VMOVUPS      Z1, K1, (R10)(DX*1)
+	VMOVUPS      Z3, K1, (R10)(DX*1)
+	VMOVUPS      Z2, K1, (R11)(DX*1)
+	VMOVUPS      Z7, K1, (R12)(DX*1)
+	VMOVUPS      Z0, K1, (R9)(DX*1)
+	VMOVUPS      Z3, K1, (SI)(DX*1)
+	VMOVUPS      Z2, K1, (DI)(DX*1)
+	VMOVUPS      Z1, K1, (R8)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -11192,19 +10854,19 @@ done:
 	RET
 
 // func vecRound_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRound_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         24(AX), BX
-	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
 	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 104(AX), Z1
 	VBROADCASTSS 96(AX), Z2
-	MOVQ         56(AX), R8
-	MOVQ         64(AX), R9
 	SUBQ         $0x40, CX
 	JLT          few
 
@@ -11213,14 +10875,6 @@ abreast:
 	PREFETCHT0   2112(DI)(DX*1)
 	PREFETCHT0   2176(DI)(DX*1)
 	PREFETCHT0   2240(DI)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2112(SI)(DX*1)
-	PREFETCHT0   2176(SI)(DX*1)
-	PREFETCHT0   2240(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2112(BX)(DX*1)
-	PREFETCHT0   2176(BX)(DX*1)
-	PREFETCHT0   2240(BX)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2112(R8)(DX*1)
 	PREFETCHT0   2176(R8)(DX*1)
@@ -11229,10 +10883,18 @@ abreast:
 	PREFETCHT0   2112(R9)(DX*1)
 	PREFETCHT0   2176(R9)(DX*1)
 	PREFETCHT0   2240(R9)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z3
-	VMOVUPS      64(BX)(DX*1), Z4
-	VMOVUPS      128(BX)(DX*1), Z5
-	VMOVUPS      192(BX)(DX*1), Z6
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	VMOVUPS      (R9)(DX*1), Z3
+	VMOVUPS      64(R9)(DX*1), Z4
+	VMOVUPS      128(R9)(DX*1), Z5
+	VMOVUPS      192(R9)(DX*1), Z6
 	VPADDD       Z0, Z3, Z3
 	VPADDD       Z0, Z4, Z4
 	VPADDD       Z0, Z5, Z5
@@ -11241,10 +10903,10 @@ abreast:
 	VPSRLD       $0x14, Z4, Z4
 	VPSRLD       $0x14, Z5, Z5
 	VPSRLD       $0x14, Z6, Z6
-	VMOVUPS      (SI)(DX*1), Z7
-	VMOVUPS      64(SI)(DX*1), Z8
-	VMOVUPS      128(SI)(DX*1), Z9
-	VMOVUPS      192(SI)(DX*1), Z10
+	VMOVUPS      (R8)(DX*1), Z7
+	VMOVUPS      64(R8)(DX*1), Z8
+	VMOVUPS      128(R8)(DX*1), Z9
+	VMOVUPS      192(R8)(DX*1), Z10
 	VPADDD       Z3, Z7, Z3
 	VPADDD       Z4, Z8, Z4
 	VPADDD       Z5, Z9, Z5
@@ -11277,18 +10939,18 @@ abreast:
 	VPADDD       Z4, Z8, Z4
 	VPADDD       Z5, Z9, Z5
 	VPADDD       Z6, Z10, Z6
-	VMOVUPS      Z3, (R8)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMOVUPS      Z3, (R9)(DX*1)
-	VMOVUPS      Z4, 64(R8)(DX*1)
+	VMOVUPS      Z3, (SI)(DX*1)
+	VMOVUPS      Z4, 64(BX)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMOVUPS      Z3, 64(R9)(DX*1)
-	VMOVUPS      Z5, 128(R8)(DX*1)
+	VMOVUPS      Z3, 64(SI)(DX*1)
+	VMOVUPS      Z5, 128(BX)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMOVUPS      Z3, 128(R9)(DX*1)
-	VMOVUPS      Z6, 192(R8)(DX*1)
+	VMOVUPS      Z3, 128(SI)(DX*1)
+	VMOVUPS      Z6, 192(BX)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMOVUPS      Z3, 192(R9)(DX*1)
+	VMOVUPS      Z3, 192(SI)(DX*1)
 	ADDQ         $0x00000100, DX
 	SUBQ         $0x40, CX
 	JGE          abreast
@@ -11300,14 +10962,14 @@ few:
 
 loop:
 	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R9)(DX*1), Z3
 	VPADDD       Z0, Z3, Z3
 	VPSRLD       $0x14, Z3, Z3
-	VMOVUPS      (SI)(DX*1), Z4
+	VMOVUPS      (R8)(DX*1), Z4
 	VPADDD       Z3, Z4, Z3
 	VPSRAD       $0x0c, Z3, Z3
 	VCVTDQ2PS    Z3, Z3
@@ -11316,9 +10978,9 @@ loop:
 	VMAXPS       Z3, Z1, Z3
 	VCVTPS2DQ    Z3, Z3
 	VPADDD       Z3, Z4, Z3
-	VMOVUPS      Z3, (R8)(DX*1)
+	VMOVUPS      Z3, (BX)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMOVUPS      Z3, (R9)(DX*1)
+	VMOVUPS      Z3, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -11327,24 +10989,17 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R10, R10
-	CMPQ         CX, $0x00
-	CMOVQLT      R10, CX
-	MOVQ         $0x00000010, R10
-	CMPQ         CX, R10
-	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
 	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R9)(DX*1), K1, Z3
 	VPADDD       Z0, Z3, Z0
 	VPSRLD       $0x14, Z0, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z3
+	VMOVUPS.Z    (R8)(DX*1), K1, Z3
 	VPADDD       Z0, Z3, Z0
 	VPSRAD       $0x0c, Z0, Z0
 	VCVTDQ2PS    Z0, Z0
@@ -11353,9 +11008,9 @@ rest:
 	VMAXPS       Z0, Z1, Z0
 	VCVTPS2DQ    Z0, Z0
 	VPADDD       Z0, Z3, Z0
-	VMOVUPS      Z0, K1, (R8)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VMOVUPS      Z0, K1, (R9)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -11363,26 +11018,26 @@ done:
 	RET
 
 // func vecPush8_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPush8_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
 	VPSLLD     $0x08, Z0, Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	VMOVUPS    (DI)(DX*1), Z1
 	VPADDD     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -11391,23 +11046,16 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
 	VPSLLD     $0x08, Z0, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VPADDD     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -11415,28 +11063,28 @@ done:
 	RET
 
 // func vecPop8_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPop8_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z0
 	VPSLLD     $0x18, Z0, Z1
 	VPSRAD     $0x18, Z1, Z1
 	VPSUBD     Z1, Z0, Z0
 	VPSRAD     $0x08, Z0, Z0
-	VMOVUPS    Z1, (SI)(DX*1)
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z1, (BX)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -11445,25 +11093,18 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z0
 	VPSLLD     $0x18, Z0, Z1
 	VPSRAD     $0x18, Z1, Z1
 	VPSUBD     Z1, Z0, Z0
 	VPSRAD     $0x08, Z0, Z0
-	VMOVUPS    Z1, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z1, K1, (BX)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -11471,26 +11112,26 @@ done:
 	RET
 
 // func vecPush16_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPush16_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z0
 	VPSLLD     $0x10, Z0, Z0
-	VMOVUPS    (SI)(DX*1), Z1
+	VMOVUPS    (DI)(DX*1), Z1
 	VPADDD     Z1, Z0, Z0
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -11499,23 +11140,16 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
 	VPSLLD     $0x10, Z0, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
 	VPADDD     Z1, Z0, Z0
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -11523,28 +11157,28 @@ done:
 	RET
 
 // func vecPop16_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecPop16_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z0
 	VPSLLD     $0x10, Z0, Z1
 	VPSRAD     $0x10, Z1, Z1
 	VPSUBD     Z1, Z0, Z0
 	VPSRAD     $0x10, Z0, Z0
-	VMOVUPS    Z1, (SI)(DX*1)
-	VMOVUPS    Z0, (DI)(DX*1)
+	VMOVUPS    Z1, (BX)(DX*1)
+	VMOVUPS    Z0, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -11553,62 +11187,117 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000010, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
+	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z0
 	VPSLLD     $0x10, Z0, Z1
 	VPSRAD     $0x10, Z1, Z1
 	VPSUBD     Z1, Z0, Z0
 	VPSRAD     $0x10, Z0, Z0
-	VMOVUPS    Z1, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z1, K1, (BX)(DX*1)
+	VMOVUPS    Z0, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecTopOfA_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
-TEXT ·vecTopOfA_avx512(SB), $0-8
-	MOVQ    p+0(FP), AX
-	MOVQ    (AX), CX
-	XORQ    DX, DX
-	MOVQ    8(AX), BX
-	MOVQ    16(AX), SI
-	MOVQ    24(AX), DI
-	MOVQ    32(AX), R8
-	VMOVUPS 160(AX), Z0
-	SUBQ    $0x40, CX
-	JLT     few
+// func vecRowsMul_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsMul_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	XORQ R8, R8
+	MOVQ CX, R9
+
+row:
+	MOVQ R9, CX
+	XORQ DX, DX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	MOVQ       152(AX), R10
+	ADDQ       DX, R10
+	PREFETCHT0 (SI)(R10*1)
+	VMOVUPS    (SI)(DX*1), Z0
+	VMOVUPS    (DI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R10
+	MOVQ       (R10)(CX*8), CX
+	KMOVW      (CX), K1
+	MOVQ       152(AX), CX
+	ADDQ       DX, CX
+	PREFETCHT0 (SI)(CX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 312(AX), DI
+	ADDQ 296(AX), R9
+	INCQ R8
+	CMPQ R8, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecRowsTopOfPairs_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsTopOfPairs_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 32(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 24(AX), R8
+	XORQ R9, R9
+	MOVQ CX, R10
+
+row:
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
+	MOVQ         R10, CX
+	XORQ         DX, DX
+	SUBQ         $0x40, CX
+	JLT          few
 
 abreast:
-	VMOVUPS          (BX)(DX*1), Z1
-	VMOVUPS          64(BX)(DX*1), Z2
-	VMOVUPS          128(BX)(DX*1), Z3
-	VMOVUPS          192(BX)(DX*1), Z4
-	VMOVUPS          (SI)(DX*1), Z5
-	VMOVUPS          64(SI)(DX*1), Z6
-	VMOVUPS          128(SI)(DX*1), Z7
-	VMOVUPS          192(SI)(DX*1), Z8
-	VMOVUPS          (DI)(DX*1), Z9
-	VMOVUPS          64(DI)(DX*1), Z10
-	VMOVUPS          128(DI)(DX*1), Z11
-	VMOVUPS          192(DI)(DX*1), Z12
-	VMOVUPS          (R8)(DX*1), Z13
-	VMOVUPS          64(R8)(DX*1), Z14
-	VMOVUPS          128(R8)(DX*1), Z15
-	VMOVUPS          192(R8)(DX*1), Z16
+	VMOVUPS          (SI)(DX*1), Z1
+	VMOVUPS          64(SI)(DX*1), Z2
+	VMOVUPS          128(SI)(DX*1), Z3
+	VMOVUPS          192(SI)(DX*1), Z4
+	VMOVUPS          (DI)(DX*1), Z5
+	VMOVUPS          64(DI)(DX*1), Z6
+	VMOVUPS          128(DI)(DX*1), Z7
+	VMOVUPS          192(DI)(DX*1), Z8
+	VMOVUPS          (R8)(DX*1), Z9
+	VMOVUPS          64(R8)(DX*1), Z10
+	VMOVUPS          128(R8)(DX*1), Z11
+	VMOVUPS          192(R8)(DX*1), Z12
+	VMOVUPS          (BX)(DX*1), Z13
+	VMOVUPS          64(BX)(DX*1), Z14
+	VMOVUPS          128(BX)(DX*1), Z15
+	VMOVUPS          192(BX)(DX*1), Z16
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
@@ -11659,10 +11348,10 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS          (BX)(DX*1), Z1
-	VMOVUPS          (SI)(DX*1), Z2
-	VMOVUPS          (DI)(DX*1), Z3
-	VMOVUPS          (R8)(DX*1), Z4
+	VMOVUPS          (SI)(DX*1), Z1
+	VMOVUPS          (DI)(DX*1), Z2
+	VMOVUPS          (R8)(DX*1), Z3
+	VMOVUPS          (BX)(DX*1), Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VADDPS           Z2, Z1, Z1
@@ -11680,20 +11369,13 @@ loop:
 rest:
 	ADDQ             $0x10, CX
 	JEQ              done
-	MOVQ             80(AX), R9
-	SUBQ             $0x00, CX
-	XORQ             R10, R10
-	CMPQ             CX, $0x00
-	CMOVQLT          R10, CX
-	MOVQ             $0x00000010, R10
-	CMPQ             CX, R10
-	CMOVQGT          R10, CX
-	MOVQ             (R9)(CX*8), CX
+	MOVQ             80(AX), R11
+	MOVQ             (R11)(CX*8), CX
 	KMOVW            (CX), K1
-	VMOVUPS.Z        (BX)(DX*1), K1, Z1
-	VMOVUPS.Z        (SI)(DX*1), K1, Z2
-	VMOVUPS.Z        (DI)(DX*1), K1, Z3
-	VMOVUPS.Z        (R8)(DX*1), K1, Z4
+	VMOVUPS.Z        (SI)(DX*1), K1, Z1
+	VMOVUPS.Z        (DI)(DX*1), K1, Z2
+	VMOVUPS.Z        (R8)(DX*1), K1, Z3
+	VMOVUPS.Z        (BX)(DX*1), K1, Z4
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
 	VADDPS           Z2, Z1, Z1
@@ -11709,20 +11391,43 @@ rest:
 	ADDQ             $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	VSHUFPS    $0xb1, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(R9*4)
+	ADDQ       328(AX), BX
+	ADDQ       304(AX), SI
+	ADDQ       312(AX), DI
+	ADDQ       320(AX), R8
+	ADDQ       296(AX), R10
+	INCQ       R9
+	CMPQ       R9, 288(AX)
+	JLT        row
 	VZEROUPPER
 	RET
 
-// func vecTopOfB_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
-TEXT ·vecTopOfB_avx512(SB), $0-8
-	MOVQ    p+0(FP), AX
-	MOVQ    (AX), CX
-	XORQ    DX, DX
-	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Z0
-	SUBQ    $0x10, CX
-	JLT     rest
+// func vecRowsTop_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsTop_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	XORQ SI, SI
+	MOVQ CX, DI
+
+row:
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
+	MOVQ         DI, CX
+	XORQ         DX, DX
+	SUBQ         $0x10, CX
+	JLT          rest
 
 loop:
 	VMOVUPS     (BX)(DX*1), Z1
@@ -11735,15 +11440,8 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), SI
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000010, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
-	MOVQ        (SI)(CX*8), CX
+	MOVQ        80(AX), R8
+	MOVQ        (R8)(CX*8), CX
 	KMOVW       (CX), K1
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
@@ -11753,68 +11451,259 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	VSHUFPS    $0xb1, Z0, Z0, Z1
+	VPMAXSD    Z1, Z0, Z0
+	MOVQ       360(AX), CX
+	VMOVSS     X0, (CX)(SI*4)
+	ADDQ       304(AX), BX
+	ADDQ       296(AX), DI
+	INCQ       SI
+	CMPQ       SI, 288(AX)
+	JLT        row
+	VZEROUPPER
+	RET
+
+// func vecRowsSquares_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsSquares_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 56(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 24(AX), R9
+	XORQ R10, R10
+	MOVQ CX, R11
+
+row:
+	MOVQ R11, CX
+	XORQ DX, DX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Z0
+	VMOVUPS (DI)(DX*1), Z1
+	VMOVUPS (R8)(DX*1), Z2
+	VMOVUPS (R9)(DX*1), Z3
+	VMOVUPS (SI)(DX*1), Z4
+	VMULPS  Z1, Z1, Z1
+	VADDPS  Z1, Z0, Z0
+	VMULPS  Z2, Z2, Z1
+	VADDPS  Z1, Z0, Z0
+	VMULPS  Z3, Z3, Z1
+	VADDPS  Z1, Z0, Z0
+	VMULPS  Z4, Z4, Z1
+	VADDPS  Z1, Z0, Z0
+	VMOVUPS Z0, (BX)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     loop
+
+rest:
+	ADDQ      $0x10, CX
+	JEQ       done
+	MOVQ      80(AX), R12
+	MOVQ      (R12)(CX*8), CX
+	KMOVW     (CX), K1
+	VMOVUPS.Z (BX)(DX*1), K1, Z0
+	VMOVUPS.Z (DI)(DX*1), K1, Z1
+	VMOVUPS.Z (R8)(DX*1), K1, Z2
+	VMOVUPS.Z (R9)(DX*1), K1, Z3
+	VMOVUPS.Z (SI)(DX*1), K1, Z4
+	VMULPS    Z1, Z1, Z1
+	VADDPS    Z1, Z0, Z0
+	VMULPS    Z2, Z2, Z1
+	VADDPS    Z1, Z0, Z0
+	VMULPS    Z3, Z3, Z1
+	VADDPS    Z1, Z0, Z0
+	VMULPS    Z4, Z4, Z1
+	VADDPS    Z1, Z0, Z0
+	VMOVUPS   Z0, K1, (BX)(DX*1)
+	ADDQ      $0x00000040, DX
+
+done:
+	ADDQ 336(AX), BX
+	ADDQ 328(AX), SI
+	ADDQ 304(AX), DI
+	ADDQ 312(AX), R8
+	ADDQ 320(AX), R9
+	ADDQ 296(AX), R11
+	INCQ R10
+	CMPQ R10, 288(AX)
+	JLT  row
+	VZEROUPPER
+	RET
+
+// func vecUnits_avx512(p *vector)
+// Requires: AVX, AVX512F
+TEXT ·vecUnits_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         64(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	VBROADCASTSS 104(AX), Z0
+	VBROADCASTSS 88(AX), Z1
+	VBROADCASTSS 96(AX), Z2
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS          (DI)(DX*1), Z3
+	VADDPS           Z0, Z3, Z3
+	VBROADCASTSS     constants_avx512<>+4032(SB), Z12
+	VMAXPS           Z3, Z12, Z3
+	VMOVUPS          (R8)(DX*1), Z12
+	VADDPS.BCST      constants_avx512<>+832(SB), Z12, Z12
+	VSQRTPS          Z12, Z12
+	VMULPS           Z1, Z12, Z12
+	VMULPS.BCST      constants_avx512<>+4096(SB), Z3, Z13
+	VMINPS           Z12, Z13, Z12
+	VMAXPS           Z12, Z3, Z12
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z3, Z12
+	VCMPPS.BCST      $0x16, constants_avx512<>+4160(SB), Z12, K1
+	VDIVPS           Z12, Z3, Z13
+	VMULPS.BCST      constants_avx512<>+4224(SB), Z13, Z13
+	VCVTPS2DQ        Z13, Z14
+	VCVTDQ2PS        Z14, Z14
+	VCMPPS           $0x1e, Z13, Z14, K2
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z14, Z13
+	VBLENDMPS        Z13, Z14, K2, Z4
+	VCMPPS           $0x1e, Z3, Z12, K2
+	VCVTPS2DQ        Z4, Z12
+	VPANDD.BCST      constants_avx512<>+4288(SB), Z12, Z12
+	VCVTDQ2PS        Z12, Z12
+	VBROADCASTSS     constants_avx512<>+4224(SB), Z13
+	VBLENDMPS        Z12, Z13, K2, Z5
+	VDIVPS           Z5, Z3, Z12
+	VMULPS           Z2, Z12, Z12
+	VBROADCASTSS     constants_avx512<>+1792(SB), Z13
+	VBLENDMPS        Z13, Z12, K1, Z6
+	VDIVPS           Z3, Z5, Z3
+	VBROADCASTSS     constants_avx512<>+1728(SB), Z12
+	VBLENDMPS        Z12, Z3, K1, Z7
+	VMOVUPS          Z6, (BX)(DX*1)
+	VMOVUPS          Z7, (SI)(DX*1)
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), AX
+	MOVQ             (AX)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (DI)(DX*1), K1, Z3
+	VADDPS           Z0, Z3, Z0
+	VBROADCASTSS     constants_avx512<>+4032(SB), Z3
+	VMAXPS           Z0, Z3, Z0
+	VMOVUPS.Z        (R8)(DX*1), K1, Z3
+	VADDPS.BCST      constants_avx512<>+832(SB), Z3, Z3
+	VSQRTPS          Z3, Z3
+	VMULPS           Z1, Z3, Z1
+	VMULPS.BCST      constants_avx512<>+4096(SB), Z0, Z3
+	VMINPS           Z1, Z3, Z1
+	VMAXPS           Z1, Z0, Z1
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z0, Z1
+	VCMPPS.BCST      $0x16, constants_avx512<>+4160(SB), Z1, K2
+	VDIVPS           Z1, Z0, Z3
+	VMULPS.BCST      constants_avx512<>+4224(SB), Z3, Z3
+	VCVTPS2DQ        Z3, Z4
+	VCVTDQ2PS        Z4, Z4
+	VCMPPS           $0x1e, Z3, Z4, K3
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z4, Z3
+	VBLENDMPS        Z3, Z4, K3, Z8
+	VCMPPS           $0x1e, Z0, Z1, K3
+	VCVTPS2DQ        Z8, Z1
+	VPANDD.BCST      constants_avx512<>+4288(SB), Z1, Z1
+	VCVTDQ2PS        Z1, Z1
+	VBROADCASTSS     constants_avx512<>+4224(SB), Z3
+	VBLENDMPS        Z1, Z3, K3, Z9
+	VDIVPS           Z9, Z0, Z1
+	VMULPS           Z2, Z1, Z1
+	VBROADCASTSS     constants_avx512<>+1792(SB), Z2
+	VBLENDMPS        Z2, Z1, K2, Z10
+	VDIVPS           Z0, Z9, Z0
+	VBROADCASTSS     constants_avx512<>+1728(SB), Z1
+	VBLENDMPS        Z1, Z0, K2, Z11
+	VMOVUPS          Z10, K1, (BX)(DX*1)
+	VMOVUPS          Z11, K1, (SI)(DX*1)
+	ADDQ             $0x00000040, DX
+
+done:
 	VZEROUPPER
 	RET
 
 // func vecTopsOfA_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecTopsOfA_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
+	MOVQ         72(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Z3
-	MOVQ         56(AX), R9
-	MOVQ         40(AX), R10
-	MOVQ         64(AX), R11
 	VBROADCASTSS 120(AX), Z4
-	MOVQ         72(AX), R12
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
 	MOVQ        152(AX), R13
 	ADDQ        DX, R13
-	PREFETCHT0  (BX)(R13*1)
-	PREFETCHT0  64(BX)(R13*1)
-	PREFETCHT0  128(BX)(R13*1)
-	PREFETCHT0  (SI)(R13*1)
-	PREFETCHT0  64(SI)(R13*1)
-	PREFETCHT0  128(SI)(R13*1)
-	PREFETCHT0  (DI)(R13*1)
-	PREFETCHT0  64(DI)(R13*1)
-	PREFETCHT0  128(DI)(R13*1)
-	PREFETCHT0  (R8)(R13*1)
-	PREFETCHT0  64(R8)(R13*1)
-	PREFETCHT0  128(R8)(R13*1)
-	VMOVUPS     (BX)(DX*1), Z5
-	VMOVUPS     64(BX)(DX*1), Z6
-	VMOVUPS     128(BX)(DX*1), Z7
+	PREFETCHT0  (R10)(R13*1)
+	PREFETCHT0  64(R10)(R13*1)
+	PREFETCHT0  128(R10)(R13*1)
+	PREFETCHT0  (R11)(R13*1)
+	PREFETCHT0  64(R11)(R13*1)
+	PREFETCHT0  128(R11)(R13*1)
+	PREFETCHT0  (R12)(R13*1)
+	PREFETCHT0  64(R12)(R13*1)
+	PREFETCHT0  128(R12)(R13*1)
+	PREFETCHT0  (R9)(R13*1)
+	PREFETCHT0  64(R9)(R13*1)
+	PREFETCHT0  128(R9)(R13*1)
+	VMOVUPS     (R10)(DX*1), Z5
+	VMOVUPS     64(R10)(DX*1), Z6
+	VMOVUPS     128(R10)(DX*1), Z7
 	VMULPS      Z0, Z5, Z5
 	VMULPS      Z0, Z6, Z6
 	VMULPS      Z0, Z7, Z7
-	VMOVUPS     (SI)(DX*1), Z8
-	VMOVUPS     64(SI)(DX*1), Z9
-	VMOVUPS     128(SI)(DX*1), Z10
+	VMOVUPS     (R11)(DX*1), Z8
+	VMOVUPS     64(R11)(DX*1), Z9
+	VMOVUPS     128(R11)(DX*1), Z10
 	VMULPS      Z1, Z8, Z8
 	VMULPS      Z1, Z9, Z9
 	VMULPS      Z1, Z10, Z10
-	VMOVUPS     (DI)(DX*1), Z11
-	VMOVUPS     64(DI)(DX*1), Z12
-	VMOVUPS     128(DI)(DX*1), Z13
+	VMOVUPS     (R12)(DX*1), Z11
+	VMOVUPS     64(R12)(DX*1), Z12
+	VMOVUPS     128(R12)(DX*1), Z13
 	VMULPS      Z2, Z11, Z11
 	VMULPS      Z2, Z12, Z12
 	VMULPS      Z2, Z13, Z13
-	VMOVUPS     (R8)(DX*1), Z14
-	VMOVUPS     64(R8)(DX*1), Z15
-	VMOVUPS     128(R8)(DX*1), Z16
+	VMOVUPS     (R9)(DX*1), Z14
+	VMOVUPS     64(R9)(DX*1), Z15
+	VMOVUPS     128(R9)(DX*1), Z16
 	VMULPS      Z3, Z14, Z14
 	VMULPS      Z3, Z15, Z15
 	VMULPS      Z3, Z16, Z16
@@ -11851,18 +11740,18 @@ abreast:
 	VMAXPS      Z20, Z17, Z17
 	VMAXPS      Z21, Z18, Z18
 	VMAXPS      Z22, Z19, Z19
-	VMOVUPS     (R9)(DX*1), Z20
-	VMOVUPS     64(R9)(DX*1), Z21
-	VMOVUPS     128(R9)(DX*1), Z22
+	VMOVUPS     (SI)(DX*1), Z20
+	VMOVUPS     64(SI)(DX*1), Z21
+	VMOVUPS     128(SI)(DX*1), Z22
 	VMAXPS      Z20, Z17, Z17
 	VMAXPS      Z21, Z18, Z18
 	VMAXPS      Z22, Z19, Z19
-	VMOVUPS     (R10)(DX*1), Z20
-	VMOVUPS     64(R10)(DX*1), Z21
-	VMOVUPS     128(R10)(DX*1), Z22
-	VMOVUPS     (R11)(DX*1), Z23
-	VMOVUPS     64(R11)(DX*1), Z24
-	VMOVUPS     128(R11)(DX*1), Z25
+	VMOVUPS     (BX)(DX*1), Z20
+	VMOVUPS     64(BX)(DX*1), Z21
+	VMOVUPS     128(BX)(DX*1), Z22
+	VMOVUPS     (DI)(DX*1), Z23
+	VMOVUPS     64(DI)(DX*1), Z24
+	VMOVUPS     128(DI)(DX*1), Z25
 	VPANDD      Z4, Z23, Z23
 	VPANDD      Z4, Z24, Z24
 	VPANDD      Z4, Z25, Z25
@@ -11875,9 +11764,9 @@ abreast:
 	VMAXPS      Z20, Z23, Z5
 	VMAXPS      Z21, Z24, Z6
 	VMAXPS      Z22, Z25, Z7
-	VMOVUPS     (R12)(DX*1), Z8
-	VMOVUPS     64(R12)(DX*1), Z9
-	VMOVUPS     128(R12)(DX*1), Z10
+	VMOVUPS     (R8)(DX*1), Z8
+	VMOVUPS     64(R8)(DX*1), Z9
+	VMOVUPS     128(R8)(DX*1), Z10
 	VPANDD      Z4, Z8, Z8
 	VPANDD      Z4, Z9, Z9
 	VPANDD      Z4, Z10, Z10
@@ -11890,18 +11779,18 @@ abreast:
 	VMAXPS      Z5, Z8, Z5
 	VMAXPS      Z6, Z9, Z6
 	VMAXPS      Z7, Z10, Z7
-	VMOVUPS     Z17, (R9)(DX*1)
-	VMOVUPS     Z23, (R11)(DX*1)
-	VMOVUPS     Z8, (R12)(DX*1)
-	VMOVUPS     Z5, (R10)(DX*1)
-	VMOVUPS     Z18, 64(R9)(DX*1)
-	VMOVUPS     Z24, 64(R11)(DX*1)
-	VMOVUPS     Z9, 64(R12)(DX*1)
-	VMOVUPS     Z6, 64(R10)(DX*1)
-	VMOVUPS     Z19, 128(R9)(DX*1)
-	VMOVUPS     Z25, 128(R11)(DX*1)
-	VMOVUPS     Z10, 128(R12)(DX*1)
-	VMOVUPS     Z7, 128(R10)(DX*1)
+	VMOVUPS     Z17, (SI)(DX*1)
+	VMOVUPS     Z23, (DI)(DX*1)
+	VMOVUPS     Z8, (R8)(DX*1)
+	VMOVUPS     Z5, (BX)(DX*1)
+	VMOVUPS     Z18, 64(SI)(DX*1)
+	VMOVUPS     Z24, 64(DI)(DX*1)
+	VMOVUPS     Z9, 64(R8)(DX*1)
+	VMOVUPS     Z6, 64(BX)(DX*1)
+	VMOVUPS     Z19, 128(SI)(DX*1)
+	VMOVUPS     Z25, 128(DI)(DX*1)
+	VMOVUPS     Z10, 128(R8)(DX*1)
+	VMOVUPS     Z7, 128(BX)(DX*1)
 	ADDQ        $0x000000c0, DX
 	SUBQ        $0x30, CX
 	JGE         abreast
@@ -11914,17 +11803,17 @@ few:
 loop:
 	MOVQ        152(AX), R13
 	ADDQ        DX, R13
-	PREFETCHT0  (BX)(R13*1)
-	PREFETCHT0  (SI)(R13*1)
-	PREFETCHT0  (DI)(R13*1)
-	PREFETCHT0  (R8)(R13*1)
-	VMOVUPS     (BX)(DX*1), Z5
+	PREFETCHT0  (R10)(R13*1)
+	PREFETCHT0  (R11)(R13*1)
+	PREFETCHT0  (R12)(R13*1)
+	PREFETCHT0  (R9)(R13*1)
+	VMOVUPS     (R10)(DX*1), Z5
 	VMULPS      Z0, Z5, Z5
-	VMOVUPS     (SI)(DX*1), Z6
+	VMOVUPS     (R11)(DX*1), Z6
 	VMULPS      Z1, Z6, Z6
-	VMOVUPS     (DI)(DX*1), Z7
+	VMOVUPS     (R12)(DX*1), Z7
 	VMULPS      Z2, Z7, Z7
-	VMOVUPS     (R8)(DX*1), Z8
+	VMOVUPS     (R9)(DX*1), Z8
 	VMULPS      Z3, Z8, Z8
 	VMOVUPS     Z5, Z9
 	VPANDD.BCST constants_avx512<>+1984(SB), Z9, Z9
@@ -11937,23 +11826,23 @@ loop:
 	VPANDD.BCST constants_avx512<>+1984(SB), Z11, Z11
 	VADDPS      Z11, Z10, Z10
 	VMAXPS      Z10, Z9, Z9
-	VMOVUPS     (R9)(DX*1), Z10
+	VMOVUPS     (SI)(DX*1), Z10
 	VMAXPS      Z10, Z9, Z9
-	VMOVUPS     (R10)(DX*1), Z10
-	VMOVUPS     (R11)(DX*1), Z11
+	VMOVUPS     (BX)(DX*1), Z10
+	VMOVUPS     (DI)(DX*1), Z11
 	VPANDD      Z4, Z11, Z11
 	VFMADD231PS Z5, Z5, Z11
 	VFMADD231PS Z6, Z6, Z11
 	VMAXPS      Z10, Z11, Z5
-	VMOVUPS     (R12)(DX*1), Z6
+	VMOVUPS     (R8)(DX*1), Z6
 	VPANDD      Z4, Z6, Z6
 	VFMADD231PS Z7, Z7, Z6
 	VFMADD231PS Z8, Z8, Z6
 	VMAXPS      Z5, Z6, Z5
-	VMOVUPS     Z9, (R9)(DX*1)
-	VMOVUPS     Z11, (R11)(DX*1)
-	VMOVUPS     Z6, (R12)(DX*1)
-	VMOVUPS     Z5, (R10)(DX*1)
+	VMOVUPS     Z9, (SI)(DX*1)
+	VMOVUPS     Z11, (DI)(DX*1)
+	VMOVUPS     Z6, (R8)(DX*1)
+	VMOVUPS     Z5, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -11962,28 +11851,21 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), R13
-	SUBQ        $0x00, CX
-	XORQ        R14, R14
-	CMPQ        CX, $0x00
-	CMOVQLT     R14, CX
-	MOVQ        $0x00000010, R14
-	CMPQ        CX, R14
-	CMOVQGT     R14, CX
 	MOVQ        (R13)(CX*8), CX
 	KMOVW       (CX), K1
 	MOVQ        152(AX), AX
 	ADDQ        DX, AX
-	PREFETCHT0  (BX)(AX*1)
-	PREFETCHT0  (SI)(AX*1)
-	PREFETCHT0  (DI)(AX*1)
-	PREFETCHT0  (R8)(AX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z5
+	PREFETCHT0  (R10)(AX*1)
+	PREFETCHT0  (R11)(AX*1)
+	PREFETCHT0  (R12)(AX*1)
+	PREFETCHT0  (R9)(AX*1)
+	VMOVUPS.Z   (R10)(DX*1), K1, Z5
 	VMULPS      Z0, Z5, Z0
-	VMOVUPS.Z   (SI)(DX*1), K1, Z5
+	VMOVUPS.Z   (R11)(DX*1), K1, Z5
 	VMULPS      Z1, Z5, Z1
-	VMOVUPS.Z   (DI)(DX*1), K1, Z5
+	VMOVUPS.Z   (R12)(DX*1), K1, Z5
 	VMULPS      Z2, Z5, Z2
-	VMOVUPS.Z   (R8)(DX*1), K1, Z5
+	VMOVUPS.Z   (R9)(DX*1), K1, Z5
 	VMULPS      Z3, Z5, Z3
 	VMOVUPS     Z0, Z5
 	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
@@ -11996,23 +11878,23 @@ rest:
 	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
 	VADDPS      Z7, Z6, Z6
 	VMAXPS      Z6, Z5, Z5
-	VMOVUPS.Z   (R9)(DX*1), K1, Z6
+	VMOVUPS.Z   (SI)(DX*1), K1, Z6
 	VMAXPS      Z6, Z5, Z5
-	VMOVUPS.Z   (R10)(DX*1), K1, Z6
-	VMOVUPS.Z   (R11)(DX*1), K1, Z7
+	VMOVUPS.Z   (BX)(DX*1), K1, Z6
+	VMOVUPS.Z   (DI)(DX*1), K1, Z7
 	VPANDD      Z4, Z7, Z7
 	VFMADD231PS Z0, Z0, Z7
 	VFMADD231PS Z1, Z1, Z7
 	VMAXPS      Z6, Z7, Z0
-	VMOVUPS.Z   (R12)(DX*1), K1, Z1
+	VMOVUPS.Z   (R8)(DX*1), K1, Z1
 	VPANDD      Z4, Z1, Z1
 	VFMADD231PS Z2, Z2, Z1
 	VFMADD231PS Z3, Z3, Z1
 	VMAXPS      Z0, Z1, Z0
-	VMOVUPS     Z5, K1, (R9)(DX*1)
-	VMOVUPS     Z7, K1, (R11)(DX*1)
-	VMOVUPS     Z1, K1, (R12)(DX*1)
-	VMOVUPS     Z0, K1, (R10)(DX*1)
+	VMOVUPS     Z5, K1, (SI)(DX*1)
+	VMOVUPS     Z7, K1, (DI)(DX*1)
+	VMOVUPS     Z1, K1, (R8)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
@@ -12020,63 +11902,63 @@ done:
 	RET
 
 // func vecTopsOfB_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecTopsOfB_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
+	MOVQ         72(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Z3
-	MOVQ         56(AX), R9
-	MOVQ         40(AX), R10
-	MOVQ         64(AX), R11
 	VBROADCASTSS 120(AX), Z4
-	MOVQ         72(AX), R12
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
 	MOVQ        152(AX), R13
 	ADDQ        DX, R13
-	PREFETCHT0  (BX)(R13*1)
-	PREFETCHT0  64(BX)(R13*1)
-	PREFETCHT0  128(BX)(R13*1)
-	PREFETCHT0  (SI)(R13*1)
-	PREFETCHT0  64(SI)(R13*1)
-	PREFETCHT0  128(SI)(R13*1)
-	PREFETCHT0  (DI)(R13*1)
-	PREFETCHT0  64(DI)(R13*1)
-	PREFETCHT0  128(DI)(R13*1)
-	PREFETCHT0  (R8)(R13*1)
-	PREFETCHT0  64(R8)(R13*1)
-	PREFETCHT0  128(R8)(R13*1)
-	VMOVUPS     (BX)(DX*1), Z5
-	VMOVUPS     64(BX)(DX*1), Z6
-	VMOVUPS     128(BX)(DX*1), Z7
+	PREFETCHT0  (R10)(R13*1)
+	PREFETCHT0  64(R10)(R13*1)
+	PREFETCHT0  128(R10)(R13*1)
+	PREFETCHT0  (R11)(R13*1)
+	PREFETCHT0  64(R11)(R13*1)
+	PREFETCHT0  128(R11)(R13*1)
+	PREFETCHT0  (R12)(R13*1)
+	PREFETCHT0  64(R12)(R13*1)
+	PREFETCHT0  128(R12)(R13*1)
+	PREFETCHT0  (R9)(R13*1)
+	PREFETCHT0  64(R9)(R13*1)
+	PREFETCHT0  128(R9)(R13*1)
+	VMOVUPS     (R10)(DX*1), Z5
+	VMOVUPS     64(R10)(DX*1), Z6
+	VMOVUPS     128(R10)(DX*1), Z7
 	VMULPS      Z0, Z5, Z5
 	VMULPS      Z0, Z6, Z6
 	VMULPS      Z0, Z7, Z7
-	VMOVUPS     (SI)(DX*1), Z8
-	VMOVUPS     64(SI)(DX*1), Z9
-	VMOVUPS     128(SI)(DX*1), Z10
+	VMOVUPS     (R11)(DX*1), Z8
+	VMOVUPS     64(R11)(DX*1), Z9
+	VMOVUPS     128(R11)(DX*1), Z10
 	VMULPS      Z1, Z8, Z8
 	VMULPS      Z1, Z9, Z9
 	VMULPS      Z1, Z10, Z10
-	VMOVUPS     (DI)(DX*1), Z11
-	VMOVUPS     64(DI)(DX*1), Z12
-	VMOVUPS     128(DI)(DX*1), Z13
+	VMOVUPS     (R12)(DX*1), Z11
+	VMOVUPS     64(R12)(DX*1), Z12
+	VMOVUPS     128(R12)(DX*1), Z13
 	VMULPS      Z2, Z11, Z11
 	VMULPS      Z2, Z12, Z12
 	VMULPS      Z2, Z13, Z13
-	VMOVUPS     (R8)(DX*1), Z14
-	VMOVUPS     64(R8)(DX*1), Z15
-	VMOVUPS     128(R8)(DX*1), Z16
+	VMOVUPS     (R9)(DX*1), Z14
+	VMOVUPS     64(R9)(DX*1), Z15
+	VMOVUPS     128(R9)(DX*1), Z16
 	VMULPS      Z3, Z14, Z14
 	VMULPS      Z3, Z15, Z15
 	VMULPS      Z3, Z16, Z16
@@ -12113,18 +11995,18 @@ abreast:
 	VMAXPS      Z20, Z17, Z17
 	VMAXPS      Z21, Z18, Z18
 	VMAXPS      Z22, Z19, Z19
-	VMOVUPS     (R9)(DX*1), Z20
-	VMOVUPS     64(R9)(DX*1), Z21
-	VMOVUPS     128(R9)(DX*1), Z22
+	VMOVUPS     (SI)(DX*1), Z20
+	VMOVUPS     64(SI)(DX*1), Z21
+	VMOVUPS     128(SI)(DX*1), Z22
 	VMAXPS      Z20, Z17, Z17
 	VMAXPS      Z21, Z18, Z18
 	VMAXPS      Z22, Z19, Z19
-	VMOVUPS     (R10)(DX*1), Z20
-	VMOVUPS     64(R10)(DX*1), Z21
-	VMOVUPS     128(R10)(DX*1), Z22
-	VMOVUPS     (R11)(DX*1), Z23
-	VMOVUPS     64(R11)(DX*1), Z24
-	VMOVUPS     128(R11)(DX*1), Z25
+	VMOVUPS     (BX)(DX*1), Z20
+	VMOVUPS     64(BX)(DX*1), Z21
+	VMOVUPS     128(BX)(DX*1), Z22
+	VMOVUPS     (DI)(DX*1), Z23
+	VMOVUPS     64(DI)(DX*1), Z24
+	VMOVUPS     128(DI)(DX*1), Z25
 	VPANDD      Z4, Z23, Z23
 	VPANDD      Z4, Z24, Z24
 	VPANDD      Z4, Z25, Z25
@@ -12137,9 +12019,9 @@ abreast:
 	VMAXPS      Z20, Z23, Z5
 	VMAXPS      Z21, Z24, Z6
 	VMAXPS      Z22, Z25, Z7
-	VMOVUPS     (R12)(DX*1), Z8
-	VMOVUPS     64(R12)(DX*1), Z9
-	VMOVUPS     128(R12)(DX*1), Z10
+	VMOVUPS     (R8)(DX*1), Z8
+	VMOVUPS     64(R8)(DX*1), Z9
+	VMOVUPS     128(R8)(DX*1), Z10
 	VPANDD      Z4, Z8, Z8
 	VPANDD      Z4, Z9, Z9
 	VPANDD      Z4, Z10, Z10
@@ -12152,18 +12034,18 @@ abreast:
 	VMAXPS      Z5, Z8, Z5
 	VMAXPS      Z6, Z9, Z6
 	VMAXPS      Z7, Z10, Z7
-	VMOVUPS     Z17, (R9)(DX*1)
-	VMOVUPS     Z23, (R11)(DX*1)
-	VMOVUPS     Z8, (R12)(DX*1)
-	VMOVUPS     Z5, (R10)(DX*1)
-	VMOVUPS     Z18, 64(R9)(DX*1)
-	VMOVUPS     Z24, 64(R11)(DX*1)
-	VMOVUPS     Z9, 64(R12)(DX*1)
-	VMOVUPS     Z6, 64(R10)(DX*1)
-	VMOVUPS     Z19, 128(R9)(DX*1)
-	VMOVUPS     Z25, 128(R11)(DX*1)
-	VMOVUPS     Z10, 128(R12)(DX*1)
-	VMOVUPS     Z7, 128(R10)(DX*1)
+	VMOVUPS     Z17, (SI)(DX*1)
+	VMOVUPS     Z23, (DI)(DX*1)
+	VMOVUPS     Z8, (R8)(DX*1)
+	VMOVUPS     Z5, (BX)(DX*1)
+	VMOVUPS     Z18, 64(SI)(DX*1)
+	VMOVUPS     Z24, 64(DI)(DX*1)
+	VMOVUPS     Z9, 64(R8)(DX*1)
+	VMOVUPS     Z6, 64(BX)(DX*1)
+	VMOVUPS     Z19, 128(SI)(DX*1)
+	VMOVUPS     Z25, 128(DI)(DX*1)
+	VMOVUPS     Z10, 128(R8)(DX*1)
+	VMOVUPS     Z7, 128(BX)(DX*1)
 	ADDQ        $0x000000c0, DX
 	SUBQ        $0x30, CX
 	JGE         abreast
@@ -12176,17 +12058,17 @@ few:
 loop:
 	MOVQ        152(AX), R13
 	ADDQ        DX, R13
-	PREFETCHT0  (BX)(R13*1)
-	PREFETCHT0  (SI)(R13*1)
-	PREFETCHT0  (DI)(R13*1)
-	PREFETCHT0  (R8)(R13*1)
-	VMOVUPS     (BX)(DX*1), Z5
+	PREFETCHT0  (R10)(R13*1)
+	PREFETCHT0  (R11)(R13*1)
+	PREFETCHT0  (R12)(R13*1)
+	PREFETCHT0  (R9)(R13*1)
+	VMOVUPS     (R10)(DX*1), Z5
 	VMULPS      Z0, Z5, Z5
-	VMOVUPS     (SI)(DX*1), Z6
+	VMOVUPS     (R11)(DX*1), Z6
 	VMULPS      Z1, Z6, Z6
-	VMOVUPS     (DI)(DX*1), Z7
+	VMOVUPS     (R12)(DX*1), Z7
 	VMULPS      Z2, Z7, Z7
-	VMOVUPS     (R8)(DX*1), Z8
+	VMOVUPS     (R9)(DX*1), Z8
 	VMULPS      Z3, Z8, Z8
 	VMOVUPS     Z5, Z9
 	VPANDD.BCST constants_avx512<>+1984(SB), Z9, Z9
@@ -12199,23 +12081,23 @@ loop:
 	VPANDD.BCST constants_avx512<>+1984(SB), Z11, Z11
 	VMAXPS      Z11, Z10, Z10
 	VMAXPS      Z10, Z9, Z9
-	VMOVUPS     (R9)(DX*1), Z10
+	VMOVUPS     (SI)(DX*1), Z10
 	VMAXPS      Z10, Z9, Z9
-	VMOVUPS     (R10)(DX*1), Z10
-	VMOVUPS     (R11)(DX*1), Z11
+	VMOVUPS     (BX)(DX*1), Z10
+	VMOVUPS     (DI)(DX*1), Z11
 	VPANDD      Z4, Z11, Z11
 	VFMADD231PS Z5, Z5, Z11
 	VFMADD231PS Z6, Z6, Z11
 	VMAXPS      Z10, Z11, Z5
-	VMOVUPS     (R12)(DX*1), Z6
+	VMOVUPS     (R8)(DX*1), Z6
 	VPANDD      Z4, Z6, Z6
 	VFMADD231PS Z7, Z7, Z6
 	VFMADD231PS Z8, Z8, Z6
 	VMAXPS      Z5, Z6, Z5
-	VMOVUPS     Z9, (R9)(DX*1)
-	VMOVUPS     Z11, (R11)(DX*1)
-	VMOVUPS     Z6, (R12)(DX*1)
-	VMOVUPS     Z5, (R10)(DX*1)
+	VMOVUPS     Z9, (SI)(DX*1)
+	VMOVUPS     Z11, (DI)(DX*1)
+	VMOVUPS     Z6, (R8)(DX*1)
+	VMOVUPS     Z5, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -12224,28 +12106,21 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), R13
-	SUBQ        $0x00, CX
-	XORQ        R14, R14
-	CMPQ        CX, $0x00
-	CMOVQLT     R14, CX
-	MOVQ        $0x00000010, R14
-	CMPQ        CX, R14
-	CMOVQGT     R14, CX
 	MOVQ        (R13)(CX*8), CX
 	KMOVW       (CX), K1
 	MOVQ        152(AX), AX
 	ADDQ        DX, AX
-	PREFETCHT0  (BX)(AX*1)
-	PREFETCHT0  (SI)(AX*1)
-	PREFETCHT0  (DI)(AX*1)
-	PREFETCHT0  (R8)(AX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z5
+	PREFETCHT0  (R10)(AX*1)
+	PREFETCHT0  (R11)(AX*1)
+	PREFETCHT0  (R12)(AX*1)
+	PREFETCHT0  (R9)(AX*1)
+	VMOVUPS.Z   (R10)(DX*1), K1, Z5
 	VMULPS      Z0, Z5, Z0
-	VMOVUPS.Z   (SI)(DX*1), K1, Z5
+	VMOVUPS.Z   (R11)(DX*1), K1, Z5
 	VMULPS      Z1, Z5, Z1
-	VMOVUPS.Z   (DI)(DX*1), K1, Z5
+	VMOVUPS.Z   (R12)(DX*1), K1, Z5
 	VMULPS      Z2, Z5, Z2
-	VMOVUPS.Z   (R8)(DX*1), K1, Z5
+	VMOVUPS.Z   (R9)(DX*1), K1, Z5
 	VMULPS      Z3, Z5, Z3
 	VMOVUPS     Z0, Z5
 	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
@@ -12258,89 +12133,79 @@ rest:
 	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
 	VMAXPS      Z7, Z6, Z6
 	VMAXPS      Z6, Z5, Z5
-	VMOVUPS.Z   (R9)(DX*1), K1, Z6
+	VMOVUPS.Z   (SI)(DX*1), K1, Z6
 	VMAXPS      Z6, Z5, Z5
-	VMOVUPS.Z   (R10)(DX*1), K1, Z6
-	VMOVUPS.Z   (R11)(DX*1), K1, Z7
+	VMOVUPS.Z   (BX)(DX*1), K1, Z6
+	VMOVUPS.Z   (DI)(DX*1), K1, Z7
 	VPANDD      Z4, Z7, Z7
 	VFMADD231PS Z0, Z0, Z7
 	VFMADD231PS Z1, Z1, Z7
 	VMAXPS      Z6, Z7, Z0
-	VMOVUPS.Z   (R12)(DX*1), K1, Z1
+	VMOVUPS.Z   (R8)(DX*1), K1, Z1
 	VPANDD      Z4, Z1, Z1
 	VFMADD231PS Z2, Z2, Z1
 	VFMADD231PS Z3, Z3, Z1
 	VMAXPS      Z0, Z1, Z0
-	VMOVUPS     Z5, K1, (R9)(DX*1)
-	VMOVUPS     Z7, K1, (R11)(DX*1)
-	VMOVUPS     Z1, K1, (R12)(DX*1)
-	VMOVUPS     Z0, K1, (R10)(DX*1)
+	VMOVUPS     Z5, K1, (SI)(DX*1)
+	VMOVUPS     Z7, K1, (DI)(DX*1)
+	VMOVUPS     Z1, K1, (R8)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecBytesOfRow_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
-TEXT ·vecBytesOfRow_avx512(SB), $0-8
+// func vecRowsBytes_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsBytes_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	MOVQ         24(AX), DI
-	MOVQ         32(AX), R8
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 120(AX), Z1
-	MOVQ         56(AX), R9
-	VMOVUPS      160(AX), Z2
+	XORQ         R10, R10
+	MOVQ         CX, R11
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R10*4), Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	MOVQ         R11, CX
+	XORQ         DX, DX
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	MOVQ             152(AX), R10
-	ADDQ             DX, R10
-	PREFETCHT0       (BX)(R10*1)
-	PREFETCHT0       64(BX)(R10*1)
-	PREFETCHT0       128(BX)(R10*1)
-	PREFETCHT0       192(BX)(R10*1)
-	PREFETCHT0       (SI)(R10*1)
-	PREFETCHT0       64(SI)(R10*1)
-	PREFETCHT0       128(SI)(R10*1)
-	PREFETCHT0       192(SI)(R10*1)
-	PREFETCHT0       (DI)(R10*1)
-	PREFETCHT0       64(DI)(R10*1)
-	PREFETCHT0       128(DI)(R10*1)
-	PREFETCHT0       192(DI)(R10*1)
-	PREFETCHT0       (R8)(R10*1)
-	PREFETCHT0       64(R8)(R10*1)
-	PREFETCHT0       128(R8)(R10*1)
-	PREFETCHT0       192(R8)(R10*1)
-	VMOVUPS          (BX)(DX*1), Z3
-	VMOVUPS          64(BX)(DX*1), Z4
-	VMOVUPS          128(BX)(DX*1), Z5
-	VMOVUPS          192(BX)(DX*1), Z6
-	VMOVUPS          (SI)(DX*1), Z7
-	VMOVUPS          64(SI)(DX*1), Z8
-	VMOVUPS          128(SI)(DX*1), Z9
-	VMOVUPS          192(SI)(DX*1), Z10
-	VMOVUPS          (DI)(DX*1), Z11
-	VMOVUPS          64(DI)(DX*1), Z12
-	VMOVUPS          128(DI)(DX*1), Z13
-	VMOVUPS          192(DI)(DX*1), Z14
-	VMOVUPS          (R8)(DX*1), Z15
-	VMOVUPS          64(R8)(DX*1), Z16
-	VMOVUPS          128(R8)(DX*1), Z17
-	VMOVUPS          192(R8)(DX*1), Z18
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z4
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z7
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z8
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z9
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z10
+	VMOVUPS          (DI)(DX*1), Z3
+	VMOVUPS          64(DI)(DX*1), Z4
+	VMOVUPS          128(DI)(DX*1), Z5
+	VMOVUPS          192(DI)(DX*1), Z6
+	VMOVUPS          (R8)(DX*1), Z7
+	VMOVUPS          64(R8)(DX*1), Z8
+	VMOVUPS          128(R8)(DX*1), Z9
+	VMOVUPS          192(R8)(DX*1), Z10
+	VMOVUPS          (R9)(DX*1), Z11
+	VMOVUPS          64(R9)(DX*1), Z12
+	VMOVUPS          128(R9)(DX*1), Z13
+	VMOVUPS          192(R9)(DX*1), Z14
+	VMOVUPS          (SI)(DX*1), Z15
+	VMOVUPS          64(SI)(DX*1), Z16
+	VMOVUPS          128(SI)(DX*1), Z17
+	VMOVUPS          192(SI)(DX*1), Z18
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z4
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z7
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z8
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z9
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z10
 	VPSLLD           $0x08, Z7, Z19
 	VPSLLD           $0x08, Z8, Z20
 	VPSLLD           $0x08, Z9, Z21
@@ -12353,10 +12218,10 @@ abreast:
 	VPADDD           Z8, Z4, Z4
 	VPADDD           Z9, Z5, Z5
 	VPADDD           Z10, Z6, Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z11
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z12
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z13
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z14
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z11
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z12
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z13
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z14
 	VPSLLD           $0x10, Z11, Z7
 	VPSLLD           $0x10, Z12, Z8
 	VPSLLD           $0x10, Z13, Z9
@@ -12369,10 +12234,10 @@ abreast:
 	VPADDD           Z12, Z4, Z4
 	VPADDD           Z13, Z5, Z5
 	VPADDD           Z14, Z6, Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z15
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z16
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z17
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z18
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z15
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z16
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z17
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z18
 	VPSLLD           $0x18, Z15, Z11
 	VPSLLD           $0x18, Z16, Z12
 	VPSLLD           $0x18, Z17, Z13
@@ -12385,29 +12250,29 @@ abreast:
 	VPADDD           Z16, Z4, Z4
 	VPADDD           Z17, Z5, Z5
 	VPADDD           Z18, Z6, Z6
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z7, Z7
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z8, Z8
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z9, Z9
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z10, Z10
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z7, Z7
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z8, Z8
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z9, Z9
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z10, Z10
 	VPXORD           Z1, Z7, Z7
 	VPXORD           Z1, Z8, Z8
 	VPXORD           Z1, Z9, Z9
 	VPXORD           Z1, Z10, Z10
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z3, Z3
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z4, Z4
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z5, Z5
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z6, Z6
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z5, Z5
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z6, Z6
 	VCVTDQ2PS        Z3, Z3
 	VCVTDQ2PS        Z4, Z4
 	VCVTDQ2PS        Z5, Z5
 	VCVTDQ2PS        Z6, Z6
-	VMOVUPS          Z7, (R9)(DX*1)
+	VMOVUPS          Z7, (BX)(DX*1)
 	VADDPS           Z3, Z2, Z2
-	VMOVUPS          Z8, 64(R9)(DX*1)
+	VMOVUPS          Z8, 64(BX)(DX*1)
 	VADDPS           Z4, Z2, Z2
-	VMOVUPS          Z9, 128(R9)(DX*1)
+	VMOVUPS          Z9, 128(BX)(DX*1)
 	VADDPS           Z5, Z2, Z2
-	VMOVUPS          Z10, 192(R9)(DX*1)
+	VMOVUPS          Z10, 192(BX)(DX*1)
 	VADDPS           Z6, Z2, Z2
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
@@ -12419,34 +12284,28 @@ few:
 	JLT  rest
 
 loop:
-	MOVQ             152(AX), R10
-	ADDQ             DX, R10
-	PREFETCHT0       (BX)(R10*1)
-	PREFETCHT0       (SI)(R10*1)
-	PREFETCHT0       (DI)(R10*1)
-	PREFETCHT0       (R8)(R10*1)
-	VMOVUPS          (BX)(DX*1), Z3
-	VMOVUPS          (SI)(DX*1), Z4
-	VMOVUPS          (DI)(DX*1), Z5
-	VMOVUPS          (R8)(DX*1), Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z4
+	VMOVUPS          (DI)(DX*1), Z3
+	VMOVUPS          (R8)(DX*1), Z4
+	VMOVUPS          (R9)(DX*1), Z5
+	VMOVUPS          (SI)(DX*1), Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z4
 	VPSLLD           $0x08, Z4, Z7
 	VPADDD           Z7, Z3, Z7
 	VPADDD           Z4, Z3, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z5
 	VPSLLD           $0x10, Z5, Z4
 	VPADDD           Z4, Z7, Z4
 	VPADDD           Z5, Z3, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z6
 	VPSLLD           $0x18, Z6, Z5
 	VPADDD           Z5, Z4, Z4
 	VPADDD           Z6, Z3, Z3
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z4, Z4
 	VPXORD           Z1, Z4, Z4
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z3, Z3
 	VCVTDQ2PS        Z3, Z3
-	VMOVUPS          Z4, (R9)(DX*1)
+	VMOVUPS          Z4, (BX)(DX*1)
 	VADDPS           Z3, Z2, Z2
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
@@ -12455,105 +12314,110 @@ loop:
 rest:
 	ADDQ             $0x10, CX
 	JEQ              done
-	MOVQ             80(AX), R10
-	SUBQ             $0x00, CX
-	XORQ             R11, R11
-	CMPQ             CX, $0x00
-	CMOVQLT          R11, CX
-	MOVQ             $0x00000010, R11
-	CMPQ             CX, R11
-	CMOVQGT          R11, CX
-	MOVQ             (R10)(CX*8), CX
+	MOVQ             80(AX), R12
+	MOVQ             (R12)(CX*8), CX
 	KMOVW            (CX), K1
-	MOVQ             152(AX), CX
-	ADDQ             DX, CX
-	PREFETCHT0       (BX)(CX*1)
-	PREFETCHT0       (SI)(CX*1)
-	PREFETCHT0       (DI)(CX*1)
-	PREFETCHT0       (R8)(CX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z3
-	VMOVUPS.Z        (SI)(DX*1), K1, Z4
-	VMOVUPS.Z        (DI)(DX*1), K1, Z5
-	VMOVUPS.Z        (R8)(DX*1), K1, Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z4
+	VMOVUPS.Z        (DI)(DX*1), K1, Z3
+	VMOVUPS.Z        (R8)(DX*1), K1, Z4
+	VMOVUPS.Z        (R9)(DX*1), K1, Z5
+	VMOVUPS.Z        (SI)(DX*1), K1, Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z4
 	VPSLLD           $0x08, Z4, Z7
 	VPADDD           Z7, Z3, Z7
 	VPADDD           Z4, Z3, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z5
 	VPSLLD           $0x10, Z5, Z4
 	VPADDD           Z4, Z7, Z4
 	VPADDD           Z5, Z3, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z0, Z6
 	VPSLLD           $0x18, Z6, Z0
 	VPADDD           Z0, Z4, Z0
 	VPADDD           Z6, Z3, Z3
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z0, Z0
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z0, Z0
 	VPXORD           Z1, Z0, Z0
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z3, Z1
-	VCVTDQ2PS        Z1, Z1
-	VMOVUPS          Z0, K1, (R9)(DX*1)
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z3, Z3
+	VCVTDQ2PS        Z3, Z3
+	VMOVUPS          Z0, K1, (BX)(DX*1)
 	VMOVUPS          Z2, Z0
-	VADDPS           Z1, Z0, Z0
+	VADDPS           Z3, Z0, Z0
 	VBLENDMPS        Z0, Z2, K1, Z2
 	ADDQ             $0x00000040, DX
 
 done:
-	VMOVUPS Z2, 160(AX)
+	VSHUFF32X4 $0x4e, Z2, Z2, Z0
+	VADDPS     Z0, Z2, Z2
+	VSHUFF32X4 $0xb1, Z2, Z2, Z0
+	VADDPS     Z0, Z2, Z2
+	VSHUFPS    $0x4e, Z2, Z2, Z0
+	VADDPS     Z0, Z2, Z2
+	VSHUFPS    $0xb1, Z2, Z2, Z0
+	VADDPS     Z0, Z2, Z2
+	MOVQ       360(AX), CX
+	VMOVSS     X2, (CX)(R10*4)
+	ADDQ       336(AX), BX
+	ADDQ       328(AX), SI
+	ADDQ       304(AX), DI
+	ADDQ       312(AX), R8
+	ADDQ       320(AX), R9
+	ADDQ       296(AX), R11
+	INCQ       R10
+	CMPQ       R10, 288(AX)
+	JLT        row
 	VZEROUPPER
 	RET
 
 // func vecBytesOfColumns_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecBytesOfColumns_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 104(AX), Z2
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
 	MOVQ         32(AX), R8
+	MOVQ         8(AX), R9
+	MOVQ         16(AX), R10
+	MOVQ         24(AX), R11
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 96(AX), Z1
+	VBROADCASTSS 104(AX), Z2
 	VBROADCASTSS 112(AX), Z3
-	MOVQ         40(AX), R9
 	VBROADCASTSS 120(AX), Z4
-	MOVQ         64(AX), R10
-	MOVQ         56(AX), R11
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
 	MOVQ             152(AX), R12
 	ADDQ             DX, R12
-	PREFETCHT0       (BX)(R12*1)
-	PREFETCHT0       64(BX)(R12*1)
-	PREFETCHT0       128(BX)(R12*1)
-	PREFETCHT0       (SI)(R12*1)
-	PREFETCHT0       64(SI)(R12*1)
-	PREFETCHT0       128(SI)(R12*1)
-	PREFETCHT0       (DI)(R12*1)
-	PREFETCHT0       64(DI)(R12*1)
-	PREFETCHT0       128(DI)(R12*1)
+	PREFETCHT0       (R9)(R12*1)
+	PREFETCHT0       64(R9)(R12*1)
+	PREFETCHT0       128(R9)(R12*1)
+	PREFETCHT0       (R10)(R12*1)
+	PREFETCHT0       64(R10)(R12*1)
+	PREFETCHT0       128(R10)(R12*1)
+	PREFETCHT0       (R11)(R12*1)
+	PREFETCHT0       64(R11)(R12*1)
+	PREFETCHT0       128(R11)(R12*1)
 	PREFETCHT0       (R8)(R12*1)
 	PREFETCHT0       64(R8)(R12*1)
 	PREFETCHT0       128(R8)(R12*1)
-	VMOVUPS          (BX)(DX*1), Z5
-	VMOVUPS          64(BX)(DX*1), Z6
-	VMOVUPS          128(BX)(DX*1), Z7
+	VMOVUPS          (R9)(DX*1), Z5
+	VMOVUPS          64(R9)(DX*1), Z6
+	VMOVUPS          128(R9)(DX*1), Z7
 	VMULPS           Z0, Z5, Z5
 	VMULPS           Z0, Z6, Z6
 	VMULPS           Z0, Z7, Z7
-	VMOVUPS          (SI)(DX*1), Z8
-	VMOVUPS          64(SI)(DX*1), Z9
-	VMOVUPS          128(SI)(DX*1), Z10
+	VMOVUPS          (R10)(DX*1), Z8
+	VMOVUPS          64(R10)(DX*1), Z9
+	VMOVUPS          128(R10)(DX*1), Z10
 	VMULPS           Z1, Z8, Z8
 	VMULPS           Z1, Z9, Z9
 	VMULPS           Z1, Z10, Z10
-	VMOVUPS          (DI)(DX*1), Z11
-	VMOVUPS          64(DI)(DX*1), Z12
-	VMOVUPS          128(DI)(DX*1), Z13
+	VMOVUPS          (R11)(DX*1), Z11
+	VMOVUPS          64(R11)(DX*1), Z12
+	VMOVUPS          128(R11)(DX*1), Z13
 	VMULPS           Z2, Z11, Z11
 	VMULPS           Z2, Z12, Z12
 	VMULPS           Z2, Z13, Z13
@@ -12563,15 +12427,15 @@ abreast:
 	VMULPS           Z3, Z14, Z14
 	VMULPS           Z3, Z15, Z15
 	VMULPS           Z3, Z16, Z16
-	VMOVUPS          (R9)(DX*1), Z17
-	VMOVUPS          64(R9)(DX*1), Z18
-	VMOVUPS          128(R9)(DX*1), Z19
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z7
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z8
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z9
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z10
+	VMOVUPS          (BX)(DX*1), Z17
+	VMOVUPS          64(BX)(DX*1), Z18
+	VMOVUPS          128(BX)(DX*1), Z19
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z7
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z8
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z9
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z10
 	VPSLLD           $0x08, Z8, Z20
 	VPSLLD           $0x08, Z9, Z21
 	VPSLLD           $0x08, Z10, Z22
@@ -12581,9 +12445,9 @@ abreast:
 	VPADDD           Z8, Z5, Z5
 	VPADDD           Z9, Z6, Z6
 	VPADDD           Z10, Z7, Z7
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z11
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z12
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z13
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z11
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z12
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z13
 	VPSLLD           $0x10, Z11, Z8
 	VPSLLD           $0x10, Z12, Z9
 	VPSLLD           $0x10, Z13, Z10
@@ -12593,9 +12457,9 @@ abreast:
 	VPADDD           Z11, Z5, Z5
 	VPADDD           Z12, Z6, Z6
 	VPADDD           Z13, Z7, Z7
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z14
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z15
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z16
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z14
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z15
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z16
 	VPSLLD           $0x18, Z14, Z11
 	VPSLLD           $0x18, Z15, Z12
 	VPSLLD           $0x18, Z16, Z13
@@ -12605,27 +12469,27 @@ abreast:
 	VPADDD           Z14, Z5, Z5
 	VPADDD           Z15, Z6, Z6
 	VPADDD           Z16, Z7, Z7
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z8, Z8
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z9, Z9
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z10, Z10
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z8, Z8
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z9, Z9
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z10, Z10
 	VPXORD           Z4, Z8, Z8
 	VPXORD           Z4, Z9, Z9
 	VPXORD           Z4, Z10, Z10
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z5, Z5
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z6, Z6
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z7, Z7
-	VMOVUPS          (R10)(DX*1), Z11
-	VMOVUPS          64(R10)(DX*1), Z12
-	VMOVUPS          128(R10)(DX*1), Z13
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z5, Z5
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z6, Z6
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z7, Z7
+	VMOVUPS          (DI)(DX*1), Z11
+	VMOVUPS          64(DI)(DX*1), Z12
+	VMOVUPS          128(DI)(DX*1), Z13
 	VPADDD           Z5, Z11, Z5
 	VPADDD           Z6, Z12, Z6
 	VPADDD           Z7, Z13, Z7
-	VMOVUPS          Z8, (R11)(DX*1)
-	VMOVUPS          Z5, (R10)(DX*1)
-	VMOVUPS          Z9, 64(R11)(DX*1)
-	VMOVUPS          Z6, 64(R10)(DX*1)
-	VMOVUPS          Z10, 128(R11)(DX*1)
-	VMOVUPS          Z7, 128(R10)(DX*1)
+	VMOVUPS          Z8, (SI)(DX*1)
+	VMOVUPS          Z5, (DI)(DX*1)
+	VMOVUPS          Z9, 64(SI)(DX*1)
+	VMOVUPS          Z6, 64(DI)(DX*1)
+	VMOVUPS          Z10, 128(SI)(DX*1)
+	VMOVUPS          Z7, 128(DI)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -12638,39 +12502,39 @@ few:
 loop:
 	MOVQ             152(AX), R12
 	ADDQ             DX, R12
-	PREFETCHT0       (BX)(R12*1)
-	PREFETCHT0       (SI)(R12*1)
-	PREFETCHT0       (DI)(R12*1)
+	PREFETCHT0       (R9)(R12*1)
+	PREFETCHT0       (R10)(R12*1)
+	PREFETCHT0       (R11)(R12*1)
 	PREFETCHT0       (R8)(R12*1)
-	VMOVUPS          (BX)(DX*1), Z5
+	VMOVUPS          (R9)(DX*1), Z5
 	VMULPS           Z0, Z5, Z5
-	VMOVUPS          (SI)(DX*1), Z6
+	VMOVUPS          (R10)(DX*1), Z6
 	VMULPS           Z1, Z6, Z6
-	VMOVUPS          (DI)(DX*1), Z7
+	VMOVUPS          (R11)(DX*1), Z7
 	VMULPS           Z2, Z7, Z7
 	VMOVUPS          (R8)(DX*1), Z8
 	VMULPS           Z3, Z8, Z8
-	VMOVUPS          (R9)(DX*1), Z9
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z6
+	VMOVUPS          (BX)(DX*1), Z9
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z9, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z9, Z6
 	VPSLLD           $0x08, Z6, Z10
 	VPADDD           Z10, Z5, Z10
 	VPADDD           Z6, Z5, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z7
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z9, Z7
 	VPSLLD           $0x10, Z7, Z6
 	VPADDD           Z6, Z10, Z6
 	VPADDD           Z7, Z5, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z8
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z9, Z8
 	VPSLLD           $0x18, Z8, Z7
 	VPADDD           Z7, Z6, Z6
 	VPADDD           Z8, Z5, Z5
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z6, Z6
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z6, Z6
 	VPXORD           Z4, Z6, Z6
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z5, Z5
-	VMOVUPS          (R10)(DX*1), Z7
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z5, Z5
+	VMOVUPS          (DI)(DX*1), Z7
 	VPADDD           Z5, Z7, Z5
-	VMOVUPS          Z6, (R11)(DX*1)
-	VMOVUPS          Z5, (R10)(DX*1)
+	VMOVUPS          Z6, (SI)(DX*1)
+	VMOVUPS          Z5, (DI)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -12679,83 +12543,86 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), R12
-	SUBQ             $0x00, CX
-	XORQ             R13, R13
-	CMPQ             CX, $0x00
-	CMOVQLT          R13, CX
-	MOVQ             $0x00000010, R13
-	CMPQ             CX, R13
-	CMOVQGT          R13, CX
 	MOVQ             (R12)(CX*8), CX
 	KMOVW            (CX), K1
 	MOVQ             152(AX), AX
 	ADDQ             DX, AX
-	PREFETCHT0       (BX)(AX*1)
-	PREFETCHT0       (SI)(AX*1)
-	PREFETCHT0       (DI)(AX*1)
+	PREFETCHT0       (R9)(AX*1)
+	PREFETCHT0       (R10)(AX*1)
+	PREFETCHT0       (R11)(AX*1)
 	PREFETCHT0       (R8)(AX*1)
-	VMOVUPS.Z        (BX)(DX*1), K1, Z5
+	VMOVUPS.Z        (R9)(DX*1), K1, Z5
 	VMULPS           Z0, Z5, Z0
-	VMOVUPS.Z        (SI)(DX*1), K1, Z5
+	VMOVUPS.Z        (R10)(DX*1), K1, Z5
 	VMULPS           Z1, Z5, Z1
-	VMOVUPS.Z        (DI)(DX*1), K1, Z5
+	VMOVUPS.Z        (R11)(DX*1), K1, Z5
 	VMULPS           Z2, Z5, Z2
 	VMOVUPS.Z        (R8)(DX*1), K1, Z5
 	VMULPS           Z3, Z5, Z3
-	VMOVUPS.Z        (R9)(DX*1), K1, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z0
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z0
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z1
 	VPSLLD           $0x08, Z1, Z6
 	VPADDD           Z6, Z0, Z6
 	VPADDD           Z1, Z0, Z0
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z2
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z2
 	VPSLLD           $0x10, Z2, Z1
 	VPADDD           Z1, Z6, Z1
 	VPADDD           Z2, Z0, Z0
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z3
 	VPSLLD           $0x18, Z3, Z2
 	VPADDD           Z2, Z1, Z1
 	VPADDD           Z3, Z0, Z0
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z1, Z1
 	VPXORD           Z4, Z1, Z1
-	VPSUBD.BCST      constants_avx512<>+4160(SB), Z0, Z0
-	VMOVUPS.Z        (R10)(DX*1), K1, Z2
+	VPSUBD.BCST      constants_avx512<>+4480(SB), Z0, Z0
+	VMOVUPS.Z        (DI)(DX*1), K1, Z2
 	VPADDD           Z0, Z2, Z0
-	VMOVUPS          Z1, K1, (R11)(DX*1)
-	VMOVUPS          Z0, K1, (R10)(DX*1)
+	VMOVUPS          Z1, K1, (SI)(DX*1)
+	VMOVUPS          Z0, K1, (DI)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecScaleSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
-TEXT ·vecScaleSums_avx512(SB), $0-8
+// func vecRowsScaleSums_avx512(p *vectorTile)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRowsScaleSums_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
-	MOVQ         56(AX), R8
+	XORQ         R9, R9
+	MOVQ         CX, R10
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R9*4), Z0
+	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R9*4), Z1
+	MOVQ         R10, CX
+	XORQ         DX, DX
 	SUBQ         $0x10, CX
 	JLT          rest
 
 loop:
-	MOVQ        152(AX), R9
-	ADDQ        DX, R9
-	PREFETCHT0  (R8)(R9*1)
-	VMOVUPS     (BX)(DX*1), Z2
+	MOVQ        152(AX), R11
+	ADDQ        DX, R11
+	PREFETCHT0  (BX)(R11*1)
+	VMOVUPS     (SI)(DX*1), Z2
 	VPADDD      Z0, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
-	VMOVUPS     (SI)(DX*1), Z3
-	VMULPS      Z3, Z2, Z2
 	VMOVUPS     (DI)(DX*1), Z3
+	VMULPS      Z3, Z2, Z2
+	VMOVUPS     (R8)(DX*1), Z3
 	VFMADD231PS Z1, Z2, Z3
-	VMOVUPS     Z3, (R8)(DX*1)
+	VMOVUPS     Z3, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
 	JGE         loop
@@ -12763,55 +12630,65 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R9
-	SUBQ        $0x00, CX
-	XORQ        R10, R10
-	CMPQ        CX, $0x00
-	CMOVQLT     R10, CX
-	MOVQ        $0x00000010, R10
-	CMPQ        CX, R10
-	CMOVQGT     R10, CX
-	MOVQ        (R9)(CX*8), CX
+	MOVQ        80(AX), R11
+	MOVQ        (R11)(CX*8), CX
 	KMOVW       (CX), K1
-	MOVQ        152(AX), AX
-	ADDQ        DX, AX
-	PREFETCHT0  (R8)(AX*1)
-	VMOVUPS.Z   (BX)(DX*1), K1, Z2
+	MOVQ        152(AX), CX
+	ADDQ        DX, CX
+	PREFETCHT0  (BX)(CX*1)
+	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VPADDD      Z0, Z2, Z0
 	VCVTDQ2PS   Z0, Z0
-	VMOVUPS.Z   (SI)(DX*1), K1, Z2
-	VMULPS      Z2, Z0, Z0
 	VMOVUPS.Z   (DI)(DX*1), K1, Z2
+	VMULPS      Z2, Z0, Z0
+	VMOVUPS.Z   (R8)(DX*1), K1, Z2
 	VFMADD231PS Z1, Z0, Z2
-	VMOVUPS     Z2, K1, (R8)(DX*1)
+	VMOVUPS     Z2, K1, (BX)(DX*1)
 	ADDQ        $0x00000040, DX
 
 done:
+	ADDQ 336(AX), BX
+	ADDQ 304(AX), SI
+	ADDQ 312(AX), DI
+	ADDQ 320(AX), R8
+	ADDQ 296(AX), R10
+	INCQ R9
+	CMPQ R9, 288(AX)
+	JLT  row
 	VZEROUPPER
 	RET
 
-// func vecQuantizeSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
-TEXT ·vecQuantizeSums_avx512(SB), $0-8
+// func vecRowsQuantizeSums_avx512(p *vectorTile)
+// Requires: AVX, AVX512F
+TEXT ·vecRowsQuantizeSums_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         56(AX), R8
-	VMOVUPS      160(AX), Z3
+	XORQ         R8, R8
+	MOVQ         CX, R9
+
+row:
+	MOVQ         344(AX), CX
+	VBROADCASTSS (CX)(R8*4), Z0
+	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R8*4), Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	MOVQ         R9, CX
+	XORQ         DX, DX
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	VMOVUPS     (BX)(DX*1), Z4
-	VMOVUPS     64(BX)(DX*1), Z5
-	VMOVUPS     128(BX)(DX*1), Z6
-	VMOVUPS     192(BX)(DX*1), Z7
+	VMOVUPS     (SI)(DX*1), Z4
+	VMOVUPS     64(SI)(DX*1), Z5
+	VMOVUPS     128(SI)(DX*1), Z6
+	VMOVUPS     192(SI)(DX*1), Z7
 	VPADDD      Z0, Z4, Z4
 	VPADDD      Z0, Z5, Z5
 	VPADDD      Z0, Z6, Z6
@@ -12820,10 +12697,10 @@ abreast:
 	VCVTDQ2PS   Z5, Z5
 	VCVTDQ2PS   Z6, Z6
 	VCVTDQ2PS   Z7, Z7
-	VMOVUPS     (SI)(DX*1), Z8
-	VMOVUPS     64(SI)(DX*1), Z9
-	VMOVUPS     128(SI)(DX*1), Z10
-	VMOVUPS     192(SI)(DX*1), Z11
+	VMOVUPS     (DI)(DX*1), Z8
+	VMOVUPS     64(DI)(DX*1), Z9
+	VMOVUPS     128(DI)(DX*1), Z10
+	VMOVUPS     192(DI)(DX*1), Z11
 	VMULPS      Z8, Z4, Z4
 	VMULPS      Z9, Z5, Z5
 	VMULPS      Z10, Z6, Z6
@@ -12840,10 +12717,10 @@ abreast:
 	VPANDD.BCST constants_avx512<>+1984(SB), Z9, Z9
 	VPANDD.BCST constants_avx512<>+1984(SB), Z10, Z10
 	VPANDD.BCST constants_avx512<>+1984(SB), Z11, Z11
-	VMOVUPS     (DI)(DX*1), Z12
-	VMOVUPS     64(DI)(DX*1), Z13
-	VMOVUPS     128(DI)(DX*1), Z14
-	VMOVUPS     192(DI)(DX*1), Z15
+	VMOVUPS     (BX)(DX*1), Z12
+	VMOVUPS     64(BX)(DX*1), Z13
+	VMOVUPS     128(BX)(DX*1), Z14
+	VMOVUPS     192(BX)(DX*1), Z15
 	VMULPS      Z2, Z4, Z4
 	VMULPS      Z2, Z5, Z5
 	VMULPS      Z2, Z6, Z6
@@ -12856,13 +12733,13 @@ abreast:
 	VPADDD      Z5, Z13, Z5
 	VPADDD      Z6, Z14, Z6
 	VPADDD      Z7, Z15, Z7
-	VMOVUPS     Z4, (R8)(DX*1)
+	VMOVUPS     Z4, (BX)(DX*1)
 	VPMAXSD     Z8, Z3, Z3
-	VMOVUPS     Z5, 64(R8)(DX*1)
+	VMOVUPS     Z5, 64(BX)(DX*1)
 	VPMAXSD     Z9, Z3, Z3
-	VMOVUPS     Z6, 128(R8)(DX*1)
+	VMOVUPS     Z6, 128(BX)(DX*1)
 	VPMAXSD     Z10, Z3, Z3
-	VMOVUPS     Z7, 192(R8)(DX*1)
+	VMOVUPS     Z7, 192(BX)(DX*1)
 	VPMAXSD     Z11, Z3, Z3
 	ADDQ        $0x00000100, DX
 	SUBQ        $0x40, CX
@@ -12874,19 +12751,19 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS     (BX)(DX*1), Z4
+	VMOVUPS     (SI)(DX*1), Z4
 	VPADDD      Z0, Z4, Z4
 	VCVTDQ2PS   Z4, Z4
-	VMOVUPS     (SI)(DX*1), Z5
+	VMOVUPS     (DI)(DX*1), Z5
 	VMULPS      Z5, Z4, Z4
 	VMULPS      Z1, Z4, Z4
 	VMOVUPS     Z4, Z5
 	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
-	VMOVUPS     (DI)(DX*1), Z6
+	VMOVUPS     (BX)(DX*1), Z6
 	VMULPS      Z2, Z4, Z4
 	VCVTPS2DQ   Z4, Z4
 	VPADDD      Z4, Z6, Z4
-	VMOVUPS     Z4, (R8)(DX*1)
+	VMOVUPS     Z4, (BX)(DX*1)
 	VPMAXSD     Z5, Z3, Z3
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -12895,96 +12772,105 @@ loop:
 rest:
 	ADDQ        $0x10, CX
 	JEQ         done
-	MOVQ        80(AX), R9
-	SUBQ        $0x00, CX
-	XORQ        R10, R10
-	CMPQ        CX, $0x00
-	CMOVQLT     R10, CX
-	MOVQ        $0x00000010, R10
-	CMPQ        CX, R10
-	CMOVQGT     R10, CX
-	MOVQ        (R9)(CX*8), CX
+	MOVQ        80(AX), R10
+	MOVQ        (R10)(CX*8), CX
 	KMOVW       (CX), K1
-	VMOVUPS.Z   (BX)(DX*1), K1, Z4
+	VMOVUPS.Z   (SI)(DX*1), K1, Z4
 	VPADDD      Z0, Z4, Z0
 	VCVTDQ2PS   Z0, Z0
-	VMOVUPS.Z   (SI)(DX*1), K1, Z4
+	VMOVUPS.Z   (DI)(DX*1), K1, Z4
 	VMULPS      Z4, Z0, Z0
 	VMULPS      Z1, Z0, Z0
 	VMOVUPS     Z0, Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
-	VMOVUPS.Z   (DI)(DX*1), K1, Z4
+	VMOVUPS.Z   (BX)(DX*1), K1, Z4
 	VMULPS      Z2, Z0, Z0
 	VCVTPS2DQ   Z0, Z0
 	VPADDD      Z0, Z4, Z0
-	VMOVUPS     Z0, K1, (R8)(DX*1)
+	VMOVUPS     Z0, K1, (BX)(DX*1)
 	VMOVUPS     Z3, Z0
 	VPMAXSD     Z1, Z0, Z0
 	VBLENDMPS   Z0, Z3, K1, Z3
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z3, 160(AX)
+	VSHUFF32X4 $0x4e, Z3, Z3, Z0
+	VPMAXSD    Z0, Z3, Z3
+	VSHUFF32X4 $0xb1, Z3, Z3, Z0
+	VPMAXSD    Z0, Z3, Z3
+	VSHUFPS    $0x4e, Z3, Z3, Z0
+	VPMAXSD    Z0, Z3, Z3
+	VSHUFPS    $0xb1, Z3, Z3, Z0
+	VPMAXSD    Z0, Z3, Z3
+	MOVQ       360(AX), CX
+	VMOVSS     X3, (CX)(R8*4)
+	ADDQ       336(AX), BX
+	ADDQ       304(AX), SI
+	ADDQ       312(AX), DI
+	ADDQ       296(AX), R9
+	INCQ       R8
+	CMPQ       R8, 288(AX)
+	JLT        row
 	VZEROUPPER
 	RET
 
 // func vecSignedButterflies_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecSignedButterflies_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         64(AX), DI
+	MOVQ         72(AX), R8
+	MOVQ         32(AX), R9
+	MOVQ         8(AX), R10
+	MOVQ         16(AX), R11
+	MOVQ         24(AX), R12
 	VBROADCASTSS 88(AX), Z0
-	MOVQ         16(AX), SI
 	VBROADCASTSS 96(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 104(AX), Z2
-	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Z3
-	MOVQ         56(AX), R9
-	MOVQ         64(AX), R10
-	MOVQ         72(AX), R11
-	MOVQ         40(AX), R12
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
 	MOVQ       152(AX), R13
 	ADDQ       DX, R13
-	PREFETCHT0 (BX)(R13*1)
-	PREFETCHT0 64(BX)(R13*1)
-	PREFETCHT0 128(BX)(R13*1)
-	PREFETCHT0 (SI)(R13*1)
-	PREFETCHT0 64(SI)(R13*1)
-	PREFETCHT0 128(SI)(R13*1)
-	PREFETCHT0 (DI)(R13*1)
-	PREFETCHT0 64(DI)(R13*1)
-	PREFETCHT0 128(DI)(R13*1)
-	PREFETCHT0 (R8)(R13*1)
-	PREFETCHT0 64(R8)(R13*1)
-	PREFETCHT0 128(R8)(R13*1)
-	VMOVUPS    (BX)(DX*1), Z4
-	VMOVUPS    64(BX)(DX*1), Z5
-	VMOVUPS    128(BX)(DX*1), Z6
+	PREFETCHT0 (R10)(R13*1)
+	PREFETCHT0 64(R10)(R13*1)
+	PREFETCHT0 128(R10)(R13*1)
+	PREFETCHT0 (R11)(R13*1)
+	PREFETCHT0 64(R11)(R13*1)
+	PREFETCHT0 128(R11)(R13*1)
+	PREFETCHT0 (R12)(R13*1)
+	PREFETCHT0 64(R12)(R13*1)
+	PREFETCHT0 128(R12)(R13*1)
+	PREFETCHT0 (R9)(R13*1)
+	PREFETCHT0 64(R9)(R13*1)
+	PREFETCHT0 128(R9)(R13*1)
+	VMOVUPS    (R10)(DX*1), Z4
+	VMOVUPS    64(R10)(DX*1), Z5
+	VMOVUPS    128(R10)(DX*1), Z6
 	VMULPS     Z0, Z4, Z4
 	VMULPS     Z0, Z5, Z5
 	VMULPS     Z0, Z6, Z6
-	VMOVUPS    (SI)(DX*1), Z7
-	VMOVUPS    64(SI)(DX*1), Z8
-	VMOVUPS    128(SI)(DX*1), Z9
+	VMOVUPS    (R11)(DX*1), Z7
+	VMOVUPS    64(R11)(DX*1), Z8
+	VMOVUPS    128(R11)(DX*1), Z9
 	VMULPS     Z1, Z7, Z7
 	VMULPS     Z1, Z8, Z8
 	VMULPS     Z1, Z9, Z9
-	VMOVUPS    (DI)(DX*1), Z10
-	VMOVUPS    64(DI)(DX*1), Z11
-	VMOVUPS    128(DI)(DX*1), Z12
+	VMOVUPS    (R12)(DX*1), Z10
+	VMOVUPS    64(R12)(DX*1), Z11
+	VMOVUPS    128(R12)(DX*1), Z12
 	VMULPS     Z2, Z10, Z10
 	VMULPS     Z2, Z11, Z11
 	VMULPS     Z2, Z12, Z12
-	VMOVUPS    (R8)(DX*1), Z13
-	VMOVUPS    64(R8)(DX*1), Z14
-	VMOVUPS    128(R8)(DX*1), Z15
+	VMOVUPS    (R9)(DX*1), Z13
+	VMOVUPS    64(R9)(DX*1), Z14
+	VMOVUPS    128(R9)(DX*1), Z15
 	VMULPS     Z3, Z13, Z13
 	VMULPS     Z3, Z14, Z14
 	VMULPS     Z3, Z15, Z15
@@ -13012,18 +12898,18 @@ abreast:
 	VSUBPS     Z10, Z4, Z4
 	VSUBPS     Z11, Z5, Z5
 	VSUBPS     Z12, Z6, Z6
-	VMOVUPS    Z13, (R9)(DX*1)
-	VMOVUPS    Z19, (R10)(DX*1)
-	VMOVUPS    Z7, (R11)(DX*1)
-	VMOVUPS    Z4, (R12)(DX*1)
-	VMOVUPS    Z14, 64(R9)(DX*1)
-	VMOVUPS    Z20, 64(R10)(DX*1)
-	VMOVUPS    Z8, 64(R11)(DX*1)
-	VMOVUPS    Z5, 64(R12)(DX*1)
-	VMOVUPS    Z15, 128(R9)(DX*1)
-	VMOVUPS    Z21, 128(R10)(DX*1)
-	VMOVUPS    Z9, 128(R11)(DX*1)
-	VMOVUPS    Z6, 128(R12)(DX*1)
+	VMOVUPS    Z13, (SI)(DX*1)
+	VMOVUPS    Z19, (DI)(DX*1)
+	VMOVUPS    Z7, (R8)(DX*1)
+	VMOVUPS    Z4, (BX)(DX*1)
+	VMOVUPS    Z14, 64(SI)(DX*1)
+	VMOVUPS    Z20, 64(DI)(DX*1)
+	VMOVUPS    Z8, 64(R8)(DX*1)
+	VMOVUPS    Z5, 64(BX)(DX*1)
+	VMOVUPS    Z15, 128(SI)(DX*1)
+	VMOVUPS    Z21, 128(DI)(DX*1)
+	VMOVUPS    Z9, 128(R8)(DX*1)
+	VMOVUPS    Z6, 128(BX)(DX*1)
 	ADDQ       $0x000000c0, DX
 	SUBQ       $0x30, CX
 	JGE        abreast
@@ -13036,17 +12922,17 @@ few:
 loop:
 	MOVQ       152(AX), R13
 	ADDQ       DX, R13
-	PREFETCHT0 (BX)(R13*1)
-	PREFETCHT0 (SI)(R13*1)
-	PREFETCHT0 (DI)(R13*1)
-	PREFETCHT0 (R8)(R13*1)
-	VMOVUPS    (BX)(DX*1), Z4
+	PREFETCHT0 (R10)(R13*1)
+	PREFETCHT0 (R11)(R13*1)
+	PREFETCHT0 (R12)(R13*1)
+	PREFETCHT0 (R9)(R13*1)
+	VMOVUPS    (R10)(DX*1), Z4
 	VMULPS     Z0, Z4, Z4
-	VMOVUPS    (SI)(DX*1), Z5
+	VMOVUPS    (R11)(DX*1), Z5
 	VMULPS     Z1, Z5, Z5
-	VMOVUPS    (DI)(DX*1), Z6
+	VMOVUPS    (R12)(DX*1), Z6
 	VMULPS     Z2, Z6, Z6
-	VMOVUPS    (R8)(DX*1), Z7
+	VMOVUPS    (R9)(DX*1), Z7
 	VMULPS     Z3, Z7, Z7
 	VADDPS     Z5, Z4, Z8
 	VSUBPS     Z5, Z4, Z4
@@ -13056,10 +12942,10 @@ loop:
 	VADDPS     Z6, Z4, Z9
 	VSUBPS     Z5, Z8, Z5
 	VSUBPS     Z6, Z4, Z4
-	VMOVUPS    Z7, (R9)(DX*1)
-	VMOVUPS    Z9, (R10)(DX*1)
-	VMOVUPS    Z5, (R11)(DX*1)
-	VMOVUPS    Z4, (R12)(DX*1)
+	VMOVUPS    Z7, (SI)(DX*1)
+	VMOVUPS    Z9, (DI)(DX*1)
+	VMOVUPS    Z5, (R8)(DX*1)
+	VMOVUPS    Z4, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -13068,28 +12954,21 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), R13
-	SUBQ       $0x00, CX
-	XORQ       R14, R14
-	CMPQ       CX, $0x00
-	CMOVQLT    R14, CX
-	MOVQ       $0x00000010, R14
-	CMPQ       CX, R14
-	CMOVQGT    R14, CX
 	MOVQ       (R13)(CX*8), CX
 	KMOVW      (CX), K1
 	MOVQ       152(AX), AX
 	ADDQ       DX, AX
-	PREFETCHT0 (BX)(AX*1)
-	PREFETCHT0 (SI)(AX*1)
-	PREFETCHT0 (DI)(AX*1)
-	PREFETCHT0 (R8)(AX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z4
+	PREFETCHT0 (R10)(AX*1)
+	PREFETCHT0 (R11)(AX*1)
+	PREFETCHT0 (R12)(AX*1)
+	PREFETCHT0 (R9)(AX*1)
+	VMOVUPS.Z  (R10)(DX*1), K1, Z4
 	VMULPS     Z0, Z4, Z0
-	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMOVUPS.Z  (R11)(DX*1), K1, Z4
 	VMULPS     Z1, Z4, Z1
-	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMOVUPS.Z  (R12)(DX*1), K1, Z4
 	VMULPS     Z2, Z4, Z2
-	VMOVUPS.Z  (R8)(DX*1), K1, Z4
+	VMOVUPS.Z  (R9)(DX*1), K1, Z4
 	VMULPS     Z3, Z4, Z3
 	VADDPS     Z1, Z0, Z4
 	VSUBPS     Z1, Z0, Z0
@@ -13099,10 +12978,10 @@ rest:
 	VADDPS     Z2, Z0, Z5
 	VSUBPS     Z1, Z4, Z1
 	VSUBPS     Z2, Z0, Z0
-	VMOVUPS    Z3, K1, (R9)(DX*1)
-	VMOVUPS    Z5, K1, (R10)(DX*1)
-	VMOVUPS    Z1, K1, (R11)(DX*1)
-	VMOVUPS    Z0, K1, (R12)(DX*1)
+	VMOVUPS    Z3, K1, (SI)(DX*1)
+	VMOVUPS    Z5, K1, (DI)(DX*1)
+	VMOVUPS    Z1, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -13110,23 +12989,23 @@ done:
 	RET
 
 // func vecButterflies_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F
 TEXT ·vecButterflies_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 32(AX), R8
+	MOVQ 32(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 16(AX), DI
+	MOVQ 24(AX), R8
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VMOVUPS (DI)(DX*1), Z2
-	VMOVUPS (R8)(DX*1), Z3
+	VMOVUPS (SI)(DX*1), Z0
+	VMOVUPS (DI)(DX*1), Z1
+	VMOVUPS (R8)(DX*1), Z2
+	VMOVUPS (BX)(DX*1), Z3
 	VADDPS  Z1, Z0, Z4
 	VSUBPS  Z1, Z0, Z0
 	VADDPS  Z3, Z2, Z1
@@ -13135,10 +13014,10 @@ loop:
 	VADDPS  Z2, Z0, Z5
 	VSUBPS  Z1, Z4, Z1
 	VSUBPS  Z2, Z0, Z0
-	VMOVUPS Z3, (BX)(DX*1)
-	VMOVUPS Z5, (SI)(DX*1)
-	VMOVUPS Z1, (DI)(DX*1)
-	VMOVUPS Z0, (R8)(DX*1)
+	VMOVUPS Z3, (SI)(DX*1)
+	VMOVUPS Z5, (DI)(DX*1)
+	VMOVUPS Z1, (R8)(DX*1)
+	VMOVUPS Z0, (BX)(DX*1)
 	ADDQ    $0x00000040, DX
 	SUBQ    $0x10, CX
 	JGE     loop
@@ -13147,19 +13026,12 @@ rest:
 	ADDQ      $0x10, CX
 	JEQ       done
 	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R9, R9
-	CMPQ      CX, $0x00
-	CMOVQLT   R9, CX
-	MOVQ      $0x00000010, R9
-	CMPQ      CX, R9
-	CMOVQGT   R9, CX
 	MOVQ      (AX)(CX*8), CX
 	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMOVUPS.Z (DI)(DX*1), K1, Z2
-	VMOVUPS.Z (R8)(DX*1), K1, Z3
+	VMOVUPS.Z (SI)(DX*1), K1, Z0
+	VMOVUPS.Z (DI)(DX*1), K1, Z1
+	VMOVUPS.Z (R8)(DX*1), K1, Z2
+	VMOVUPS.Z (BX)(DX*1), K1, Z3
 	VADDPS    Z1, Z0, Z4
 	VSUBPS    Z1, Z0, Z0
 	VADDPS    Z3, Z2, Z1
@@ -13168,10 +13040,10 @@ rest:
 	VADDPS    Z2, Z0, Z5
 	VSUBPS    Z1, Z4, Z1
 	VSUBPS    Z2, Z0, Z0
-	VMOVUPS   Z3, K1, (BX)(DX*1)
-	VMOVUPS   Z5, K1, (SI)(DX*1)
-	VMOVUPS   Z1, K1, (DI)(DX*1)
-	VMOVUPS   Z0, K1, (R8)(DX*1)
+	VMOVUPS   Z3, K1, (SI)(DX*1)
+	VMOVUPS   Z5, K1, (DI)(DX*1)
+	VMOVUPS   Z1, K1, (R8)(DX*1)
+	VMOVUPS   Z0, K1, (BX)(DX*1)
 	ADDQ      $0x00000040, DX
 
 done:
@@ -13179,17 +13051,17 @@ done:
 	RET
 
 // func vecGroupBounds_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F
 TEXT ·vecGroupBounds_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
 	MOVQ 56(AX), BX
 	MOVQ 64(AX), SI
-	MOVQ 8(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 24(AX), R9
-	MOVQ 32(AX), R10
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 24(AX), R10
 	SUBQ $0x30, CX
 	JLT  few
 
@@ -13200,18 +13072,18 @@ abreast:
 	VMOVUPS     (SI)(DX*1), Z3
 	VMOVUPS     64(SI)(DX*1), Z4
 	VMOVUPS     128(SI)(DX*1), Z5
-	VMOVUPS     (DI)(DX*1), Z6
-	VMOVUPS     64(DI)(DX*1), Z7
-	VMOVUPS     128(DI)(DX*1), Z8
-	VMOVUPS     (R8)(DX*1), Z9
-	VMOVUPS     64(R8)(DX*1), Z10
-	VMOVUPS     128(R8)(DX*1), Z11
-	VMOVUPS     (R9)(DX*1), Z12
-	VMOVUPS     64(R9)(DX*1), Z13
-	VMOVUPS     128(R9)(DX*1), Z14
-	VMOVUPS     (R10)(DX*1), Z15
-	VMOVUPS     64(R10)(DX*1), Z16
-	VMOVUPS     128(R10)(DX*1), Z17
+	VMOVUPS     (R8)(DX*1), Z6
+	VMOVUPS     64(R8)(DX*1), Z7
+	VMOVUPS     128(R8)(DX*1), Z8
+	VMOVUPS     (R9)(DX*1), Z9
+	VMOVUPS     64(R9)(DX*1), Z10
+	VMOVUPS     128(R9)(DX*1), Z11
+	VMOVUPS     (R10)(DX*1), Z12
+	VMOVUPS     64(R10)(DX*1), Z13
+	VMOVUPS     128(R10)(DX*1), Z14
+	VMOVUPS     (DI)(DX*1), Z15
+	VMOVUPS     64(DI)(DX*1), Z16
+	VMOVUPS     128(DI)(DX*1), Z17
 	VMOVUPS     Z6, Z18
 	VMOVUPS     Z7, Z19
 	VMOVUPS     Z8, Z20
@@ -13290,10 +13162,10 @@ few:
 loop:
 	VMOVUPS     (BX)(DX*1), Z0
 	VMOVUPS     (SI)(DX*1), Z1
-	VMOVUPS     (DI)(DX*1), Z2
-	VMOVUPS     (R8)(DX*1), Z3
-	VMOVUPS     (R9)(DX*1), Z4
-	VMOVUPS     (R10)(DX*1), Z5
+	VMOVUPS     (R8)(DX*1), Z2
+	VMOVUPS     (R9)(DX*1), Z3
+	VMOVUPS     (R10)(DX*1), Z4
+	VMOVUPS     (DI)(DX*1), Z5
 	VMOVUPS     Z2, Z6
 	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
 	VMAXPS      Z0, Z6, Z0
@@ -13324,21 +13196,14 @@ rest:
 	ADDQ        $0x10, CX
 	JEQ         done
 	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R11, R11
-	CMPQ        CX, $0x00
-	CMOVQLT     R11, CX
-	MOVQ        $0x00000010, R11
-	CMPQ        CX, R11
-	CMOVQGT     R11, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
 	VMOVUPS.Z   (BX)(DX*1), K1, Z0
 	VMOVUPS.Z   (SI)(DX*1), K1, Z1
-	VMOVUPS.Z   (DI)(DX*1), K1, Z2
-	VMOVUPS.Z   (R8)(DX*1), K1, Z3
-	VMOVUPS.Z   (R9)(DX*1), K1, Z4
-	VMOVUPS.Z   (R10)(DX*1), K1, Z5
+	VMOVUPS.Z   (R8)(DX*1), K1, Z2
+	VMOVUPS.Z   (R9)(DX*1), K1, Z3
+	VMOVUPS.Z   (R10)(DX*1), K1, Z4
+	VMOVUPS.Z   (DI)(DX*1), K1, Z5
 	VMOVUPS     Z2, Z6
 	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
 	VMAXPS      Z0, Z6, Z0
@@ -13368,30 +13233,30 @@ done:
 	RET
 
 // func vecJoinBounds_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F
 TEXT ·vecJoinBounds_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 16(AX), DI
-	MOVQ 64(AX), R8
+	MOVQ 56(AX), BX
+	MOVQ 64(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 16(AX), R8
 	SUBQ $0x10, CX
 	JLT  rest
 
 loop:
-	VMOVUPS      (BX)(DX*1), Z0
-	VMOVUPS      (SI)(DX*1), Z1
+	VMOVUPS      (DI)(DX*1), Z0
+	VMOVUPS      (BX)(DX*1), Z1
 	VMAXPS       Z1, Z0, Z0
-	VMOVUPS      (DI)(DX*1), Z1
+	VMOVUPS      (R8)(DX*1), Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VMINPS       Z1, Z2, Z2
 	VADDPS       Z2, Z0, Z0
-	VMOVUPS      (R8)(DX*1), Z2
+	VMOVUPS      (SI)(DX*1), Z2
 	VMAXPS       Z2, Z1, Z1
-	VMOVUPS      Z0, (SI)(DX*1)
-	VMOVUPS      Z1, (R8)(DX*1)
+	VMOVUPS      Z0, (BX)(DX*1)
+	VMOVUPS      Z1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -13400,26 +13265,19 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R9, R9
-	CMPQ         CX, $0x00
-	CMOVQLT      R9, CX
-	MOVQ         $0x00000010, R9
-	CMPQ         CX, R9
-	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	VMOVUPS.Z    (BX)(DX*1), K1, Z0
-	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS.Z    (DI)(DX*1), K1, Z0
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
 	VMAXPS       Z1, Z0, Z0
-	VMOVUPS.Z    (DI)(DX*1), K1, Z1
+	VMOVUPS.Z    (R8)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VMINPS       Z1, Z2, Z2
 	VADDPS       Z2, Z0, Z0
-	VMOVUPS.Z    (R8)(DX*1), K1, Z2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z2
 	VMAXPS       Z2, Z1, Z1
-	VMOVUPS      Z0, K1, (SI)(DX*1)
-	VMOVUPS      Z1, K1, (R8)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	VMOVUPS      Z1, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -13427,50 +13285,50 @@ done:
 	RET
 
 // func vecBytesOfStrip_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F
 TEXT ·vecBytesOfStrip_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	MOVQ         24(AX), DI
-	MOVQ         32(AX), R8
-	MOVQ         40(AX), R9
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
 	VBROADCASTSS 120(AX), Z0
-	MOVQ         56(AX), R10
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	VMOVUPS          (BX)(DX*1), Z1
-	VMOVUPS          64(BX)(DX*1), Z2
-	VMOVUPS          128(BX)(DX*1), Z3
-	VMOVUPS          192(BX)(DX*1), Z4
-	VMOVUPS          (SI)(DX*1), Z5
-	VMOVUPS          64(SI)(DX*1), Z6
-	VMOVUPS          128(SI)(DX*1), Z7
-	VMOVUPS          192(SI)(DX*1), Z8
-	VMOVUPS          (DI)(DX*1), Z9
-	VMOVUPS          64(DI)(DX*1), Z10
-	VMOVUPS          128(DI)(DX*1), Z11
-	VMOVUPS          192(DI)(DX*1), Z12
-	VMOVUPS          (R8)(DX*1), Z13
-	VMOVUPS          64(R8)(DX*1), Z14
-	VMOVUPS          128(R8)(DX*1), Z15
-	VMOVUPS          192(R8)(DX*1), Z16
-	VMOVUPS          (R9)(DX*1), Z17
-	VMOVUPS          64(R9)(DX*1), Z18
-	VMOVUPS          128(R9)(DX*1), Z19
-	VMOVUPS          192(R9)(DX*1), Z20
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z2
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z3
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z4
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z6
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z7
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z8
+	VMOVUPS          (R8)(DX*1), Z1
+	VMOVUPS          64(R8)(DX*1), Z2
+	VMOVUPS          128(R8)(DX*1), Z3
+	VMOVUPS          192(R8)(DX*1), Z4
+	VMOVUPS          (R9)(DX*1), Z5
+	VMOVUPS          64(R9)(DX*1), Z6
+	VMOVUPS          128(R9)(DX*1), Z7
+	VMOVUPS          192(R9)(DX*1), Z8
+	VMOVUPS          (R10)(DX*1), Z9
+	VMOVUPS          64(R10)(DX*1), Z10
+	VMOVUPS          128(R10)(DX*1), Z11
+	VMOVUPS          192(R10)(DX*1), Z12
+	VMOVUPS          (DI)(DX*1), Z13
+	VMOVUPS          64(DI)(DX*1), Z14
+	VMOVUPS          128(DI)(DX*1), Z15
+	VMOVUPS          192(DI)(DX*1), Z16
+	VMOVUPS          (BX)(DX*1), Z17
+	VMOVUPS          64(BX)(DX*1), Z18
+	VMOVUPS          128(BX)(DX*1), Z19
+	VMOVUPS          192(BX)(DX*1), Z20
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z1
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z2
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z20, Z4
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z6
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z7
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z20, Z8
 	VPSLLD           $0x08, Z5, Z5
 	VPSLLD           $0x08, Z6, Z6
 	VPSLLD           $0x08, Z7, Z7
@@ -13479,10 +13337,10 @@ abreast:
 	VPADDD           Z6, Z2, Z2
 	VPADDD           Z7, Z3, Z3
 	VPADDD           Z8, Z4, Z4
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z9
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z10
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z11
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z12
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z9
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z10
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z11
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z20, Z12
 	VPSLLD           $0x10, Z9, Z5
 	VPSLLD           $0x10, Z10, Z6
 	VPSLLD           $0x10, Z11, Z7
@@ -13491,10 +13349,10 @@ abreast:
 	VPADDD           Z6, Z2, Z2
 	VPADDD           Z7, Z3, Z3
 	VPADDD           Z8, Z4, Z4
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z13
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z14
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z15
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z20, Z16
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z17, Z13
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z18, Z14
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z19, Z15
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z20, Z16
 	VPSLLD           $0x18, Z13, Z5
 	VPSLLD           $0x18, Z14, Z6
 	VPSLLD           $0x18, Z15, Z7
@@ -13503,18 +13361,18 @@ abreast:
 	VPADDD           Z6, Z2, Z2
 	VPADDD           Z7, Z3, Z3
 	VPADDD           Z8, Z4, Z4
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z2, Z2
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z3, Z3
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z2, Z2
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z4, Z4
 	VPXORD           Z0, Z1, Z1
 	VPXORD           Z0, Z2, Z2
 	VPXORD           Z0, Z3, Z3
 	VPXORD           Z0, Z4, Z4
-	VMOVUPS          Z1, (R10)(DX*1)
-	VMOVUPS          Z2, 64(R10)(DX*1)
-	VMOVUPS          Z3, 128(R10)(DX*1)
-	VMOVUPS          Z4, 192(R10)(DX*1)
+	VMOVUPS          Z1, (SI)(DX*1)
+	VMOVUPS          Z2, 64(SI)(DX*1)
+	VMOVUPS          Z3, 128(SI)(DX*1)
+	VMOVUPS          Z4, 192(SI)(DX*1)
 	ADDQ             $0x00000100, DX
 	SUBQ             $0x40, CX
 	JGE              abreast
@@ -13525,24 +13383,24 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS          (BX)(DX*1), Z1
-	VMOVUPS          (SI)(DX*1), Z2
-	VMOVUPS          (DI)(DX*1), Z3
-	VMOVUPS          (R8)(DX*1), Z4
-	VMOVUPS          (R9)(DX*1), Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z2
+	VMOVUPS          (R8)(DX*1), Z1
+	VMOVUPS          (R9)(DX*1), Z2
+	VMOVUPS          (R10)(DX*1), Z3
+	VMOVUPS          (DI)(DX*1), Z4
+	VMOVUPS          (BX)(DX*1), Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z1
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z2
 	VPSLLD           $0x08, Z2, Z2
 	VPADDD           Z2, Z1, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z3
 	VPSLLD           $0x10, Z3, Z2
 	VPADDD           Z2, Z1, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z4
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z4
 	VPSLLD           $0x18, Z4, Z2
 	VPADDD           Z2, Z1, Z1
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z1, Z1
 	VPXORD           Z0, Z1, Z1
-	VMOVUPS          Z1, (R10)(DX*1)
+	VMOVUPS          Z1, (SI)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -13551,33 +13409,26 @@ rest:
 	ADDQ             $0x10, CX
 	JEQ              done
 	MOVQ             80(AX), AX
-	SUBQ             $0x00, CX
-	XORQ             R11, R11
-	CMPQ             CX, $0x00
-	CMOVQLT          R11, CX
-	MOVQ             $0x00000010, R11
-	CMPQ             CX, R11
-	CMOVQGT          R11, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
-	VMOVUPS.Z        (BX)(DX*1), K1, Z1
-	VMOVUPS.Z        (SI)(DX*1), K1, Z2
-	VMOVUPS.Z        (DI)(DX*1), K1, Z3
-	VMOVUPS.Z        (R8)(DX*1), K1, Z4
-	VMOVUPS.Z        (R9)(DX*1), K1, Z5
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z2
+	VMOVUPS.Z        (R8)(DX*1), K1, Z1
+	VMOVUPS.Z        (R9)(DX*1), K1, Z2
+	VMOVUPS.Z        (R10)(DX*1), K1, Z3
+	VMOVUPS.Z        (DI)(DX*1), K1, Z4
+	VMOVUPS.Z        (BX)(DX*1), K1, Z5
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z1
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z2
 	VPSLLD           $0x08, Z2, Z2
 	VPADDD           Z2, Z1, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z3
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z3
 	VPSLLD           $0x10, Z3, Z2
 	VPADDD           Z2, Z1, Z1
-	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z4
+	VFMADD213PS.BCST constants_avx512<>+4352(SB), Z5, Z4
 	VPSLLD           $0x18, Z4, Z2
 	VPADDD           Z2, Z1, Z1
-	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4416(SB), Z1, Z1
 	VPXORD           Z0, Z1, Z0
-	VMOVUPS          Z0, K1, (R10)(DX*1)
+	VMOVUPS          Z0, K1, (SI)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -13585,29 +13436,25 @@ done:
 	RET
 
 // func vecRMSProp_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRMSProp_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
+	MOVQ         24(AX), R8
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Z2
 	VBROADCASTSS 128(AX), Z3
 	VBROADCASTSS 120(AX), Z4
 	VBROADCASTSS 88(AX), Z5
-	MOVQ         56(AX), R8
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2240(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2112(SI)(DX*1)
 	PREFETCHT0 2176(SI)(DX*1)
@@ -13620,14 +13467,18 @@ abreast:
 	PREFETCHT0 2112(R8)(DX*1)
 	PREFETCHT0 2176(R8)(DX*1)
 	PREFETCHT0 2240(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z6
-	VMOVUPS    64(BX)(DX*1), Z7
-	VMOVUPS    128(BX)(DX*1), Z8
-	VMOVUPS    192(BX)(DX*1), Z9
-	VMOVUPS    (SI)(DX*1), Z10
-	VMOVUPS    64(SI)(DX*1), Z11
-	VMOVUPS    128(SI)(DX*1), Z12
-	VMOVUPS    192(SI)(DX*1), Z13
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2176(BX)(DX*1)
+	PREFETCHT0 2240(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z6
+	VMOVUPS    64(SI)(DX*1), Z7
+	VMOVUPS    128(SI)(DX*1), Z8
+	VMOVUPS    192(SI)(DX*1), Z9
+	VMOVUPS    (DI)(DX*1), Z10
+	VMOVUPS    64(DI)(DX*1), Z11
+	VMOVUPS    128(DI)(DX*1), Z12
+	VMOVUPS    192(DI)(DX*1), Z13
 	VMULPS     Z6, Z0, Z14
 	VMULPS     Z7, Z0, Z15
 	VMULPS     Z8, Z0, Z16
@@ -13640,10 +13491,10 @@ abreast:
 	VMULPS     Z11, Z11, Z15
 	VMULPS     Z12, Z12, Z16
 	VMULPS     Z13, Z13, Z17
-	VMOVUPS    (DI)(DX*1), Z18
-	VMOVUPS    64(DI)(DX*1), Z19
-	VMOVUPS    128(DI)(DX*1), Z20
-	VMOVUPS    192(DI)(DX*1), Z21
+	VMOVUPS    (R8)(DX*1), Z18
+	VMOVUPS    64(R8)(DX*1), Z19
+	VMOVUPS    128(R8)(DX*1), Z20
+	VMOVUPS    192(R8)(DX*1), Z21
 	VMULPS     Z18, Z1, Z18
 	VMULPS     Z19, Z1, Z19
 	VMULPS     Z20, Z1, Z20
@@ -13680,14 +13531,14 @@ abreast:
 	VSUBPS     Z11, Z7, Z7
 	VSUBPS     Z12, Z8, Z8
 	VSUBPS     Z13, Z9, Z9
-	VMOVUPS    Z14, (DI)(DX*1)
-	VMOVUPS    Z6, (R8)(DX*1)
-	VMOVUPS    Z15, 64(DI)(DX*1)
-	VMOVUPS    Z7, 64(R8)(DX*1)
-	VMOVUPS    Z16, 128(DI)(DX*1)
-	VMOVUPS    Z8, 128(R8)(DX*1)
-	VMOVUPS    Z17, 192(DI)(DX*1)
-	VMOVUPS    Z9, 192(R8)(DX*1)
+	VMOVUPS    Z14, (R8)(DX*1)
+	VMOVUPS    Z6, (BX)(DX*1)
+	VMOVUPS    Z15, 64(R8)(DX*1)
+	VMOVUPS    Z7, 64(BX)(DX*1)
+	VMOVUPS    Z16, 128(R8)(DX*1)
+	VMOVUPS    Z8, 128(BX)(DX*1)
+	VMOVUPS    Z17, 192(R8)(DX*1)
+	VMOVUPS    Z9, 192(BX)(DX*1)
 	ADDQ       $0x00000100, DX
 	SUBQ       $0x40, CX
 	JGE        abreast
@@ -13698,16 +13549,16 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z6
-	VMOVUPS    (SI)(DX*1), Z7
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Z6
+	VMOVUPS    (DI)(DX*1), Z7
 	VMULPS     Z6, Z0, Z8
 	VADDPS     Z8, Z7, Z7
 	VMULPS     Z7, Z7, Z8
-	VMOVUPS    (DI)(DX*1), Z9
+	VMOVUPS    (R8)(DX*1), Z9
 	VMULPS     Z9, Z1, Z9
 	VMULPS     Z8, Z2, Z8
 	VADDPS     Z8, Z9, Z8
@@ -13717,8 +13568,8 @@ loop:
 	VDIVPS     Z9, Z7, Z7
 	VMULPS     Z7, Z5, Z7
 	VSUBPS     Z7, Z6, Z6
-	VMOVUPS    Z8, (DI)(DX*1)
-	VMOVUPS    Z6, (R8)(DX*1)
+	VMOVUPS    Z8, (R8)(DX*1)
+	VMOVUPS    Z6, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -13727,25 +13578,18 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000010, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z6
-	VMOVUPS.Z  (SI)(DX*1), K1, Z7
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (SI)(DX*1), K1, Z6
+	VMOVUPS.Z  (DI)(DX*1), K1, Z7
 	VMULPS     Z6, Z0, Z0
 	VADDPS     Z0, Z7, Z0
 	VMULPS     Z0, Z0, Z7
-	VMOVUPS.Z  (DI)(DX*1), K1, Z8
+	VMOVUPS.Z  (R8)(DX*1), K1, Z8
 	VMULPS     Z8, Z1, Z1
 	VMULPS     Z7, Z2, Z2
 	VADDPS     Z2, Z1, Z1
@@ -13755,8 +13599,8 @@ rest:
 	VDIVPS     Z2, Z0, Z0
 	VMULPS     Z0, Z5, Z0
 	VSUBPS     Z0, Z6, Z0
-	VMOVUPS    Z1, K1, (DI)(DX*1)
-	VMOVUPS    Z0, K1, (R8)(DX*1)
+	VMOVUPS    Z1, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -13764,35 +13608,27 @@ done:
 	RET
 
 // func vecRMSPropM_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRMSPropM_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Z2
 	VBROADCASTSS 128(AX), Z3
 	VBROADCASTSS 120(AX), Z4
 	VBROADCASTSS 136(AX), Z5
-	MOVQ         40(AX), R8
 	VBROADCASTSS 88(AX), Z6
-	MOVQ         56(AX), R9
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2240(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
-	PREFETCHT0 2240(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2112(DI)(DX*1)
 	PREFETCHT0 2176(DI)(DX*1)
@@ -13805,14 +13641,22 @@ abreast:
 	PREFETCHT0 2112(R9)(DX*1)
 	PREFETCHT0 2176(R9)(DX*1)
 	PREFETCHT0 2240(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z7
-	VMOVUPS    64(BX)(DX*1), Z8
-	VMOVUPS    128(BX)(DX*1), Z9
-	VMOVUPS    192(BX)(DX*1), Z10
-	VMOVUPS    (SI)(DX*1), Z11
-	VMOVUPS    64(SI)(DX*1), Z12
-	VMOVUPS    128(SI)(DX*1), Z13
-	VMOVUPS    192(SI)(DX*1), Z14
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2176(BX)(DX*1)
+	PREFETCHT0 2240(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2176(SI)(DX*1)
+	PREFETCHT0 2240(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z7
+	VMOVUPS    64(DI)(DX*1), Z8
+	VMOVUPS    128(DI)(DX*1), Z9
+	VMOVUPS    192(DI)(DX*1), Z10
+	VMOVUPS    (R8)(DX*1), Z11
+	VMOVUPS    64(R8)(DX*1), Z12
+	VMOVUPS    128(R8)(DX*1), Z13
+	VMOVUPS    192(R8)(DX*1), Z14
 	VMULPS     Z7, Z0, Z15
 	VMULPS     Z8, Z0, Z16
 	VMULPS     Z9, Z0, Z17
@@ -13825,10 +13669,10 @@ abreast:
 	VMULPS     Z12, Z12, Z16
 	VMULPS     Z13, Z13, Z17
 	VMULPS     Z14, Z14, Z18
-	VMOVUPS    (DI)(DX*1), Z19
-	VMOVUPS    64(DI)(DX*1), Z20
-	VMOVUPS    128(DI)(DX*1), Z21
-	VMOVUPS    192(DI)(DX*1), Z22
+	VMOVUPS    (R9)(DX*1), Z19
+	VMOVUPS    64(R9)(DX*1), Z20
+	VMOVUPS    128(R9)(DX*1), Z21
+	VMOVUPS    192(R9)(DX*1), Z22
 	VMULPS     Z19, Z1, Z19
 	VMULPS     Z20, Z1, Z20
 	VMULPS     Z21, Z1, Z21
@@ -13857,10 +13701,10 @@ abreast:
 	VDIVPS     Z20, Z12, Z12
 	VDIVPS     Z21, Z13, Z13
 	VDIVPS     Z22, Z14, Z14
-	VMOVUPS    (R8)(DX*1), Z19
-	VMOVUPS    64(R8)(DX*1), Z20
-	VMOVUPS    128(R8)(DX*1), Z21
-	VMOVUPS    192(R8)(DX*1), Z22
+	VMOVUPS    (BX)(DX*1), Z19
+	VMOVUPS    64(BX)(DX*1), Z20
+	VMOVUPS    128(BX)(DX*1), Z21
+	VMOVUPS    192(BX)(DX*1), Z22
 	VMULPS     Z19, Z5, Z19
 	VMULPS     Z20, Z5, Z20
 	VMULPS     Z21, Z5, Z21
@@ -13877,18 +13721,18 @@ abreast:
 	VSUBPS     Z20, Z8, Z8
 	VSUBPS     Z21, Z9, Z9
 	VSUBPS     Z22, Z10, Z10
-	VMOVUPS    Z15, (DI)(DX*1)
-	VMOVUPS    Z11, (R8)(DX*1)
-	VMOVUPS    Z7, (R9)(DX*1)
-	VMOVUPS    Z16, 64(DI)(DX*1)
-	VMOVUPS    Z12, 64(R8)(DX*1)
-	VMOVUPS    Z8, 64(R9)(DX*1)
-	VMOVUPS    Z17, 128(DI)(DX*1)
-	VMOVUPS    Z13, 128(R8)(DX*1)
-	VMOVUPS    Z9, 128(R9)(DX*1)
-	VMOVUPS    Z18, 192(DI)(DX*1)
-	VMOVUPS    Z14, 192(R8)(DX*1)
-	VMOVUPS    Z10, 192(R9)(DX*1)
+	VMOVUPS    Z15, (R9)(DX*1)
+	VMOVUPS    Z11, (BX)(DX*1)
+	VMOVUPS    Z7, (SI)(DX*1)
+	VMOVUPS    Z16, 64(R9)(DX*1)
+	VMOVUPS    Z12, 64(BX)(DX*1)
+	VMOVUPS    Z8, 64(SI)(DX*1)
+	VMOVUPS    Z17, 128(R9)(DX*1)
+	VMOVUPS    Z13, 128(BX)(DX*1)
+	VMOVUPS    Z9, 128(SI)(DX*1)
+	VMOVUPS    Z18, 192(R9)(DX*1)
+	VMOVUPS    Z14, 192(BX)(DX*1)
+	VMOVUPS    Z10, 192(SI)(DX*1)
 	ADDQ       $0x00000100, DX
 	SUBQ       $0x40, CX
 	JGE        abreast
@@ -13899,17 +13743,17 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z7
-	VMOVUPS    (SI)(DX*1), Z8
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z7
+	VMOVUPS    (R8)(DX*1), Z8
 	VMULPS     Z7, Z0, Z9
 	VADDPS     Z9, Z8, Z8
 	VMULPS     Z8, Z8, Z9
-	VMOVUPS    (DI)(DX*1), Z10
+	VMOVUPS    (R9)(DX*1), Z10
 	VMULPS     Z10, Z1, Z10
 	VMULPS     Z9, Z2, Z9
 	VADDPS     Z9, Z10, Z9
@@ -13917,14 +13761,14 @@ loop:
 	VSQRTPS    Z10, Z10
 	VADDPS     Z4, Z10, Z10
 	VDIVPS     Z10, Z8, Z8
-	VMOVUPS    (R8)(DX*1), Z10
+	VMOVUPS    (BX)(DX*1), Z10
 	VMULPS     Z10, Z5, Z10
 	VADDPS     Z8, Z10, Z8
 	VMULPS     Z8, Z6, Z10
 	VSUBPS     Z10, Z7, Z7
-	VMOVUPS    Z9, (DI)(DX*1)
-	VMOVUPS    Z8, (R8)(DX*1)
-	VMOVUPS    Z7, (R9)(DX*1)
+	VMOVUPS    Z9, (R9)(DX*1)
+	VMOVUPS    Z8, (BX)(DX*1)
+	VMOVUPS    Z7, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -13933,26 +13777,19 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000010, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z7
-	VMOVUPS.Z  (SI)(DX*1), K1, Z8
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (DI)(DX*1), K1, Z7
+	VMOVUPS.Z  (R8)(DX*1), K1, Z8
 	VMULPS     Z7, Z0, Z0
 	VADDPS     Z0, Z8, Z0
 	VMULPS     Z0, Z0, Z8
-	VMOVUPS.Z  (DI)(DX*1), K1, Z9
+	VMOVUPS.Z  (R9)(DX*1), K1, Z9
 	VMULPS     Z9, Z1, Z1
 	VMULPS     Z8, Z2, Z2
 	VADDPS     Z2, Z1, Z1
@@ -13960,14 +13797,14 @@ rest:
 	VSQRTPS    Z2, Z2
 	VADDPS     Z4, Z2, Z2
 	VDIVPS     Z2, Z0, Z0
-	VMOVUPS.Z  (R8)(DX*1), K1, Z2
+	VMOVUPS.Z  (BX)(DX*1), K1, Z2
 	VMULPS     Z2, Z5, Z2
 	VADDPS     Z0, Z2, Z0
 	VMULPS     Z0, Z6, Z2
 	VSUBPS     Z2, Z7, Z2
-	VMOVUPS    Z1, K1, (DI)(DX*1)
-	VMOVUPS    Z0, K1, (R8)(DX*1)
-	VMOVUPS    Z2, K1, (R9)(DX*1)
+	VMOVUPS    Z1, K1, (R9)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	VMOVUPS    Z2, K1, (SI)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -13975,32 +13812,26 @@ done:
 	RET
 
 // func vecRMSPropC_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRMSPropC_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Z2
 	VBROADCASTSS 128(AX), Z3
-	MOVQ         32(AX), R8
 	VBROADCASTSS 120(AX), Z4
 	VBROADCASTSS 88(AX), Z5
-	MOVQ         56(AX), R9
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2112(BX)(DX*1)
-	PREFETCHT0   2176(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2112(SI)(DX*1)
-	PREFETCHT0   2176(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2112(DI)(DX*1)
 	PREFETCHT0   2176(DI)(DX*1)
@@ -14010,12 +13841,18 @@ abreast:
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2112(R9)(DX*1)
 	PREFETCHT0   2176(R9)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z6
-	VMOVUPS      64(BX)(DX*1), Z7
-	VMOVUPS      128(BX)(DX*1), Z8
-	VMOVUPS      (SI)(DX*1), Z9
-	VMOVUPS      64(SI)(DX*1), Z10
-	VMOVUPS      128(SI)(DX*1), Z11
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z6
+	VMOVUPS      64(DI)(DX*1), Z7
+	VMOVUPS      128(DI)(DX*1), Z8
+	VMOVUPS      (R8)(DX*1), Z9
+	VMOVUPS      64(R8)(DX*1), Z10
+	VMOVUPS      128(R8)(DX*1), Z11
 	VMULPS       Z6, Z0, Z12
 	VMULPS       Z7, Z0, Z13
 	VMULPS       Z8, Z0, Z14
@@ -14025,9 +13862,9 @@ abreast:
 	VMULPS       Z9, Z9, Z12
 	VMULPS       Z10, Z10, Z13
 	VMULPS       Z11, Z11, Z14
-	VMOVUPS      (DI)(DX*1), Z15
-	VMOVUPS      64(DI)(DX*1), Z16
-	VMOVUPS      128(DI)(DX*1), Z17
+	VMOVUPS      (R9)(DX*1), Z15
+	VMOVUPS      64(R9)(DX*1), Z16
+	VMOVUPS      128(R9)(DX*1), Z17
 	VMULPS       Z15, Z1, Z15
 	VMULPS       Z16, Z1, Z16
 	VMULPS       Z17, Z1, Z17
@@ -14040,9 +13877,9 @@ abreast:
 	VADDPS       Z3, Z12, Z15
 	VADDPS       Z3, Z13, Z16
 	VADDPS       Z3, Z14, Z17
-	VMOVUPS      (R8)(DX*1), Z18
-	VMOVUPS      64(R8)(DX*1), Z19
-	VMOVUPS      128(R8)(DX*1), Z20
+	VMOVUPS      (SI)(DX*1), Z18
+	VMOVUPS      64(SI)(DX*1), Z19
+	VMOVUPS      128(SI)(DX*1), Z20
 	VMULPS       Z18, Z1, Z18
 	VMULPS       Z19, Z1, Z19
 	VMULPS       Z20, Z1, Z20
@@ -14079,15 +13916,15 @@ abreast:
 	VSUBPS       Z9, Z6, Z6
 	VSUBPS       Z10, Z7, Z7
 	VSUBPS       Z11, Z8, Z8
-	VMOVUPS      Z12, (DI)(DX*1)
-	VMOVUPS      Z18, (R8)(DX*1)
-	VMOVUPS      Z6, (R9)(DX*1)
-	VMOVUPS      Z13, 64(DI)(DX*1)
-	VMOVUPS      Z19, 64(R8)(DX*1)
-	VMOVUPS      Z7, 64(R9)(DX*1)
-	VMOVUPS      Z14, 128(DI)(DX*1)
-	VMOVUPS      Z20, 128(R8)(DX*1)
-	VMOVUPS      Z8, 128(R9)(DX*1)
+	VMOVUPS      Z12, (R9)(DX*1)
+	VMOVUPS      Z18, (SI)(DX*1)
+	VMOVUPS      Z6, (BX)(DX*1)
+	VMOVUPS      Z13, 64(R9)(DX*1)
+	VMOVUPS      Z19, 64(SI)(DX*1)
+	VMOVUPS      Z7, 64(BX)(DX*1)
+	VMOVUPS      Z14, 128(R9)(DX*1)
+	VMOVUPS      Z20, 128(SI)(DX*1)
+	VMOVUPS      Z8, 128(BX)(DX*1)
 	ADDQ         $0x000000c0, DX
 	SUBQ         $0x30, CX
 	JGE          abreast
@@ -14098,22 +13935,22 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z6
-	VMOVUPS      (SI)(DX*1), Z7
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z6
+	VMOVUPS      (R8)(DX*1), Z7
 	VMULPS       Z6, Z0, Z8
 	VADDPS       Z8, Z7, Z7
 	VMULPS       Z7, Z7, Z8
-	VMOVUPS      (DI)(DX*1), Z9
+	VMOVUPS      (R9)(DX*1), Z9
 	VMULPS       Z9, Z1, Z9
 	VMULPS       Z8, Z2, Z8
 	VADDPS       Z8, Z9, Z8
 	VADDPS       Z3, Z8, Z9
-	VMOVUPS      (R8)(DX*1), Z10
+	VMOVUPS      (SI)(DX*1), Z10
 	VMULPS       Z10, Z1, Z10
 	VMULPS       Z7, Z2, Z11
 	VADDPS       Z11, Z10, Z10
@@ -14126,9 +13963,9 @@ loop:
 	VDIVPS       Z9, Z7, Z7
 	VMULPS       Z7, Z5, Z7
 	VSUBPS       Z7, Z6, Z6
-	VMOVUPS      Z8, (DI)(DX*1)
-	VMOVUPS      Z10, (R8)(DX*1)
-	VMOVUPS      Z6, (R9)(DX*1)
+	VMOVUPS      Z8, (R9)(DX*1)
+	VMOVUPS      Z10, (SI)(DX*1)
+	VMOVUPS      Z6, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -14137,31 +13974,24 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R10, R10
-	CMPQ         CX, $0x00
-	CMOVQLT      R10, CX
-	MOVQ         $0x00000010, R10
-	CMPQ         CX, R10
-	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
 	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z6
-	VMOVUPS.Z    (SI)(DX*1), K1, Z7
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z6
+	VMOVUPS.Z    (R8)(DX*1), K1, Z7
 	VMULPS       Z6, Z0, Z0
 	VADDPS       Z0, Z7, Z0
 	VMULPS       Z0, Z0, Z7
-	VMOVUPS.Z    (DI)(DX*1), K1, Z8
+	VMOVUPS.Z    (R9)(DX*1), K1, Z8
 	VMULPS       Z8, Z1, Z8
 	VMULPS       Z7, Z2, Z7
 	VADDPS       Z7, Z8, Z7
 	VADDPS       Z3, Z7, Z3
-	VMOVUPS.Z    (R8)(DX*1), K1, Z8
+	VMOVUPS.Z    (SI)(DX*1), K1, Z8
 	VMULPS       Z8, Z1, Z1
 	VMULPS       Z0, Z2, Z2
 	VADDPS       Z2, Z1, Z1
@@ -14174,9 +14004,9 @@ rest:
 	VDIVPS       Z2, Z0, Z0
 	VMULPS       Z0, Z5, Z0
 	VSUBPS       Z0, Z6, Z0
-	VMOVUPS      Z7, K1, (DI)(DX*1)
-	VMOVUPS      Z1, K1, (R8)(DX*1)
-	VMOVUPS      Z0, K1, (R9)(DX*1)
+	VMOVUPS      Z7, K1, (R9)(DX*1)
+	VMOVUPS      Z1, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -14184,37 +14014,28 @@ done:
 	RET
 
 // func vecRMSPropCM_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecRMSPropCM_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Z2
 	VBROADCASTSS 128(AX), Z3
-	MOVQ         32(AX), R8
 	VBROADCASTSS 120(AX), Z4
 	VBROADCASTSS 136(AX), Z5
-	MOVQ         40(AX), R9
 	VBROADCASTSS 88(AX), Z6
-	MOVQ         56(AX), R10
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2112(BX)(DX*1)
-	PREFETCHT0   2176(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2112(SI)(DX*1)
-	PREFETCHT0   2176(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2112(DI)(DX*1)
-	PREFETCHT0   2176(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2112(R8)(DX*1)
 	PREFETCHT0   2176(R8)(DX*1)
@@ -14224,12 +14045,21 @@ abreast:
 	PREFETCHT0   2048(R10)(DX*1)
 	PREFETCHT0   2112(R10)(DX*1)
 	PREFETCHT0   2176(R10)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z7
-	VMOVUPS      64(BX)(DX*1), Z8
-	VMOVUPS      128(BX)(DX*1), Z9
-	VMOVUPS      (SI)(DX*1), Z10
-	VMOVUPS      64(SI)(DX*1), Z11
-	VMOVUPS      128(SI)(DX*1), Z12
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z7
+	VMOVUPS      64(R8)(DX*1), Z8
+	VMOVUPS      128(R8)(DX*1), Z9
+	VMOVUPS      (R9)(DX*1), Z10
+	VMOVUPS      64(R9)(DX*1), Z11
+	VMOVUPS      128(R9)(DX*1), Z12
 	VMULPS       Z7, Z0, Z13
 	VMULPS       Z8, Z0, Z14
 	VMULPS       Z9, Z0, Z15
@@ -14239,9 +14069,9 @@ abreast:
 	VMULPS       Z10, Z10, Z13
 	VMULPS       Z11, Z11, Z14
 	VMULPS       Z12, Z12, Z15
-	VMOVUPS      (DI)(DX*1), Z16
-	VMOVUPS      64(DI)(DX*1), Z17
-	VMOVUPS      128(DI)(DX*1), Z18
+	VMOVUPS      (R10)(DX*1), Z16
+	VMOVUPS      64(R10)(DX*1), Z17
+	VMOVUPS      128(R10)(DX*1), Z18
 	VMULPS       Z16, Z1, Z16
 	VMULPS       Z17, Z1, Z17
 	VMULPS       Z18, Z1, Z18
@@ -14254,9 +14084,9 @@ abreast:
 	VADDPS       Z3, Z13, Z16
 	VADDPS       Z3, Z14, Z17
 	VADDPS       Z3, Z15, Z18
-	VMOVUPS      (R8)(DX*1), Z19
-	VMOVUPS      64(R8)(DX*1), Z20
-	VMOVUPS      128(R8)(DX*1), Z21
+	VMOVUPS      (DI)(DX*1), Z19
+	VMOVUPS      64(DI)(DX*1), Z20
+	VMOVUPS      128(DI)(DX*1), Z21
 	VMULPS       Z19, Z1, Z19
 	VMULPS       Z20, Z1, Z20
 	VMULPS       Z21, Z1, Z21
@@ -14287,9 +14117,9 @@ abreast:
 	VDIVPS       Z16, Z10, Z10
 	VDIVPS       Z17, Z11, Z11
 	VDIVPS       Z18, Z12, Z12
-	VMOVUPS      (R9)(DX*1), Z16
-	VMOVUPS      64(R9)(DX*1), Z17
-	VMOVUPS      128(R9)(DX*1), Z18
+	VMOVUPS      (BX)(DX*1), Z16
+	VMOVUPS      64(BX)(DX*1), Z17
+	VMOVUPS      128(BX)(DX*1), Z18
 	VMULPS       Z16, Z5, Z16
 	VMULPS       Z17, Z5, Z17
 	VMULPS       Z18, Z5, Z18
@@ -14302,18 +14132,18 @@ abreast:
 	VSUBPS       Z16, Z7, Z7
 	VSUBPS       Z17, Z8, Z8
 	VSUBPS       Z18, Z9, Z9
-	VMOVUPS      Z13, (DI)(DX*1)
-	VMOVUPS      Z19, (R8)(DX*1)
-	VMOVUPS      Z10, (R9)(DX*1)
-	VMOVUPS      Z7, (R10)(DX*1)
-	VMOVUPS      Z14, 64(DI)(DX*1)
-	VMOVUPS      Z20, 64(R8)(DX*1)
-	VMOVUPS      Z11, 64(R9)(DX*1)
-	VMOVUPS      Z8, 64(R10)(DX*1)
-	VMOVUPS      Z15, 128(DI)(DX*1)
-	VMOVUPS      Z21, 128(R8)(DX*1)
-	VMOVUPS      Z12, 128(R9)(DX*1)
-	VMOVUPS      Z9, 128(R10)(DX*1)
+	VMOVUPS      Z13, (R10)(DX*1)
+	VMOVUPS      Z19, (DI)(DX*1)
+	VMOVUPS      Z10, (BX)(DX*1)
+	VMOVUPS      Z7, (SI)(DX*1)
+	VMOVUPS      Z14, 64(R10)(DX*1)
+	VMOVUPS      Z20, 64(DI)(DX*1)
+	VMOVUPS      Z11, 64(BX)(DX*1)
+	VMOVUPS      Z8, 64(SI)(DX*1)
+	VMOVUPS      Z15, 128(R10)(DX*1)
+	VMOVUPS      Z21, 128(DI)(DX*1)
+	VMOVUPS      Z12, 128(BX)(DX*1)
+	VMOVUPS      Z9, 128(SI)(DX*1)
 	ADDQ         $0x000000c0, DX
 	SUBQ         $0x30, CX
 	JGE          abreast
@@ -14324,23 +14154,23 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS      (BX)(DX*1), Z7
-	VMOVUPS      (SI)(DX*1), Z8
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z7
+	VMOVUPS      (R9)(DX*1), Z8
 	VMULPS       Z7, Z0, Z9
 	VADDPS       Z9, Z8, Z8
 	VMULPS       Z8, Z8, Z9
-	VMOVUPS      (DI)(DX*1), Z10
+	VMOVUPS      (R10)(DX*1), Z10
 	VMULPS       Z10, Z1, Z10
 	VMULPS       Z9, Z2, Z9
 	VADDPS       Z9, Z10, Z9
 	VADDPS       Z3, Z9, Z10
-	VMOVUPS      (R8)(DX*1), Z11
+	VMOVUPS      (DI)(DX*1), Z11
 	VMULPS       Z11, Z1, Z11
 	VMULPS       Z8, Z2, Z12
 	VADDPS       Z12, Z11, Z11
@@ -14351,15 +14181,15 @@ loop:
 	VSQRTPS      Z10, Z10
 	VADDPS       Z4, Z10, Z10
 	VDIVPS       Z10, Z8, Z8
-	VMOVUPS      (R9)(DX*1), Z10
+	VMOVUPS      (BX)(DX*1), Z10
 	VMULPS       Z10, Z5, Z10
 	VADDPS       Z8, Z10, Z8
 	VMULPS       Z8, Z6, Z10
 	VSUBPS       Z10, Z7, Z7
-	VMOVUPS      Z9, (DI)(DX*1)
-	VMOVUPS      Z11, (R8)(DX*1)
-	VMOVUPS      Z8, (R9)(DX*1)
-	VMOVUPS      Z7, (R10)(DX*1)
+	VMOVUPS      Z9, (R10)(DX*1)
+	VMOVUPS      Z11, (DI)(DX*1)
+	VMOVUPS      Z8, (BX)(DX*1)
+	VMOVUPS      Z7, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -14368,32 +14198,25 @@ rest:
 	ADDQ         $0x10, CX
 	JEQ          done
 	MOVQ         80(AX), AX
-	SUBQ         $0x00, CX
-	XORQ         R11, R11
-	CMPQ         CX, $0x00
-	CMOVQLT      R11, CX
-	MOVQ         $0x00000010, R11
-	CMPQ         CX, R11
-	CMOVQGT      R11, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
 	PREFETCHT0   2048(R8)(DX*1)
 	PREFETCHT0   2048(R9)(DX*1)
 	PREFETCHT0   2048(R10)(DX*1)
-	VMOVUPS.Z    (BX)(DX*1), K1, Z7
-	VMOVUPS.Z    (SI)(DX*1), K1, Z8
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R8)(DX*1), K1, Z7
+	VMOVUPS.Z    (R9)(DX*1), K1, Z8
 	VMULPS       Z7, Z0, Z0
 	VADDPS       Z0, Z8, Z0
 	VMULPS       Z0, Z0, Z8
-	VMOVUPS.Z    (DI)(DX*1), K1, Z9
+	VMOVUPS.Z    (R10)(DX*1), K1, Z9
 	VMULPS       Z9, Z1, Z9
 	VMULPS       Z8, Z2, Z8
 	VADDPS       Z8, Z9, Z8
 	VADDPS       Z3, Z8, Z3
-	VMOVUPS.Z    (R8)(DX*1), K1, Z9
+	VMOVUPS.Z    (DI)(DX*1), K1, Z9
 	VMULPS       Z9, Z1, Z1
 	VMULPS       Z0, Z2, Z2
 	VADDPS       Z2, Z1, Z1
@@ -14404,15 +14227,15 @@ rest:
 	VSQRTPS      Z2, Z2
 	VADDPS       Z4, Z2, Z2
 	VDIVPS       Z2, Z0, Z0
-	VMOVUPS.Z    (R9)(DX*1), K1, Z2
+	VMOVUPS.Z    (BX)(DX*1), K1, Z2
 	VMULPS       Z2, Z5, Z2
 	VADDPS       Z0, Z2, Z0
 	VMULPS       Z0, Z6, Z2
 	VSUBPS       Z2, Z7, Z2
-	VMOVUPS      Z8, K1, (DI)(DX*1)
-	VMOVUPS      Z1, K1, (R8)(DX*1)
-	VMOVUPS      Z0, K1, (R9)(DX*1)
-	VMOVUPS      Z2, K1, (R10)(DX*1)
+	VMOVUPS      Z8, K1, (R10)(DX*1)
+	VMOVUPS      Z1, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	VMOVUPS      Z2, K1, (SI)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -14420,31 +14243,25 @@ done:
 	RET
 
 // func vecAdadelta_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV, MMX+
+// Requires: AVX, AVX512F, MMX+
 TEXT ·vecAdadelta_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
-	MOVQ         24(AX), DI
 	VBROADCASTSS 112(AX), Z2
-	MOVQ         32(AX), R8
 	VBROADCASTSS 120(AX), Z3
 	VBROADCASTSS 88(AX), Z4
-	MOVQ         56(AX), R9
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2112(DI)(DX*1)
 	PREFETCHT0 2176(DI)(DX*1)
@@ -14454,12 +14271,18 @@ abreast:
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2112(R9)(DX*1)
 	PREFETCHT0 2176(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z5
-	VMOVUPS    64(BX)(DX*1), Z6
-	VMOVUPS    128(BX)(DX*1), Z7
-	VMOVUPS    (SI)(DX*1), Z8
-	VMOVUPS    64(SI)(DX*1), Z9
-	VMOVUPS    128(SI)(DX*1), Z10
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2176(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2176(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z5
+	VMOVUPS    64(DI)(DX*1), Z6
+	VMOVUPS    128(DI)(DX*1), Z7
+	VMOVUPS    (R8)(DX*1), Z8
+	VMOVUPS    64(R8)(DX*1), Z9
+	VMOVUPS    128(R8)(DX*1), Z10
 	VMULPS     Z5, Z0, Z11
 	VMULPS     Z6, Z0, Z12
 	VMULPS     Z7, Z0, Z13
@@ -14469,9 +14292,9 @@ abreast:
 	VMULPS     Z8, Z8, Z11
 	VMULPS     Z9, Z9, Z12
 	VMULPS     Z10, Z10, Z13
-	VMOVUPS    (DI)(DX*1), Z14
-	VMOVUPS    64(DI)(DX*1), Z15
-	VMOVUPS    128(DI)(DX*1), Z16
+	VMOVUPS    (R9)(DX*1), Z14
+	VMOVUPS    64(R9)(DX*1), Z15
+	VMOVUPS    128(R9)(DX*1), Z16
 	VMULPS     Z14, Z1, Z14
 	VMULPS     Z15, Z1, Z15
 	VMULPS     Z16, Z1, Z16
@@ -14481,9 +14304,9 @@ abreast:
 	VADDPS     Z11, Z14, Z11
 	VADDPS     Z12, Z15, Z12
 	VADDPS     Z13, Z16, Z13
-	VMOVUPS    (R8)(DX*1), Z14
-	VMOVUPS    64(R8)(DX*1), Z15
-	VMOVUPS    128(R8)(DX*1), Z16
+	VMOVUPS    (SI)(DX*1), Z14
+	VMOVUPS    64(SI)(DX*1), Z15
+	VMOVUPS    128(SI)(DX*1), Z16
 	VADDPS     Z3, Z14, Z17
 	VADDPS     Z3, Z15, Z18
 	VADDPS     Z3, Z16, Z19
@@ -14517,15 +14340,15 @@ abreast:
 	VSUBPS     Z8, Z5, Z5
 	VSUBPS     Z9, Z6, Z6
 	VSUBPS     Z10, Z7, Z7
-	VMOVUPS    Z11, (DI)(DX*1)
-	VMOVUPS    Z14, (R8)(DX*1)
-	VMOVUPS    Z5, (R9)(DX*1)
-	VMOVUPS    Z12, 64(DI)(DX*1)
-	VMOVUPS    Z15, 64(R8)(DX*1)
-	VMOVUPS    Z6, 64(R9)(DX*1)
-	VMOVUPS    Z13, 128(DI)(DX*1)
-	VMOVUPS    Z16, 128(R8)(DX*1)
-	VMOVUPS    Z7, 128(R9)(DX*1)
+	VMOVUPS    Z11, (R9)(DX*1)
+	VMOVUPS    Z14, (SI)(DX*1)
+	VMOVUPS    Z5, (BX)(DX*1)
+	VMOVUPS    Z12, 64(R9)(DX*1)
+	VMOVUPS    Z15, 64(SI)(DX*1)
+	VMOVUPS    Z6, 64(BX)(DX*1)
+	VMOVUPS    Z13, 128(R9)(DX*1)
+	VMOVUPS    Z16, 128(SI)(DX*1)
+	VMOVUPS    Z7, 128(BX)(DX*1)
 	ADDQ       $0x000000c0, DX
 	SUBQ       $0x30, CX
 	JGE        abreast
@@ -14536,21 +14359,21 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Z5
-	VMOVUPS    (SI)(DX*1), Z6
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Z5
+	VMOVUPS    (R8)(DX*1), Z6
 	VMULPS     Z5, Z0, Z7
 	VADDPS     Z7, Z6, Z6
 	VMULPS     Z6, Z6, Z7
-	VMOVUPS    (DI)(DX*1), Z8
+	VMOVUPS    (R9)(DX*1), Z8
 	VMULPS     Z8, Z1, Z8
 	VMULPS     Z7, Z2, Z7
 	VADDPS     Z7, Z8, Z7
-	VMOVUPS    (R8)(DX*1), Z8
+	VMOVUPS    (SI)(DX*1), Z8
 	VADDPS     Z3, Z8, Z9
 	VADDPS     Z3, Z7, Z10
 	VDIVPS     Z10, Z9, Z9
@@ -14562,9 +14385,9 @@ loop:
 	VADDPS     Z9, Z8, Z8
 	VMULPS     Z6, Z4, Z6
 	VSUBPS     Z6, Z5, Z5
-	VMOVUPS    Z7, (DI)(DX*1)
-	VMOVUPS    Z8, (R8)(DX*1)
-	VMOVUPS    Z5, (R9)(DX*1)
+	VMOVUPS    Z7, (R9)(DX*1)
+	VMOVUPS    Z8, (SI)(DX*1)
+	VMOVUPS    Z5, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 	SUBQ       $0x10, CX
 	JGE        loop
@@ -14573,30 +14396,23 @@ rest:
 	ADDQ       $0x10, CX
 	JEQ        done
 	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000010, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	KMOVW      (CX), K1
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS.Z  (BX)(DX*1), K1, Z5
-	VMOVUPS.Z  (SI)(DX*1), K1, Z6
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (DI)(DX*1), K1, Z5
+	VMOVUPS.Z  (R8)(DX*1), K1, Z6
 	VMULPS     Z5, Z0, Z0
 	VADDPS     Z0, Z6, Z0
 	VMULPS     Z0, Z0, Z6
-	VMOVUPS.Z  (DI)(DX*1), K1, Z7
+	VMOVUPS.Z  (R9)(DX*1), K1, Z7
 	VMULPS     Z7, Z1, Z7
 	VMULPS     Z6, Z2, Z6
 	VADDPS     Z6, Z7, Z6
-	VMOVUPS.Z  (R8)(DX*1), K1, Z7
+	VMOVUPS.Z  (SI)(DX*1), K1, Z7
 	VADDPS     Z3, Z7, Z8
 	VADDPS     Z3, Z6, Z3
 	VDIVPS     Z3, Z8, Z3
@@ -14608,9 +14424,9 @@ rest:
 	VADDPS     Z2, Z1, Z1
 	VMULPS     Z0, Z4, Z0
 	VSUBPS     Z0, Z5, Z0
-	VMOVUPS    Z6, K1, (DI)(DX*1)
-	VMOVUPS    Z1, K1, (R8)(DX*1)
-	VMOVUPS    Z0, K1, (R9)(DX*1)
+	VMOVUPS    Z6, K1, (R9)(DX*1)
+	VMOVUPS    Z1, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
 	ADDQ       $0x00000040, DX
 
 done:
@@ -14919,6 +14735,460 @@ restRow:
 	VMOVUPS    Z0, K1, (BX)
 
 done:
+	VZEROUPPER
+	RET
+
+// func philox_avx512(p *vector)
+// Requires: AVX, AVX512F
+TEXT ·philox_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	MOVQ 56(AX), DX
+	MOVQ 104(AX), BX
+
+abreast:
+	CMPQ         CX, $0x04
+	JLT          abreastDone
+	VMOVD        BX, X0
+	VPBROADCASTD X0, Z0
+	VPADDD       constants_avx512<>+4544(SB), Z0, Z0
+	ADDQ         $0x08, BX
+	VPBROADCASTD 108(AX), Z1
+	VPBROADCASTD 112(AX), Z2
+	VPBROADCASTD 120(AX), Z3
+	VMOVD        BX, X4
+	VPBROADCASTD X4, Z4
+	VPADDD       constants_avx512<>+4544(SB), Z4, Z4
+	ADDQ         $0x08, BX
+	VPBROADCASTD 108(AX), Z5
+	VPBROADCASTD 112(AX), Z6
+	VPBROADCASTD 120(AX), Z7
+	VMOVD        BX, X8
+	VPBROADCASTD X8, Z8
+	VPADDD       constants_avx512<>+4544(SB), Z8, Z8
+	ADDQ         $0x08, BX
+	VPBROADCASTD 108(AX), Z9
+	VPBROADCASTD 112(AX), Z10
+	VPBROADCASTD 120(AX), Z11
+	VMOVD        BX, X12
+	VPBROADCASTD X12, Z12
+	VPADDD       constants_avx512<>+4544(SB), Z12, Z12
+	ADDQ         $0x08, BX
+	VPBROADCASTD 108(AX), Z13
+	VPBROADCASTD 112(AX), Z14
+	VPBROADCASTD 120(AX), Z15
+	VPBROADCASTD 88(AX), Z16
+	VPBROADCASTD 96(AX), Z17
+	VBROADCASTSS constants_avx512<>+4608(SB), Z18
+	VBROADCASTSS constants_avx512<>+4672(SB), Z19
+	VPMULUDQ     Z18, Z0, Z0
+	VPMULUDQ     Z19, Z2, Z2
+	VPSHUFD      $0xb1, Z2, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z1
+	VPSHUFD      $0xb1, Z0, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z3
+	VPMULUDQ     Z18, Z4, Z4
+	VPMULUDQ     Z19, Z6, Z6
+	VPSHUFD      $0xb1, Z6, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z5
+	VPSHUFD      $0xb1, Z4, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z7
+	VPMULUDQ     Z18, Z8, Z8
+	VPMULUDQ     Z19, Z10, Z10
+	VPSHUFD      $0xb1, Z10, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z9
+	VPSHUFD      $0xb1, Z8, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z11
+	VPMULUDQ     Z18, Z12, Z12
+	VPMULUDQ     Z19, Z14, Z14
+	VPSHUFD      $0xb1, Z14, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z13
+	VPSHUFD      $0xb1, Z12, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z15
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z1, Z1
+	VPMULUDQ     Z19, Z3, Z3
+	VPSHUFD      $0xb1, Z3, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z2
+	VPSHUFD      $0xb1, Z1, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z0
+	VPMULUDQ     Z18, Z5, Z5
+	VPMULUDQ     Z19, Z7, Z7
+	VPSHUFD      $0xb1, Z7, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z6
+	VPSHUFD      $0xb1, Z5, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z4
+	VPMULUDQ     Z18, Z9, Z9
+	VPMULUDQ     Z19, Z11, Z11
+	VPSHUFD      $0xb1, Z11, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z10
+	VPSHUFD      $0xb1, Z9, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z8
+	VPMULUDQ     Z18, Z13, Z13
+	VPMULUDQ     Z19, Z15, Z15
+	VPSHUFD      $0xb1, Z15, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z14
+	VPSHUFD      $0xb1, Z13, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z12
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z2, Z2
+	VPMULUDQ     Z19, Z0, Z0
+	VPSHUFD      $0xb1, Z0, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z3
+	VPSHUFD      $0xb1, Z2, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z1
+	VPMULUDQ     Z18, Z6, Z6
+	VPMULUDQ     Z19, Z4, Z4
+	VPSHUFD      $0xb1, Z4, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z7
+	VPSHUFD      $0xb1, Z6, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z5
+	VPMULUDQ     Z18, Z10, Z10
+	VPMULUDQ     Z19, Z8, Z8
+	VPSHUFD      $0xb1, Z8, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z11
+	VPSHUFD      $0xb1, Z10, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z9
+	VPMULUDQ     Z18, Z14, Z14
+	VPMULUDQ     Z19, Z12, Z12
+	VPSHUFD      $0xb1, Z12, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z15
+	VPSHUFD      $0xb1, Z14, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z13
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z3, Z3
+	VPMULUDQ     Z19, Z1, Z1
+	VPSHUFD      $0xb1, Z1, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z0
+	VPSHUFD      $0xb1, Z3, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z2
+	VPMULUDQ     Z18, Z7, Z7
+	VPMULUDQ     Z19, Z5, Z5
+	VPSHUFD      $0xb1, Z5, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z4
+	VPSHUFD      $0xb1, Z7, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z6
+	VPMULUDQ     Z18, Z11, Z11
+	VPMULUDQ     Z19, Z9, Z9
+	VPSHUFD      $0xb1, Z9, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z8
+	VPSHUFD      $0xb1, Z11, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z10
+	VPMULUDQ     Z18, Z15, Z15
+	VPMULUDQ     Z19, Z13, Z13
+	VPSHUFD      $0xb1, Z13, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z12
+	VPSHUFD      $0xb1, Z15, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z14
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z0, Z0
+	VPMULUDQ     Z19, Z2, Z2
+	VPSHUFD      $0xb1, Z2, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z1
+	VPSHUFD      $0xb1, Z0, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z3
+	VPMULUDQ     Z18, Z4, Z4
+	VPMULUDQ     Z19, Z6, Z6
+	VPSHUFD      $0xb1, Z6, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z5
+	VPSHUFD      $0xb1, Z4, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z7
+	VPMULUDQ     Z18, Z8, Z8
+	VPMULUDQ     Z19, Z10, Z10
+	VPSHUFD      $0xb1, Z10, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z9
+	VPSHUFD      $0xb1, Z8, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z11
+	VPMULUDQ     Z18, Z12, Z12
+	VPMULUDQ     Z19, Z14, Z14
+	VPSHUFD      $0xb1, Z14, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z13
+	VPSHUFD      $0xb1, Z12, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z15
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z1, Z1
+	VPMULUDQ     Z19, Z3, Z3
+	VPSHUFD      $0xb1, Z3, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z2
+	VPSHUFD      $0xb1, Z1, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z0
+	VPMULUDQ     Z18, Z5, Z5
+	VPMULUDQ     Z19, Z7, Z7
+	VPSHUFD      $0xb1, Z7, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z6
+	VPSHUFD      $0xb1, Z5, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z4
+	VPMULUDQ     Z18, Z9, Z9
+	VPMULUDQ     Z19, Z11, Z11
+	VPSHUFD      $0xb1, Z11, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z10
+	VPSHUFD      $0xb1, Z9, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z8
+	VPMULUDQ     Z18, Z13, Z13
+	VPMULUDQ     Z19, Z15, Z15
+	VPSHUFD      $0xb1, Z15, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z14
+	VPSHUFD      $0xb1, Z13, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z12
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z2, Z2
+	VPMULUDQ     Z19, Z0, Z0
+	VPSHUFD      $0xb1, Z0, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z3
+	VPSHUFD      $0xb1, Z2, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z1
+	VPMULUDQ     Z18, Z6, Z6
+	VPMULUDQ     Z19, Z4, Z4
+	VPSHUFD      $0xb1, Z4, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z7
+	VPSHUFD      $0xb1, Z6, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z5
+	VPMULUDQ     Z18, Z10, Z10
+	VPMULUDQ     Z19, Z8, Z8
+	VPSHUFD      $0xb1, Z8, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z11
+	VPSHUFD      $0xb1, Z10, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z9
+	VPMULUDQ     Z18, Z14, Z14
+	VPMULUDQ     Z19, Z12, Z12
+	VPSHUFD      $0xb1, Z12, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z15
+	VPSHUFD      $0xb1, Z14, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z13
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z3, Z3
+	VPMULUDQ     Z19, Z1, Z1
+	VPSHUFD      $0xb1, Z1, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z0
+	VPSHUFD      $0xb1, Z3, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z2
+	VPMULUDQ     Z18, Z7, Z7
+	VPMULUDQ     Z19, Z5, Z5
+	VPSHUFD      $0xb1, Z5, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z4
+	VPSHUFD      $0xb1, Z7, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z6
+	VPMULUDQ     Z18, Z11, Z11
+	VPMULUDQ     Z19, Z9, Z9
+	VPSHUFD      $0xb1, Z9, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z8
+	VPSHUFD      $0xb1, Z11, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z10
+	VPMULUDQ     Z18, Z15, Z15
+	VPMULUDQ     Z19, Z13, Z13
+	VPSHUFD      $0xb1, Z13, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z12
+	VPSHUFD      $0xb1, Z15, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z14
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z0, Z0
+	VPMULUDQ     Z19, Z2, Z2
+	VPSHUFD      $0xb1, Z2, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z1
+	VPSHUFD      $0xb1, Z0, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z3
+	VPMULUDQ     Z18, Z4, Z4
+	VPMULUDQ     Z19, Z6, Z6
+	VPSHUFD      $0xb1, Z6, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z5
+	VPSHUFD      $0xb1, Z4, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z7
+	VPMULUDQ     Z18, Z8, Z8
+	VPMULUDQ     Z19, Z10, Z10
+	VPSHUFD      $0xb1, Z10, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z9
+	VPSHUFD      $0xb1, Z8, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z11
+	VPMULUDQ     Z18, Z12, Z12
+	VPMULUDQ     Z19, Z14, Z14
+	VPSHUFD      $0xb1, Z14, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z13
+	VPSHUFD      $0xb1, Z12, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z15
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z16, Z16
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z17, Z17
+	VPMULUDQ     Z18, Z1, Z1
+	VPMULUDQ     Z19, Z3, Z3
+	VPSHUFD      $0xb1, Z3, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z2
+	VPSHUFD      $0xb1, Z1, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z0
+	VPMULUDQ     Z18, Z5, Z5
+	VPMULUDQ     Z19, Z7, Z7
+	VPSHUFD      $0xb1, Z7, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z6
+	VPSHUFD      $0xb1, Z5, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z4
+	VPMULUDQ     Z18, Z9, Z9
+	VPMULUDQ     Z19, Z11, Z11
+	VPSHUFD      $0xb1, Z11, Z20
+	VPTERNLOGD   $0x96, Z16, Z20, Z10
+	VPSHUFD      $0xb1, Z9, Z20
+	VPTERNLOGD   $0x96, Z17, Z20, Z8
+	VPMULUDQ     Z18, Z13, Z13
+	VPMULUDQ     Z19, Z15, Z15
+	VPSHUFD      $0xb1, Z15, Z18
+	VPTERNLOGD   $0x96, Z16, Z18, Z14
+	VPSHUFD      $0xb1, Z13, Z16
+	VPTERNLOGD   $0x96, Z17, Z16, Z12
+	VPUNPCKLDQ   Z3, Z2, Z16
+	VPUNPCKLDQ   Z1, Z0, Z17
+	VPUNPCKLQDQ  Z17, Z16, Z16
+	VMOVUPS      Z16, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKHDQ   Z3, Z2, Z2
+	VPUNPCKHDQ   Z1, Z0, Z0
+	VPUNPCKLQDQ  Z0, Z2, Z2
+	VMOVUPS      Z2, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKLDQ   Z7, Z6, Z0
+	VPUNPCKLDQ   Z5, Z4, Z1
+	VPUNPCKLQDQ  Z1, Z0, Z0
+	VMOVUPS      Z0, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKHDQ   Z7, Z6, Z0
+	VPUNPCKHDQ   Z5, Z4, Z1
+	VPUNPCKLQDQ  Z1, Z0, Z0
+	VMOVUPS      Z0, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKLDQ   Z11, Z10, Z0
+	VPUNPCKLDQ   Z9, Z8, Z1
+	VPUNPCKLQDQ  Z1, Z0, Z0
+	VMOVUPS      Z0, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKHDQ   Z11, Z10, Z0
+	VPUNPCKHDQ   Z9, Z8, Z1
+	VPUNPCKLQDQ  Z1, Z0, Z0
+	VMOVUPS      Z0, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKLDQ   Z15, Z14, Z0
+	VPUNPCKLDQ   Z13, Z12, Z1
+	VPUNPCKLQDQ  Z1, Z0, Z0
+	VMOVUPS      Z0, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKHDQ   Z15, Z14, Z0
+	VPUNPCKHDQ   Z13, Z12, Z1
+	VPUNPCKLQDQ  Z1, Z0, Z0
+	VMOVUPS      Z0, (DX)
+	ADDQ         $0x40, DX
+	SUBQ         $0x04, CX
+	JMP          abreast
+
+abreastDone:
+eight:
+	CMPQ         CX, $0x01
+	JLT          eightDone
+	VMOVD        BX, X0
+	VPBROADCASTD X0, Z0
+	VPADDD       constants_avx512<>+4544(SB), Z0, Z0
+	ADDQ         $0x08, BX
+	VPBROADCASTD 108(AX), Z1
+	VPBROADCASTD 112(AX), Z2
+	VPBROADCASTD 120(AX), Z3
+	VPBROADCASTD 88(AX), Z4
+	VPBROADCASTD 96(AX), Z5
+	VBROADCASTSS constants_avx512<>+4608(SB), Z6
+	VBROADCASTSS constants_avx512<>+4672(SB), Z7
+	VPMULUDQ     Z6, Z0, Z0
+	VPMULUDQ     Z7, Z2, Z2
+	VPSHUFD      $0xb1, Z2, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z1
+	VPSHUFD      $0xb1, Z0, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z3
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z1, Z1
+	VPMULUDQ     Z7, Z3, Z3
+	VPSHUFD      $0xb1, Z3, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z2
+	VPSHUFD      $0xb1, Z1, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z0
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z2, Z2
+	VPMULUDQ     Z7, Z0, Z0
+	VPSHUFD      $0xb1, Z0, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z3
+	VPSHUFD      $0xb1, Z2, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z1
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z3, Z3
+	VPMULUDQ     Z7, Z1, Z1
+	VPSHUFD      $0xb1, Z1, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z0
+	VPSHUFD      $0xb1, Z3, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z2
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z0, Z0
+	VPMULUDQ     Z7, Z2, Z2
+	VPSHUFD      $0xb1, Z2, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z1
+	VPSHUFD      $0xb1, Z0, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z3
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z1, Z1
+	VPMULUDQ     Z7, Z3, Z3
+	VPSHUFD      $0xb1, Z3, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z2
+	VPSHUFD      $0xb1, Z1, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z0
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z2, Z2
+	VPMULUDQ     Z7, Z0, Z0
+	VPSHUFD      $0xb1, Z0, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z3
+	VPSHUFD      $0xb1, Z2, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z1
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z3, Z3
+	VPMULUDQ     Z7, Z1, Z1
+	VPSHUFD      $0xb1, Z1, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z0
+	VPSHUFD      $0xb1, Z3, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z2
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z0, Z0
+	VPMULUDQ     Z7, Z2, Z2
+	VPSHUFD      $0xb1, Z2, Z8
+	VPTERNLOGD   $0x96, Z4, Z8, Z1
+	VPSHUFD      $0xb1, Z0, Z8
+	VPTERNLOGD   $0x96, Z5, Z8, Z3
+	VPADDD.BCST  constants_avx512<>+4736(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+4800(SB), Z5, Z5
+	VPMULUDQ     Z6, Z1, Z1
+	VPMULUDQ     Z7, Z3, Z3
+	VPSHUFD      $0xb1, Z3, Z6
+	VPTERNLOGD   $0x96, Z4, Z6, Z2
+	VPSHUFD      $0xb1, Z1, Z4
+	VPTERNLOGD   $0x96, Z5, Z4, Z0
+	VPUNPCKLDQ   Z3, Z2, Z4
+	VPUNPCKLDQ   Z1, Z0, Z5
+	VPUNPCKLQDQ  Z5, Z4, Z4
+	VMOVUPS      Z4, (DX)
+	ADDQ         $0x40, DX
+	VPUNPCKHDQ   Z3, Z2, Z2
+	VPUNPCKHDQ   Z1, Z0, Z0
+	VPUNPCKLQDQ  Z0, Z2, Z2
+	VMOVUPS      Z2, (DX)
+	ADDQ         $0x40, DX
+	SUBQ         $0x01, CX
+	JMP          eight
+
+eightDone:
 	VZEROUPPER
 	RET
 
@@ -15930,52 +16200,212 @@ DATA constants_avx512<>+4016(SB)/4, $0xffff0000
 DATA constants_avx512<>+4020(SB)/4, $0xffff0000
 DATA constants_avx512<>+4024(SB)/4, $0xffff0000
 DATA constants_avx512<>+4028(SB)/4, $0xffff0000
-DATA constants_avx512<>+4032(SB)/4, $0x4b400080
-DATA constants_avx512<>+4036(SB)/4, $0x4b400080
-DATA constants_avx512<>+4040(SB)/4, $0x4b400080
-DATA constants_avx512<>+4044(SB)/4, $0x4b400080
-DATA constants_avx512<>+4048(SB)/4, $0x4b400080
-DATA constants_avx512<>+4052(SB)/4, $0x4b400080
-DATA constants_avx512<>+4056(SB)/4, $0x4b400080
-DATA constants_avx512<>+4060(SB)/4, $0x4b400080
-DATA constants_avx512<>+4064(SB)/4, $0x4b400080
-DATA constants_avx512<>+4068(SB)/4, $0x4b400080
-DATA constants_avx512<>+4072(SB)/4, $0x4b400080
-DATA constants_avx512<>+4076(SB)/4, $0x4b400080
-DATA constants_avx512<>+4080(SB)/4, $0x4b400080
-DATA constants_avx512<>+4084(SB)/4, $0x4b400080
-DATA constants_avx512<>+4088(SB)/4, $0x4b400080
-DATA constants_avx512<>+4092(SB)/4, $0x4b400080
-DATA constants_avx512<>+4096(SB)/4, $0x8b400000
-DATA constants_avx512<>+4100(SB)/4, $0x8b400000
-DATA constants_avx512<>+4104(SB)/4, $0x8b400000
-DATA constants_avx512<>+4108(SB)/4, $0x8b400000
-DATA constants_avx512<>+4112(SB)/4, $0x8b400000
-DATA constants_avx512<>+4116(SB)/4, $0x8b400000
-DATA constants_avx512<>+4120(SB)/4, $0x8b400000
-DATA constants_avx512<>+4124(SB)/4, $0x8b400000
-DATA constants_avx512<>+4128(SB)/4, $0x8b400000
-DATA constants_avx512<>+4132(SB)/4, $0x8b400000
-DATA constants_avx512<>+4136(SB)/4, $0x8b400000
-DATA constants_avx512<>+4140(SB)/4, $0x8b400000
-DATA constants_avx512<>+4144(SB)/4, $0x8b400000
-DATA constants_avx512<>+4148(SB)/4, $0x8b400000
-DATA constants_avx512<>+4152(SB)/4, $0x8b400000
-DATA constants_avx512<>+4156(SB)/4, $0x8b400000
-DATA constants_avx512<>+4160(SB)/4, $0x2d000200
-DATA constants_avx512<>+4164(SB)/4, $0x2d000200
-DATA constants_avx512<>+4168(SB)/4, $0x2d000200
-DATA constants_avx512<>+4172(SB)/4, $0x2d000200
-DATA constants_avx512<>+4176(SB)/4, $0x2d000200
-DATA constants_avx512<>+4180(SB)/4, $0x2d000200
-DATA constants_avx512<>+4184(SB)/4, $0x2d000200
-DATA constants_avx512<>+4188(SB)/4, $0x2d000200
-DATA constants_avx512<>+4192(SB)/4, $0x2d000200
-DATA constants_avx512<>+4196(SB)/4, $0x2d000200
-DATA constants_avx512<>+4200(SB)/4, $0x2d000200
-DATA constants_avx512<>+4204(SB)/4, $0x2d000200
-DATA constants_avx512<>+4208(SB)/4, $0x2d000200
-DATA constants_avx512<>+4212(SB)/4, $0x2d000200
-DATA constants_avx512<>+4216(SB)/4, $0x2d000200
-DATA constants_avx512<>+4220(SB)/4, $0x2d000200
-GLOBL constants_avx512<>(SB), RODATA|NOPTR, $4224
+DATA constants_avx512<>+4032(SB)/4, $0x0d800000
+DATA constants_avx512<>+4036(SB)/4, $0x0d800000
+DATA constants_avx512<>+4040(SB)/4, $0x0d800000
+DATA constants_avx512<>+4044(SB)/4, $0x0d800000
+DATA constants_avx512<>+4048(SB)/4, $0x0d800000
+DATA constants_avx512<>+4052(SB)/4, $0x0d800000
+DATA constants_avx512<>+4056(SB)/4, $0x0d800000
+DATA constants_avx512<>+4060(SB)/4, $0x0d800000
+DATA constants_avx512<>+4064(SB)/4, $0x0d800000
+DATA constants_avx512<>+4068(SB)/4, $0x0d800000
+DATA constants_avx512<>+4072(SB)/4, $0x0d800000
+DATA constants_avx512<>+4076(SB)/4, $0x0d800000
+DATA constants_avx512<>+4080(SB)/4, $0x0d800000
+DATA constants_avx512<>+4084(SB)/4, $0x0d800000
+DATA constants_avx512<>+4088(SB)/4, $0x0d800000
+DATA constants_avx512<>+4092(SB)/4, $0x0d800000
+DATA constants_avx512<>+4096(SB)/4, $0x40400000
+DATA constants_avx512<>+4100(SB)/4, $0x40400000
+DATA constants_avx512<>+4104(SB)/4, $0x40400000
+DATA constants_avx512<>+4108(SB)/4, $0x40400000
+DATA constants_avx512<>+4112(SB)/4, $0x40400000
+DATA constants_avx512<>+4116(SB)/4, $0x40400000
+DATA constants_avx512<>+4120(SB)/4, $0x40400000
+DATA constants_avx512<>+4124(SB)/4, $0x40400000
+DATA constants_avx512<>+4128(SB)/4, $0x40400000
+DATA constants_avx512<>+4132(SB)/4, $0x40400000
+DATA constants_avx512<>+4136(SB)/4, $0x40400000
+DATA constants_avx512<>+4140(SB)/4, $0x40400000
+DATA constants_avx512<>+4144(SB)/4, $0x40400000
+DATA constants_avx512<>+4148(SB)/4, $0x40400000
+DATA constants_avx512<>+4152(SB)/4, $0x40400000
+DATA constants_avx512<>+4156(SB)/4, $0x40400000
+DATA constants_avx512<>+4160(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4164(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4168(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4172(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4176(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4180(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4184(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4188(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4192(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4196(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4200(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4204(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4208(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4212(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4216(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4220(SB)/4, $0x7f7fffff
+DATA constants_avx512<>+4224(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4228(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4232(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4236(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4240(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4244(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4248(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4252(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4256(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4260(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4264(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4268(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4272(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4276(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4280(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4284(SB)/4, $0x42fe0000
+DATA constants_avx512<>+4288(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4292(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4296(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4300(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4304(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4308(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4312(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4316(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4320(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4324(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4328(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4332(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4336(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4340(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4344(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4348(SB)/4, $0xfffffffe
+DATA constants_avx512<>+4352(SB)/4, $0x4b400080
+DATA constants_avx512<>+4356(SB)/4, $0x4b400080
+DATA constants_avx512<>+4360(SB)/4, $0x4b400080
+DATA constants_avx512<>+4364(SB)/4, $0x4b400080
+DATA constants_avx512<>+4368(SB)/4, $0x4b400080
+DATA constants_avx512<>+4372(SB)/4, $0x4b400080
+DATA constants_avx512<>+4376(SB)/4, $0x4b400080
+DATA constants_avx512<>+4380(SB)/4, $0x4b400080
+DATA constants_avx512<>+4384(SB)/4, $0x4b400080
+DATA constants_avx512<>+4388(SB)/4, $0x4b400080
+DATA constants_avx512<>+4392(SB)/4, $0x4b400080
+DATA constants_avx512<>+4396(SB)/4, $0x4b400080
+DATA constants_avx512<>+4400(SB)/4, $0x4b400080
+DATA constants_avx512<>+4404(SB)/4, $0x4b400080
+DATA constants_avx512<>+4408(SB)/4, $0x4b400080
+DATA constants_avx512<>+4412(SB)/4, $0x4b400080
+DATA constants_avx512<>+4416(SB)/4, $0x8b400000
+DATA constants_avx512<>+4420(SB)/4, $0x8b400000
+DATA constants_avx512<>+4424(SB)/4, $0x8b400000
+DATA constants_avx512<>+4428(SB)/4, $0x8b400000
+DATA constants_avx512<>+4432(SB)/4, $0x8b400000
+DATA constants_avx512<>+4436(SB)/4, $0x8b400000
+DATA constants_avx512<>+4440(SB)/4, $0x8b400000
+DATA constants_avx512<>+4444(SB)/4, $0x8b400000
+DATA constants_avx512<>+4448(SB)/4, $0x8b400000
+DATA constants_avx512<>+4452(SB)/4, $0x8b400000
+DATA constants_avx512<>+4456(SB)/4, $0x8b400000
+DATA constants_avx512<>+4460(SB)/4, $0x8b400000
+DATA constants_avx512<>+4464(SB)/4, $0x8b400000
+DATA constants_avx512<>+4468(SB)/4, $0x8b400000
+DATA constants_avx512<>+4472(SB)/4, $0x8b400000
+DATA constants_avx512<>+4476(SB)/4, $0x8b400000
+DATA constants_avx512<>+4480(SB)/4, $0x2d000200
+DATA constants_avx512<>+4484(SB)/4, $0x2d000200
+DATA constants_avx512<>+4488(SB)/4, $0x2d000200
+DATA constants_avx512<>+4492(SB)/4, $0x2d000200
+DATA constants_avx512<>+4496(SB)/4, $0x2d000200
+DATA constants_avx512<>+4500(SB)/4, $0x2d000200
+DATA constants_avx512<>+4504(SB)/4, $0x2d000200
+DATA constants_avx512<>+4508(SB)/4, $0x2d000200
+DATA constants_avx512<>+4512(SB)/4, $0x2d000200
+DATA constants_avx512<>+4516(SB)/4, $0x2d000200
+DATA constants_avx512<>+4520(SB)/4, $0x2d000200
+DATA constants_avx512<>+4524(SB)/4, $0x2d000200
+DATA constants_avx512<>+4528(SB)/4, $0x2d000200
+DATA constants_avx512<>+4532(SB)/4, $0x2d000200
+DATA constants_avx512<>+4536(SB)/4, $0x2d000200
+DATA constants_avx512<>+4540(SB)/4, $0x2d000200
+DATA constants_avx512<>+4544(SB)/4, $0x00000000
+DATA constants_avx512<>+4548(SB)/4, $0x00000000
+DATA constants_avx512<>+4552(SB)/4, $0x00000004
+DATA constants_avx512<>+4556(SB)/4, $0x00000000
+DATA constants_avx512<>+4560(SB)/4, $0x00000001
+DATA constants_avx512<>+4564(SB)/4, $0x00000000
+DATA constants_avx512<>+4568(SB)/4, $0x00000005
+DATA constants_avx512<>+4572(SB)/4, $0x00000000
+DATA constants_avx512<>+4576(SB)/4, $0x00000002
+DATA constants_avx512<>+4580(SB)/4, $0x00000000
+DATA constants_avx512<>+4584(SB)/4, $0x00000006
+DATA constants_avx512<>+4588(SB)/4, $0x00000000
+DATA constants_avx512<>+4592(SB)/4, $0x00000003
+DATA constants_avx512<>+4596(SB)/4, $0x00000000
+DATA constants_avx512<>+4600(SB)/4, $0x00000007
+DATA constants_avx512<>+4604(SB)/4, $0x00000000
+DATA constants_avx512<>+4608(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4612(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4616(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4620(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4624(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4628(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4632(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4636(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4640(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4644(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4648(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4652(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4656(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4660(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4664(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4668(SB)/4, $0xd2511f53
+DATA constants_avx512<>+4672(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4676(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4680(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4684(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4688(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4692(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4696(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4700(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4704(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4708(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4712(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4716(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4720(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4724(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4728(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4732(SB)/4, $0xcd9e8d57
+DATA constants_avx512<>+4736(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4740(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4744(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4748(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4752(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4756(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4760(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4764(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4768(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4772(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4776(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4780(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4784(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4788(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4792(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4796(SB)/4, $0x9e3779b9
+DATA constants_avx512<>+4800(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4804(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4808(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4812(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4816(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4820(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4824(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4828(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4832(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4836(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4840(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4844(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4848(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4852(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4856(SB)/4, $0xbb67ae85
+DATA constants_avx512<>+4860(SB)/4, $0xbb67ae85
+GLOBL constants_avx512<>(SB), RODATA|NOPTR, $4864

@@ -131,7 +131,19 @@ func vecMaxAbs_neon(p *vector)
 func vecExpSum_neon(p *vector)
 
 //go:noescape
-func vecSoftmaxBack_neon(p *vector)
+func vecRowsMax_neon(p *vector)
+
+//go:noescape
+func vecRowsExpSum_neon(p *vector)
+
+//go:noescape
+func vecRowsScale_neon(p *vector)
+
+//go:noescape
+func vecRowsDot_neon(p *vector)
+
+//go:noescape
+func vecRowsSoftmaxBack_neon(p *vector)
 
 //go:noescape
 func vecChannel_neon(p *vector)
@@ -314,10 +326,19 @@ func vecPush16_neon(p *vector)
 func vecPop16_neon(p *vector)
 
 //go:noescape
-func vecTopOfA_neon(p *vector)
+func vecRowsMul_neon(p *vector)
 
 //go:noescape
-func vecTopOfB_neon(p *vector)
+func vecRowsTopOfPairs_neon(p *vector)
+
+//go:noescape
+func vecRowsTop_neon(p *vector)
+
+//go:noescape
+func vecRowsSquares_neon(p *vector)
+
+//go:noescape
+func vecUnits_neon(p *vector)
 
 //go:noescape
 func vecTopsOfA_neon(p *vector)
@@ -326,16 +347,16 @@ func vecTopsOfA_neon(p *vector)
 func vecTopsOfB_neon(p *vector)
 
 //go:noescape
-func vecBytesOfRow_neon(p *vector)
+func vecRowsBytes_neon(p *vector)
 
 //go:noescape
 func vecBytesOfColumns_neon(p *vector)
 
 //go:noescape
-func vecScaleSums_neon(p *vector)
+func vecRowsScaleSums_neon(p *vector)
 
 //go:noescape
-func vecQuantizeSums_neon(p *vector)
+func vecRowsQuantizeSums_neon(p *vector)
 
 //go:noescape
 func vecSignedButterflies_neon(p *vector)
@@ -370,117 +391,253 @@ func vecAdadelta_neon(p *vector)
 // vectors_neon lists the kernels.
 func vectors_neon() vectors {
 	return vectors{
-		opAdd:               vecAdd_neon,
-		opSub:               vecSub_neon,
-		opMul:               vecMul_neon,
-		opDiv:               vecDiv_neon,
-		opAddInt:            vecAddInt_neon,
-		opScale:             vecScale_neon,
-		opAxpy:              vecAxpy_neon,
-		opCopy:              vecCopy_neon,
-		opFill:              vecFill_neon,
-		opExp:               vecExp_neon,
-		opLog:               vecLog_neon,
-		opTanh:              vecTanh_neon,
-		opSigmoid:           vecSigmoid_neon,
-		opNormal:            vecNormal_neon,
-		opFromInt:           vecFromInt_neon,
-		opDrain:             vecDrain_neon,
-		opQuantize:          vecQuantize_neon,
-		opReLU:              vecReLU_neon,
-		opLeaky:             vecLeaky_neon,
-		opELU:               vecELU_neon,
-		opGELU:              vecGELU_neon,
-		opSiLU:              vecSiLU_neon,
-		opSoftplus:          vecSoftplus_neon,
-		opReLUBack:          vecReLUBack_neon,
-		opLeakyBack:         vecLeakyBack_neon,
-		opELUBack:           vecELUBack_neon,
-		opSigmoidBack:       vecSigmoidBack_neon,
-		opTanhBack:          vecTanhBack_neon,
-		opGELUBack:          vecGELUBack_neon,
-		opSiLUBack:          vecSiLUBack_neon,
-		opSoftplusBack:      vecSoftplusBack_neon,
-		opReLU6:             vecReLU6_neon,
-		opReLU6Back:         vecReLU6Back_neon,
-		opHardSwish:         vecHardSwish_neon,
-		opHardSwishBack:     vecHardSwishBack_neon,
-		opGELUTanh:          vecGELUTanh_neon,
-		opGELUTanhBack:      vecGELUTanhBack_neon,
-		opSum:               vecSum_neon,
-		opDot:               vecDot_neon,
-		opMax:               vecMax_neon,
-		opMaxAbs:            vecMaxAbs_neon,
-		opExpSum:            vecExpSum_neon,
-		opSoftmaxBack:       vecSoftmaxBack_neon,
-		opChannel:           vecChannel_neon,
-		opSquares:           vecSquares_neon,
-		opPixelSquares:      vecPixelSquares_neon,
-		opPixelMax:          vecPixelMax_neon,
-		opPixel:             vecPixel_neon,
-		opPixelPlus:         vecPixelPlus_neon,
-		opPixelSums:         vecPixelSums_neon,
-		opPixelBack:         vecPixelBack_neon,
-		opPixelReLU:         vecPixelReLU_neon,
-		opPixelPlusReLU:     vecPixelPlusReLU_neon,
-		opPixelSumsReLU:     vecPixelSumsReLU_neon,
-		opPixelBackReLU:     vecPixelBackReLU_neon,
-		opPixelReLU6:        vecPixelReLU6_neon,
-		opPixelPlusReLU6:    vecPixelPlusReLU6_neon,
-		opPixelSumsReLU6:    vecPixelSumsReLU6_neon,
-		opPixelBackReLU6:    vecPixelBackReLU6_neon,
-		opPlane:             vecPlane_neon,
-		opPlanePlus:         vecPlanePlus_neon,
-		opPlaneSums:         vecPlaneSums_neon,
-		opPlaneBack:         vecPlaneBack_neon,
-		opPlaneReLU:         vecPlaneReLU_neon,
-		opPlanePlusReLU:     vecPlanePlusReLU_neon,
-		opPlaneSumsReLU:     vecPlaneSumsReLU_neon,
-		opPlaneBackReLU:     vecPlaneBackReLU_neon,
-		opPlaneReLU6:        vecPlaneReLU6_neon,
-		opPlanePlusReLU6:    vecPlanePlusReLU6_neon,
-		opPlaneSumsReLU6:    vecPlaneSumsReLU6_neon,
-		opPlaneBackReLU6:    vecPlaneBackReLU6_neon,
-		opChannels:          vecChannels_neon,
-		opChannelsBack:      vecChannelsBack_neon,
-		opCentre:            vecCentre_neon,
-		opNormalize:         vecNormalize_neon,
-		opNormSums:          vecNormSums_neon,
-		opNormBack:          vecNormBack_neon,
-		opNormBackAdd:       vecNormBackAdd_neon,
-		opRootNorm:          vecRootNorm_neon,
-		opRootNormBack:      vecRootNormBack_neon,
-		opRootNormBackAdd:   vecRootNormBackAdd_neon,
-		opSGD:               vecSGD_neon,
-		opMomentum:          vecMomentum_neon,
-		opNesterov:          vecNesterov_neon,
-		opAdam:              vecAdam_neon,
-		opKeep:              vecKeep_neon,
-		opUniform:           vecUniform_neon,
-		opMaxPool:           vecMaxPool_neon,
-		opMaxPool3:          vecMaxPool3_neon,
-		opMaxPoolBack:       vecMaxPoolBack_neon,
-		opAvgPool:           vecAvgPool_neon,
-		opSplit:             vecSplit_neon,
-		opJoin:              vecJoin_neon,
-		opWiden:             vecWiden_neon,
-		opLSTM:              vecLSTM_neon,
-		opLSTMBack:          vecLSTMBack_neon,
-		opGRU:               vecGRU_neon,
-		opGRUBack:           vecGRUBack_neon,
-		opRound:             vecRound_neon,
-		opPush8:             vecPush8_neon,
-		opPop8:              vecPop8_neon,
-		opPush16:            vecPush16_neon,
-		opPop16:             vecPop16_neon,
-		opTopOfA:            vecTopOfA_neon,
-		opTopOfB:            vecTopOfB_neon,
-		opTopsOfA:           vecTopsOfA_neon,
-		opTopsOfB:           vecTopsOfB_neon,
-		opBytesOfRow:        vecBytesOfRow_neon,
-		opBytesOfColumns:    vecBytesOfColumns_neon,
-		opScaleSums:         vecScaleSums_neon,
-		opQuantizeSums:      vecQuantizeSums_neon,
+		opAdd:           vecAdd_neon,
+		opSub:           vecSub_neon,
+		opMul:           vecMul_neon,
+		opDiv:           vecDiv_neon,
+		opAddInt:        vecAddInt_neon,
+		opScale:         vecScale_neon,
+		opAxpy:          vecAxpy_neon,
+		opCopy:          vecCopy_neon,
+		opFill:          vecFill_neon,
+		opExp:           vecExp_neon,
+		opLog:           vecLog_neon,
+		opTanh:          vecTanh_neon,
+		opSigmoid:       vecSigmoid_neon,
+		opNormal:        vecNormal_neon,
+		opFromInt:       vecFromInt_neon,
+		opDrain:         vecDrain_neon,
+		opQuantize:      vecQuantize_neon,
+		opReLU:          vecReLU_neon,
+		opLeaky:         vecLeaky_neon,
+		opELU:           vecELU_neon,
+		opGELU:          vecGELU_neon,
+		opSiLU:          vecSiLU_neon,
+		opSoftplus:      vecSoftplus_neon,
+		opReLUBack:      vecReLUBack_neon,
+		opLeakyBack:     vecLeakyBack_neon,
+		opELUBack:       vecELUBack_neon,
+		opSigmoidBack:   vecSigmoidBack_neon,
+		opTanhBack:      vecTanhBack_neon,
+		opGELUBack:      vecGELUBack_neon,
+		opSiLUBack:      vecSiLUBack_neon,
+		opSoftplusBack:  vecSoftplusBack_neon,
+		opReLU6:         vecReLU6_neon,
+		opReLU6Back:     vecReLU6Back_neon,
+		opHardSwish:     vecHardSwish_neon,
+		opHardSwishBack: vecHardSwishBack_neon,
+		opGELUTanh:      vecGELUTanh_neon,
+		opGELUTanhBack:  vecGELUTanhBack_neon,
+		opSum:           vecSum_neon,
+		opDot:           vecDot_neon,
+		opMax:           vecMax_neon,
+		opMaxAbs:        vecMaxAbs_neon,
+		opExpSum:        vecExpSum_neon,
+		opRowsMax: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.x = moved(t.x, i*t.xStep)
+				v.part0 = lowestParts()
+				vecRowsMax_neon(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsExpSum: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.part0 = [sums]float32{}
+				vecRowsExpSum_neon(&v)
+				*at32(t.totals, 4*i) = tree(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsScale: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				vecRowsScale_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsDot: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.part0 = [sums]float32{}
+				vecRowsDot_neon(&v)
+				*at32(t.totals, 4*i) = tree(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsSoftmaxBack: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				vecRowsSoftmaxBack_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opChannel:         vecChannel_neon,
+		opSquares:         vecSquares_neon,
+		opPixelSquares:    vecPixelSquares_neon,
+		opPixelMax:        vecPixelMax_neon,
+		opPixel:           vecPixel_neon,
+		opPixelPlus:       vecPixelPlus_neon,
+		opPixelSums:       vecPixelSums_neon,
+		opPixelBack:       vecPixelBack_neon,
+		opPixelReLU:       vecPixelReLU_neon,
+		opPixelPlusReLU:   vecPixelPlusReLU_neon,
+		opPixelSumsReLU:   vecPixelSumsReLU_neon,
+		opPixelBackReLU:   vecPixelBackReLU_neon,
+		opPixelReLU6:      vecPixelReLU6_neon,
+		opPixelPlusReLU6:  vecPixelPlusReLU6_neon,
+		opPixelSumsReLU6:  vecPixelSumsReLU6_neon,
+		opPixelBackReLU6:  vecPixelBackReLU6_neon,
+		opPlane:           vecPlane_neon,
+		opPlanePlus:       vecPlanePlus_neon,
+		opPlaneSums:       vecPlaneSums_neon,
+		opPlaneBack:       vecPlaneBack_neon,
+		opPlaneReLU:       vecPlaneReLU_neon,
+		opPlanePlusReLU:   vecPlanePlusReLU_neon,
+		opPlaneSumsReLU:   vecPlaneSumsReLU_neon,
+		opPlaneBackReLU:   vecPlaneBackReLU_neon,
+		opPlaneReLU6:      vecPlaneReLU6_neon,
+		opPlanePlusReLU6:  vecPlanePlusReLU6_neon,
+		opPlaneSumsReLU6:  vecPlaneSumsReLU6_neon,
+		opPlaneBackReLU6:  vecPlaneBackReLU6_neon,
+		opChannels:        vecChannels_neon,
+		opChannelsBack:    vecChannelsBack_neon,
+		opCentre:          vecCentre_neon,
+		opNormalize:       vecNormalize_neon,
+		opNormSums:        vecNormSums_neon,
+		opNormBack:        vecNormBack_neon,
+		opNormBackAdd:     vecNormBackAdd_neon,
+		opRootNorm:        vecRootNorm_neon,
+		opRootNormBack:    vecRootNormBack_neon,
+		opRootNormBackAdd: vecRootNormBackAdd_neon,
+		opSGD:             vecSGD_neon,
+		opMomentum:        vecMomentum_neon,
+		opNesterov:        vecNesterov_neon,
+		opAdam:            vecAdam_neon,
+		opKeep:            vecKeep_neon,
+		opUniform:         vecUniform_neon,
+		opMaxPool:         vecMaxPool_neon,
+		opMaxPool3:        vecMaxPool3_neon,
+		opMaxPoolBack:     vecMaxPoolBack_neon,
+		opAvgPool:         vecAvgPool_neon,
+		opSplit:           vecSplit_neon,
+		opJoin:            vecJoin_neon,
+		opWiden:           vecWiden_neon,
+		opLSTM:            vecLSTM_neon,
+		opLSTMBack:        vecLSTMBack_neon,
+		opGRU:             vecGRU_neon,
+		opGRUBack:         vecGRUBack_neon,
+		opRound:           vecRound_neon,
+		opPush8:           vecPush8_neon,
+		opPop8:            vecPop8_neon,
+		opPush16:          vecPush16_neon,
+		opPop16:           vecPop16_neon,
+		opRowsMul: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				vecRowsMul_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsTopOfPairs: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				v.part0 = [sums]float32{}
+				vecRowsTopOfPairs_neon(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsTop: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.x = moved(t.x, i*t.xStep)
+				v.part0 = [sums]float32{}
+				vecRowsTop_neon(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsSquares: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				vecRowsSquares_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opUnits:   vecUnits_neon,
+		opTopsOfA: vecTopsOfA_neon,
+		opTopsOfB: vecTopsOfB_neon,
+		opRowsBytes: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.part0 = [sums]float32{}
+				vecRowsBytes_neon(&v)
+				*at32(t.totals, 4*i) = tree(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opBytesOfColumns: vecBytesOfColumns_neon,
+		opRowsScaleSums: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.s1 = bits(*at32(t.ofRow1, 4*i))
+				vecRowsScaleSums_neon(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsQuantizeSums: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.s1 = bits(*at32(t.ofRow1, 4*i))
+				v.part0 = [sums]float32{}
+				vecRowsQuantizeSums_neon(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
 		opSignedButterflies: vecSignedButterflies_neon,
 		opButterflies:       vecButterflies_neon,
 		opGroupBounds:       vecGroupBounds_neon,

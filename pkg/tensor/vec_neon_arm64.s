@@ -7357,8 +7357,526 @@ one:
 done:
 	RET
 
-// func vecSoftmaxBack_neon(p *vector)
-TEXT ·vecSoftmaxBack_neon(SB), NOSPLIT, $0-8
+// func vecRowsMax_neon(p *vector)
+TEXT ·vecRowsMax_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	ADD $160, R0, R5
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R5), F0
+	FMOVQ 16(R5), F1
+	FMOVQ 32(R5), F2
+	FMOVQ 48(R5), F3
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	WORD $0x6ea0e488 // fcmgt v8.4s, v4.4s, v0.4s
+	VBIT V8.B16, V4.B16, V0.B16
+	WORD $0x6ea1e4a4 // fcmgt v4.4s, v5.4s, v1.4s
+	VBIT V4.B16, V5.B16, V1.B16
+	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
+	VBIT V5.B16, V6.B16, V2.B16
+	WORD $0x6ea3e4e6 // fcmgt v6.4s, v7.4s, v3.4s
+	VBIT V6.B16, V7.B16, V3.B16
+	ADD $64, R4
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F0, 0(R5)
+	FMOVQ F1, 16(R5)
+	FMOVQ F2, 32(R5)
+	FMOVQ F3, 48(R5)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	FMOVQ 0(R5), F2
+	WORD $0x6ea2e461 // fcmgt v1.4s, v3.4s, v2.4s
+	VBIT V1.B16, V3.B16, V2.B16
+	FMOVQ F2, 0(R5)
+	ADD $16, R4
+	ADD $4, R2
+	ADD $16, R5
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F3
+	FMOVS 0(R5), F2
+	WORD $0x6ea2e461 // fcmgt v1.4s, v3.4s, v2.4s
+	VBIT V1.B16, V3.B16, V2.B16
+	FMOVS F2, 0(R5)
+	ADD $4, R4
+	ADD $1, R2
+	ADD $4, R5
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsExpSum_neon(p *vector)
+TEXT ·vecRowsExpSum_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 56(R0), R5
+	ADD $160, R0, R6
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R6), F1
+	FMOVQ 16(R6), F2
+	FMOVQ 32(R6), F3
+	FMOVQ 48(R6), F4
+
+abreast:
+	FMOVQ 0(R4), F5
+	FMOVQ 16(R4), F6
+	FMOVQ 32(R4), F7
+	FMOVQ 48(R4), F8
+	WORD $0x4ea0d4a5 // fsub v5.4s, v5.4s, v0.4s
+	WORD $0x4ea0d4c6 // fsub v6.4s, v6.4s, v0.4s
+	WORD $0x4ea0d4e7 // fsub v7.4s, v7.4s, v0.4s
+	WORD $0x4ea0d508 // fsub v8.4s, v8.4s, v0.4s
+	FMOVQ 0(R3), F9
+	WORD $0x6ea9e4aa // fcmgt v10.4s, v5.4s, v9.4s
+	VBSL V5.B16, V9.B16, V10.B16
+	WORD $0x6ea9e4c5 // fcmgt v5.4s, v6.4s, v9.4s
+	VBSL V6.B16, V9.B16, V5.B16
+	WORD $0x6ea9e4e6 // fcmgt v6.4s, v7.4s, v9.4s
+	VBSL V7.B16, V9.B16, V6.B16
+	WORD $0x6ea9e507 // fcmgt v7.4s, v8.4s, v9.4s
+	VBSL V8.B16, V9.B16, V7.B16
+	FMOVQ 16(R3), F9
+	WORD $0x6eaae528 // fcmgt v8.4s, v9.4s, v10.4s
+	VBSL V10.B16, V9.B16, V8.B16
+	WORD $0x6ea5e52a // fcmgt v10.4s, v9.4s, v5.4s
+	VBSL V5.B16, V9.B16, V10.B16
+	WORD $0x6ea6e525 // fcmgt v5.4s, v9.4s, v6.4s
+	VBSL V6.B16, V9.B16, V5.B16
+	WORD $0x6ea7e526 // fcmgt v6.4s, v9.4s, v7.4s
+	VBSL V7.B16, V9.B16, V6.B16
+	FMOVQ 32(R3), F9
+	FMOVQ 48(R3), F7
+	VFMLA V7.S4, V8.S4, V9.S4
+	FMOVQ 32(R3), F11
+	VFMLA V7.S4, V10.S4, V11.S4
+	FMOVQ 32(R3), F12
+	VFMLA V7.S4, V5.S4, V12.S4
+	FMOVQ 32(R3), F13
+	VFMLA V7.S4, V6.S4, V13.S4
+	FMOVQ 32(R3), F7
+	WORD $0x4ea7d52e // fsub v14.4s, v9.4s, v7.4s
+	WORD $0x4ea7d56f // fsub v15.4s, v11.4s, v7.4s
+	WORD $0x4ea7d590 // fsub v16.4s, v12.4s, v7.4s
+	WORD $0x4ea7d5b1 // fsub v17.4s, v13.4s, v7.4s
+	FMOVQ 64(R3), F7
+	VFMLA V7.S4, V14.S4, V8.S4
+	VFMLA V7.S4, V15.S4, V10.S4
+	VFMLA V7.S4, V16.S4, V5.S4
+	VFMLA V7.S4, V17.S4, V6.S4
+	FMOVQ 80(R3), F7
+	VFMLA V7.S4, V14.S4, V8.S4
+	VFMLA V7.S4, V15.S4, V10.S4
+	VFMLA V7.S4, V16.S4, V5.S4
+	VFMLA V7.S4, V17.S4, V6.S4
+	FMOVQ 96(R3), F7
+	FMOVQ 112(R3), F17
+	VFMLA V8.S4, V17.S4, V7.S4
+	FMOVQ 96(R3), F16
+	VFMLA V10.S4, V17.S4, V16.S4
+	FMOVQ 96(R3), F15
+	VFMLA V5.S4, V17.S4, V15.S4
+	FMOVQ 96(R3), F14
+	VFMLA V6.S4, V17.S4, V14.S4
+	FMOVQ 128(R3), F17
+	VFMLA V8.S4, V7.S4, V17.S4
+	FMOVQ 128(R3), F7
+	VFMLA V10.S4, V16.S4, V7.S4
+	FMOVQ 128(R3), F16
+	VFMLA V5.S4, V15.S4, V16.S4
+	FMOVQ 128(R3), F15
+	VFMLA V6.S4, V14.S4, V15.S4
+	FMOVQ 144(R3), F14
+	VFMLA V8.S4, V17.S4, V14.S4
+	FMOVQ 144(R3), F17
+	VFMLA V10.S4, V7.S4, V17.S4
+	FMOVQ 144(R3), F7
+	VFMLA V5.S4, V16.S4, V7.S4
+	FMOVQ 144(R3), F16
+	VFMLA V6.S4, V15.S4, V16.S4
+	FMOVQ 160(R3), F15
+	VFMLA V8.S4, V14.S4, V15.S4
+	FMOVQ 160(R3), F14
+	VFMLA V10.S4, V17.S4, V14.S4
+	FMOVQ 160(R3), F17
+	VFMLA V5.S4, V7.S4, V17.S4
+	FMOVQ 160(R3), F7
+	VFMLA V6.S4, V16.S4, V7.S4
+	FMOVQ 176(R3), F16
+	VFMLA V8.S4, V15.S4, V16.S4
+	FMOVQ 176(R3), F15
+	VFMLA V10.S4, V14.S4, V15.S4
+	FMOVQ 176(R3), F14
+	VFMLA V5.S4, V17.S4, V14.S4
+	FMOVQ 176(R3), F17
+	VFMLA V6.S4, V7.S4, V17.S4
+	FMOVQ 32(R3), F7
+	VSUB V7.S4, V9.S4, V9.S4
+	VSUB V7.S4, V11.S4, V11.S4
+	VSUB V7.S4, V12.S4, V12.S4
+	VSUB V7.S4, V13.S4, V13.S4
+	WORD $0x6e28dd07 // fmul v7.4s, v8.4s, v8.4s
+	WORD $0x6e2add52 // fmul v18.4s, v10.4s, v10.4s
+	WORD $0x6e25dcb3 // fmul v19.4s, v5.4s, v5.4s
+	WORD $0x6e26dcd4 // fmul v20.4s, v6.4s, v6.4s
+	VFMLA V7.S4, V16.S4, V8.S4
+	VFMLA V18.S4, V15.S4, V10.S4
+	VFMLA V19.S4, V14.S4, V5.S4
+	VFMLA V20.S4, V17.S4, V6.S4
+	WORD $0x4f3f0534 // sshr v20.4s, v9.4s, #1
+	WORD $0x4f3f0571 // sshr v17.4s, v11.4s, #1
+	WORD $0x4f3f0593 // sshr v19.4s, v12.4s, #1
+	WORD $0x4f3f05ae // sshr v14.4s, v13.4s, #1
+	FMOVQ 192(R3), F18
+	WORD $0x4e32d508 // fadd v8.4s, v8.4s, v18.4s
+	WORD $0x4e32d54a // fadd v10.4s, v10.4s, v18.4s
+	WORD $0x4e32d4a5 // fadd v5.4s, v5.4s, v18.4s
+	WORD $0x4e32d4c6 // fadd v6.4s, v6.4s, v18.4s
+	FMOVQ 208(R3), F18
+	VADD V18.S4, V20.S4, V15.S4
+	VADD V18.S4, V17.S4, V7.S4
+	VADD V18.S4, V19.S4, V16.S4
+	VADD V18.S4, V14.S4, V21.S4
+	VSHL $23, V15.S4, V15.S4
+	VSHL $23, V7.S4, V7.S4
+	VSHL $23, V16.S4, V16.S4
+	VSHL $23, V21.S4, V21.S4
+	WORD $0x6e2fdd0f // fmul v15.4s, v8.4s, v15.4s
+	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
+	WORD $0x6e30dcb0 // fmul v16.4s, v5.4s, v16.4s
+	WORD $0x6e35dcd5 // fmul v21.4s, v6.4s, v21.4s
+	VSUB V20.S4, V9.S4, V20.S4
+	VSUB V17.S4, V11.S4, V17.S4
+	VSUB V19.S4, V12.S4, V19.S4
+	VSUB V14.S4, V13.S4, V14.S4
+	FMOVQ 208(R3), F13
+	VADD V13.S4, V20.S4, V20.S4
+	VADD V13.S4, V17.S4, V17.S4
+	VADD V13.S4, V19.S4, V19.S4
+	VADD V13.S4, V14.S4, V14.S4
+	VSHL $23, V20.S4, V20.S4
+	VSHL $23, V17.S4, V17.S4
+	VSHL $23, V19.S4, V19.S4
+	VSHL $23, V14.S4, V14.S4
+	WORD $0x6e34ddf4 // fmul v20.4s, v15.4s, v20.4s
+	WORD $0x6e31dcf1 // fmul v17.4s, v7.4s, v17.4s
+	WORD $0x6e33de13 // fmul v19.4s, v16.4s, v19.4s
+	WORD $0x6e2edeae // fmul v14.4s, v21.4s, v14.4s
+	FMOVQ F20, 0(R5)
+	WORD $0x4e34d421 // fadd v1.4s, v1.4s, v20.4s
+	FMOVQ F17, 16(R5)
+	WORD $0x4e31d442 // fadd v2.4s, v2.4s, v17.4s
+	FMOVQ F19, 32(R5)
+	WORD $0x4e33d463 // fadd v3.4s, v3.4s, v19.4s
+	FMOVQ F14, 48(R5)
+	WORD $0x4e2ed484 // fadd v4.4s, v4.4s, v14.4s
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F1, 0(R6)
+	FMOVQ F2, 16(R6)
+	FMOVQ F3, 32(R6)
+	FMOVQ F4, 48(R6)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F4
+	WORD $0x4ea0d484 // fsub v4.4s, v4.4s, v0.4s
+	FMOVQ 0(R3), F3
+	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
+	VBSL V4.B16, V3.B16, V2.B16
+	FMOVQ 16(R3), F3
+	WORD $0x6ea2e464 // fcmgt v4.4s, v3.4s, v2.4s
+	VBSL V2.B16, V3.B16, V4.B16
+	FMOVQ 32(R3), F3
+	FMOVQ 48(R3), F2
+	VFMLA V2.S4, V4.S4, V3.S4
+	FMOVQ 32(R3), F2
+	WORD $0x4ea2d461 // fsub v1.4s, v3.4s, v2.4s
+	FMOVQ 64(R3), F2
+	VFMLA V2.S4, V1.S4, V4.S4
+	FMOVQ 80(R3), F2
+	VFMLA V2.S4, V1.S4, V4.S4
+	FMOVQ 96(R3), F2
+	FMOVQ 112(R3), F1
+	VFMLA V4.S4, V1.S4, V2.S4
+	FMOVQ 128(R3), F1
+	VFMLA V4.S4, V2.S4, V1.S4
+	FMOVQ 144(R3), F2
+	VFMLA V4.S4, V1.S4, V2.S4
+	FMOVQ 160(R3), F1
+	VFMLA V4.S4, V2.S4, V1.S4
+	FMOVQ 176(R3), F2
+	VFMLA V4.S4, V1.S4, V2.S4
+	FMOVQ 32(R3), F1
+	VSUB V1.S4, V3.S4, V3.S4
+	WORD $0x6e24dc81 // fmul v1.4s, v4.4s, v4.4s
+	VFMLA V1.S4, V2.S4, V4.S4
+	WORD $0x4f3f0461 // sshr v1.4s, v3.4s, #1
+	FMOVQ 192(R3), F2
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FMOVQ 208(R3), F2
+	VADD V2.S4, V1.S4, V14.S4
+	VSHL $23, V14.S4, V14.S4
+	WORD $0x6e2edc8e // fmul v14.4s, v4.4s, v14.4s
+	VSUB V1.S4, V3.S4, V1.S4
+	FMOVQ 208(R3), F3
+	VADD V3.S4, V1.S4, V1.S4
+	VSHL $23, V1.S4, V1.S4
+	WORD $0x6e21ddc1 // fmul v1.4s, v14.4s, v1.4s
+	FMOVQ F1, 0(R5)
+	FMOVQ 0(R6), F14
+	WORD $0x4e21d5ce // fadd v14.4s, v14.4s, v1.4s
+	FMOVQ F14, 0(R6)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	ADD $16, R6
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F1
+	WORD $0x4ea0d421 // fsub v1.4s, v1.4s, v0.4s
+	FMOVQ 0(R3), F14
+	WORD $0x6eaee423 // fcmgt v3.4s, v1.4s, v14.4s
+	VBSL V1.B16, V14.B16, V3.B16
+	FMOVQ 16(R3), F14
+	WORD $0x6ea3e5c1 // fcmgt v1.4s, v14.4s, v3.4s
+	VBSL V3.B16, V14.B16, V1.B16
+	FMOVQ 32(R3), F14
+	FMOVQ 48(R3), F3
+	VFMLA V3.S4, V1.S4, V14.S4
+	FMOVQ 32(R3), F3
+	WORD $0x4ea3d5c4 // fsub v4.4s, v14.4s, v3.4s
+	FMOVQ 64(R3), F3
+	VFMLA V3.S4, V4.S4, V1.S4
+	FMOVQ 80(R3), F3
+	VFMLA V3.S4, V4.S4, V1.S4
+	FMOVQ 96(R3), F3
+	FMOVQ 112(R3), F4
+	VFMLA V1.S4, V4.S4, V3.S4
+	FMOVQ 128(R3), F4
+	VFMLA V1.S4, V3.S4, V4.S4
+	FMOVQ 144(R3), F3
+	VFMLA V1.S4, V4.S4, V3.S4
+	FMOVQ 160(R3), F4
+	VFMLA V1.S4, V3.S4, V4.S4
+	FMOVQ 176(R3), F3
+	VFMLA V1.S4, V4.S4, V3.S4
+	FMOVQ 32(R3), F4
+	VSUB V4.S4, V14.S4, V14.S4
+	WORD $0x6e21dc24 // fmul v4.4s, v1.4s, v1.4s
+	VFMLA V4.S4, V3.S4, V1.S4
+	WORD $0x4f3f05c4 // sshr v4.4s, v14.4s, #1
+	FMOVQ 192(R3), F3
+	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
+	FMOVQ 208(R3), F3
+	VADD V3.S4, V4.S4, V2.S4
+	VSHL $23, V2.S4, V2.S4
+	WORD $0x6e22dc22 // fmul v2.4s, v1.4s, v2.4s
+	VSUB V4.S4, V14.S4, V4.S4
+	FMOVQ 208(R3), F14
+	VADD V14.S4, V4.S4, V4.S4
+	VSHL $23, V4.S4, V4.S4
+	WORD $0x6e24dc44 // fmul v4.4s, v2.4s, v4.4s
+	FMOVS F4, 0(R5)
+	FMOVS 0(R6), F2
+	WORD $0x4e24d442 // fadd v2.4s, v2.4s, v4.4s
+	FMOVS F2, 0(R6)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	ADD $4, R6
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsScale_neon(p *vector)
+TEXT ·vecRowsScale_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F1
+	FMOVQ 16(R4), F2
+	FMOVQ 32(R4), F3
+	FMOVQ 48(R4), F4
+	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
+	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
+	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	FMOVQ F1, 0(R5)
+	FMOVQ F2, 16(R5)
+	FMOVQ F3, 32(R5)
+	FMOVQ F4, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F4
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	FMOVQ F4, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F4
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	FMOVS F4, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsDot_neon(p *vector)
+TEXT ·vecRowsDot_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	ADD $160, R0, R6
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R6), F0
+	FMOVQ 16(R6), F1
+	FMOVQ 32(R6), F2
+	FMOVQ 48(R6), F3
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 32(R5), F10
+	FMOVQ 48(R5), F11
+	VFMLA V8.S4, V4.S4, V0.S4
+	VFMLA V9.S4, V5.S4, V1.S4
+	VFMLA V10.S4, V6.S4, V2.S4
+	VFMLA V11.S4, V7.S4, V3.S4
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F0, 0(R6)
+	FMOVQ F1, 16(R6)
+	FMOVQ F2, 32(R6)
+	FMOVQ F3, 48(R6)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	FMOVQ 0(R5), F2
+	FMOVQ 0(R6), F1
+	VFMLA V2.S4, V3.S4, V1.S4
+	FMOVQ F1, 0(R6)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	ADD $16, R6
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F2
+	FMOVS 0(R5), F3
+	FMOVS 0(R6), F1
+	VFMLA V3.S4, V2.S4, V1.S4
+	FMOVS F1, 0(R6)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	ADD $4, R6
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsSoftmaxBack_neon(p *vector)
+TEXT ·vecRowsSoftmaxBack_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -16597,8 +17115,80 @@ one:
 done:
 	RET
 
-// func vecTopOfA_neon(p *vector)
-TEXT ·vecTopOfA_neon(SB), NOSPLIT, $0-8
+// func vecRowsMul_neon(p *vector)
+TEXT ·vecRowsMul_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	MOVD 56(R0), R6
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 0(R5), F4
+	FMOVQ 16(R5), F5
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F7
+	WORD $0x6e24dc04 // fmul v4.4s, v0.4s, v4.4s
+	WORD $0x6e25dc25 // fmul v5.4s, v1.4s, v5.4s
+	WORD $0x6e26dc46 // fmul v6.4s, v2.4s, v6.4s
+	WORD $0x6e27dc67 // fmul v7.4s, v3.4s, v7.4s
+	FMOVQ F4, 0(R6)
+	FMOVQ F5, 16(R6)
+	FMOVQ F6, 32(R6)
+	FMOVQ F7, 48(R6)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F7
+	FMOVQ 0(R5), F6
+	WORD $0x6e26dce6 // fmul v6.4s, v7.4s, v6.4s
+	FMOVQ F6, 0(R6)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F6
+	FMOVS 0(R5), F7
+	WORD $0x6e27dcc7 // fmul v7.4s, v6.4s, v7.4s
+	FMOVS F7, 0(R6)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsTopOfPairs_neon(p *vector)
+TEXT ·vecRowsTopOfPairs_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -16772,8 +17362,8 @@ one:
 done:
 	RET
 
-// func vecTopOfB_neon(p *vector)
-TEXT ·vecTopOfB_neon(SB), NOSPLIT, $0-8
+// func vecRowsTop_neon(p *vector)
+TEXT ·vecRowsTop_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -16842,6 +17432,421 @@ one:
 	ADD $4, R4
 	ADD $1, R2
 	ADD $4, R5
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRowsSquares_neon(p *vector)
+TEXT ·vecRowsSquares_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 56(R0), R4
+	MOVD 8(R0), R5
+	MOVD 16(R0), R6
+	MOVD 24(R0), R7
+	MOVD 32(R0), R8
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 0(R5), F4
+	FMOVQ 16(R5), F5
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F7
+	FMOVQ 0(R6), F8
+	FMOVQ 16(R6), F9
+	FMOVQ 32(R6), F10
+	FMOVQ 48(R6), F11
+	FMOVQ 0(R7), F12
+	FMOVQ 16(R7), F13
+	FMOVQ 32(R7), F14
+	FMOVQ 48(R7), F15
+	FMOVQ 0(R8), F16
+	FMOVQ 16(R8), F17
+	FMOVQ 32(R8), F18
+	FMOVQ 48(R8), F19
+	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
+	WORD $0x6e25dca5 // fmul v5.4s, v5.4s, v5.4s
+	WORD $0x6e26dcc6 // fmul v6.4s, v6.4s, v6.4s
+	WORD $0x6e27dce7 // fmul v7.4s, v7.4s, v7.4s
+	WORD $0x4e24d404 // fadd v4.4s, v0.4s, v4.4s
+	WORD $0x4e25d425 // fadd v5.4s, v1.4s, v5.4s
+	WORD $0x4e26d446 // fadd v6.4s, v2.4s, v6.4s
+	WORD $0x4e27d467 // fadd v7.4s, v3.4s, v7.4s
+	WORD $0x6e28dd08 // fmul v8.4s, v8.4s, v8.4s
+	WORD $0x6e29dd29 // fmul v9.4s, v9.4s, v9.4s
+	WORD $0x6e2add4a // fmul v10.4s, v10.4s, v10.4s
+	WORD $0x6e2bdd6b // fmul v11.4s, v11.4s, v11.4s
+	WORD $0x4e28d488 // fadd v8.4s, v4.4s, v8.4s
+	WORD $0x4e29d4a9 // fadd v9.4s, v5.4s, v9.4s
+	WORD $0x4e2ad4ca // fadd v10.4s, v6.4s, v10.4s
+	WORD $0x4e2bd4eb // fadd v11.4s, v7.4s, v11.4s
+	WORD $0x6e2cdd8c // fmul v12.4s, v12.4s, v12.4s
+	WORD $0x6e2dddad // fmul v13.4s, v13.4s, v13.4s
+	WORD $0x6e2eddce // fmul v14.4s, v14.4s, v14.4s
+	WORD $0x6e2fddef // fmul v15.4s, v15.4s, v15.4s
+	WORD $0x4e2cd50c // fadd v12.4s, v8.4s, v12.4s
+	WORD $0x4e2dd52d // fadd v13.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54e // fadd v14.4s, v10.4s, v14.4s
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	WORD $0x6e30de10 // fmul v16.4s, v16.4s, v16.4s
+	WORD $0x6e31de31 // fmul v17.4s, v17.4s, v17.4s
+	WORD $0x6e32de52 // fmul v18.4s, v18.4s, v18.4s
+	WORD $0x6e33de73 // fmul v19.4s, v19.4s, v19.4s
+	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x4e32d5d2 // fadd v18.4s, v14.4s, v18.4s
+	WORD $0x4e33d5f3 // fadd v19.4s, v15.4s, v19.4s
+	FMOVQ F16, 0(R4)
+	FMOVQ F17, 16(R4)
+	FMOVQ F18, 32(R4)
+	FMOVQ F19, 48(R4)
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $64, R8
+	ADD $64, R4
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F19
+	FMOVQ 0(R5), F18
+	FMOVQ 0(R6), F17
+	FMOVQ 0(R7), F16
+	FMOVQ 0(R8), F15
+	WORD $0x6e32de52 // fmul v18.4s, v18.4s, v18.4s
+	WORD $0x4e32d672 // fadd v18.4s, v19.4s, v18.4s
+	WORD $0x6e31de31 // fmul v17.4s, v17.4s, v17.4s
+	WORD $0x4e31d651 // fadd v17.4s, v18.4s, v17.4s
+	WORD $0x6e30de10 // fmul v16.4s, v16.4s, v16.4s
+	WORD $0x4e30d630 // fadd v16.4s, v17.4s, v16.4s
+	WORD $0x6e2fddef // fmul v15.4s, v15.4s, v15.4s
+	WORD $0x4e2fd60f // fadd v15.4s, v16.4s, v15.4s
+	FMOVQ F15, 0(R4)
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $16, R4
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F15
+	FMOVS 0(R5), F16
+	FMOVS 0(R6), F17
+	FMOVS 0(R7), F18
+	FMOVS 0(R8), F19
+	WORD $0x6e30de10 // fmul v16.4s, v16.4s, v16.4s
+	WORD $0x4e30d5f0 // fadd v16.4s, v15.4s, v16.4s
+	WORD $0x6e31de31 // fmul v17.4s, v17.4s, v17.4s
+	WORD $0x4e31d611 // fadd v17.4s, v16.4s, v17.4s
+	WORD $0x6e32de52 // fmul v18.4s, v18.4s, v18.4s
+	WORD $0x4e32d632 // fadd v18.4s, v17.4s, v18.4s
+	WORD $0x6e33de73 // fmul v19.4s, v19.4s, v19.4s
+	WORD $0x4e33d653 // fadd v19.4s, v18.4s, v19.4s
+	FMOVS F19, 0(R4)
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $4, R4
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecUnits_neon(p *vector)
+TEXT ·vecUnits_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 104(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 88(R0), F1
+	VDUP V1.S[0], V1.S4
+	FMOVS 96(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 56(R0), R6
+	MOVD 64(R0), R7
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F3
+	FMOVQ 16(R4), F4
+	WORD $0x4e20d463 // fadd v3.4s, v3.4s, v0.4s
+	WORD $0x4e20d484 // fadd v4.4s, v4.4s, v0.4s
+	FMOVQ 976(R3), F5
+	WORD $0x6ea3e4a6 // fcmgt v6.4s, v5.4s, v3.4s
+	VBSL V3.B16, V5.B16, V6.B16
+	WORD $0x6ea4e4a3 // fcmgt v3.4s, v5.4s, v4.4s
+	VBSL V4.B16, V5.B16, V3.B16
+	FMOVQ 0(R5), F5
+	FMOVQ 16(R5), F4
+	FMOVQ 224(R3), F7
+	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
+	WORD $0x4e27d484 // fadd v4.4s, v4.4s, v7.4s
+	WORD $0x6ea1f8a5 // fsqrt v5.4s, v5.4s
+	WORD $0x6ea1f884 // fsqrt v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	FMOVQ 992(R3), F7
+	WORD $0x6e27dcc8 // fmul v8.4s, v6.4s, v7.4s
+	WORD $0x6e27dc69 // fmul v9.4s, v3.4s, v7.4s
+	WORD $0x6ea8e4a7 // fcmgt v7.4s, v5.4s, v8.4s
+	VBSL V5.B16, V8.B16, V7.B16
+	WORD $0x6ea9e485 // fcmgt v5.4s, v4.4s, v9.4s
+	VBSL V4.B16, V9.B16, V5.B16
+	WORD $0x6ea7e4c4 // fcmgt v4.4s, v6.4s, v7.4s
+	VBSL V7.B16, V6.B16, V4.B16
+	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
+	VBSL V5.B16, V3.B16, V7.B16
+	FMOVQ 432(R3), F5
+	VFMLA V5.S4, V6.S4, V4.S4
+	VFMLA V5.S4, V3.S4, V7.S4
+	FMOVQ 1008(R3), F5
+	WORD $0x6e24e4a9 // fcmge v9.4s, v5.4s, v4.4s
+	WORD $0x6e205929 // mvn v9.16b, v9.16b
+	WORD $0x6e27e4a8 // fcmge v8.4s, v5.4s, v7.4s
+	WORD $0x6e205908 // mvn v8.16b, v8.16b
+	WORD $0x6e24fcc5 // fdiv v5.4s, v6.4s, v4.4s
+	WORD $0x6e27fc6a // fdiv v10.4s, v3.4s, v7.4s
+	FMOVQ 1024(R3), F11
+	WORD $0x6e2bdca5 // fmul v5.4s, v5.4s, v11.4s
+	WORD $0x6e2bdd4a // fmul v10.4s, v10.4s, v11.4s
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F13
+	FMOVQ 528(R8), F14
+	WORD $0x6ea5edab // facgt v11.4s, v13.4s, v5.4s
+	WORD $0x4e21a8ac // fcvtns v12.4s, v5.4s
+	VBIF V11.B16, V14.B16, V12.B16
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F11
+	FMOVQ 528(R8), F15
+	WORD $0x6eaaed6e // facgt v14.4s, v11.4s, v10.4s
+	WORD $0x4e21a94d // fcvtns v13.4s, v10.4s
+	VBIF V14.B16, V15.B16, V13.B16
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	WORD $0x6ea5e585 // fcmgt v5.4s, v12.4s, v5.4s
+	WORD $0x6eaae5aa // fcmgt v10.4s, v13.4s, v10.4s
+	FMOVQ 192(R3), F15
+	WORD $0x4eafd58b // fsub v11.4s, v12.4s, v15.4s
+	WORD $0x4eafd5ae // fsub v14.4s, v13.4s, v15.4s
+	VBSL V12.B16, V11.B16, V5.B16
+	VBSL V13.B16, V14.B16, V10.B16
+	WORD $0x6ea6e484 // fcmgt v4.4s, v4.4s, v6.4s
+	WORD $0x6ea3e4e7 // fcmgt v7.4s, v7.4s, v3.4s
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F12
+	FMOVQ 528(R8), F11
+	WORD $0x6ea5ed8d // facgt v13.4s, v12.4s, v5.4s
+	WORD $0x4e21a8ae // fcvtns v14.4s, v5.4s
+	VBIF V13.B16, V11.B16, V14.B16
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F12
+	FMOVQ 528(R8), F13
+	WORD $0x6eaaed85 // facgt v5.4s, v12.4s, v10.4s
+	WORD $0x4e21a94b // fcvtns v11.4s, v10.4s
+	VBIF V5.B16, V13.B16, V11.B16
+	FMOVQ 1040(R3), F10
+	VAND V10.B16, V14.B16, V14.B16
+	VAND V10.B16, V11.B16, V11.B16
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	FMOVQ 1024(R3), F10
+	VBSL V10.B16, V14.B16, V4.B16
+	VBSL V10.B16, V11.B16, V7.B16
+	WORD $0x6e24fcca // fdiv v10.4s, v6.4s, v4.4s
+	WORD $0x6e27fc6b // fdiv v11.4s, v3.4s, v7.4s
+	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
+	WORD $0x6e22dd6b // fmul v11.4s, v11.4s, v2.4s
+	VMOV V9.B16, V14.B16
+	FMOVQ 448(R3), F13
+	VBSL V10.B16, V13.B16, V14.B16
+	VMOV V8.B16, V10.B16
+	VBSL V11.B16, V13.B16, V10.B16
+	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
+	WORD $0x6e23fce3 // fdiv v3.4s, v7.4s, v3.4s
+	FMOVQ 432(R3), F7
+	VBSL V6.B16, V7.B16, V9.B16
+	VBSL V3.B16, V7.B16, V8.B16
+	FMOVQ F14, 0(R6)
+	FMOVQ F9, 0(R7)
+	FMOVQ F10, 16(R6)
+	FMOVQ F8, 16(R7)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F8
+	WORD $0x4e20d508 // fadd v8.4s, v8.4s, v0.4s
+	FMOVQ 976(R3), F10
+	WORD $0x6ea8e549 // fcmgt v9.4s, v10.4s, v8.4s
+	VBSL V8.B16, V10.B16, V9.B16
+	FMOVQ 0(R5), F10
+	FMOVQ 224(R3), F8
+	WORD $0x4e28d54a // fadd v10.4s, v10.4s, v8.4s
+	WORD $0x6ea1f94a // fsqrt v10.4s, v10.4s
+	WORD $0x6e21dd4a // fmul v10.4s, v10.4s, v1.4s
+	FMOVQ 992(R3), F8
+	WORD $0x6e28dd2e // fmul v14.4s, v9.4s, v8.4s
+	WORD $0x6eaee548 // fcmgt v8.4s, v10.4s, v14.4s
+	VBSL V10.B16, V14.B16, V8.B16
+	WORD $0x6ea8e52a // fcmgt v10.4s, v9.4s, v8.4s
+	VBSL V8.B16, V9.B16, V10.B16
+	FMOVQ 432(R3), F8
+	VFMLA V8.S4, V9.S4, V10.S4
+	FMOVQ 1008(R3), F8
+	WORD $0x6e2ae50e // fcmge v14.4s, v8.4s, v10.4s
+	WORD $0x6e2059ce // mvn v14.16b, v14.16b
+	WORD $0x6e2afd28 // fdiv v8.4s, v9.4s, v10.4s
+	FMOVQ 1024(R3), F7
+	WORD $0x6e27dd08 // fmul v8.4s, v8.4s, v7.4s
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F6
+	FMOVQ 528(R8), F4
+	WORD $0x6ea8ecc7 // facgt v7.4s, v6.4s, v8.4s
+	WORD $0x4e21a903 // fcvtns v3.4s, v8.4s
+	VBIF V7.B16, V4.B16, V3.B16
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6ea8e468 // fcmgt v8.4s, v3.4s, v8.4s
+	FMOVQ 192(R3), F4
+	WORD $0x4ea4d466 // fsub v6.4s, v3.4s, v4.4s
+	VBSL V3.B16, V6.B16, V8.B16
+	WORD $0x6ea9e54a // fcmgt v10.4s, v10.4s, v9.4s
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F4
+	FMOVQ 528(R8), F7
+	WORD $0x6ea8ec83 // facgt v3.4s, v4.4s, v8.4s
+	WORD $0x4e21a906 // fcvtns v6.4s, v8.4s
+	VBIF V3.B16, V7.B16, V6.B16
+	FMOVQ 1040(R3), F8
+	VAND V8.B16, V6.B16, V6.B16
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	FMOVQ 1024(R3), F8
+	VBSL V8.B16, V6.B16, V10.B16
+	WORD $0x6e2afd28 // fdiv v8.4s, v9.4s, v10.4s
+	WORD $0x6e22dd08 // fmul v8.4s, v8.4s, v2.4s
+	VMOV V14.B16, V6.B16
+	FMOVQ 448(R3), F7
+	VBSL V8.B16, V7.B16, V6.B16
+	WORD $0x6e29fd49 // fdiv v9.4s, v10.4s, v9.4s
+	FMOVQ 432(R3), F10
+	VBSL V9.B16, V10.B16, V14.B16
+	FMOVQ F6, 0(R6)
+	FMOVQ F14, 0(R7)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F14
+	WORD $0x4e20d5ce // fadd v14.4s, v14.4s, v0.4s
+	FMOVQ 976(R3), F6
+	WORD $0x6eaee4ca // fcmgt v10.4s, v6.4s, v14.4s
+	VBSL V14.B16, V6.B16, V10.B16
+	FMOVS 0(R5), F6
+	FMOVQ 224(R3), F14
+	WORD $0x4e2ed4c6 // fadd v6.4s, v6.4s, v14.4s
+	WORD $0x6ea1f8c6 // fsqrt v6.4s, v6.4s
+	WORD $0x6e21dcc6 // fmul v6.4s, v6.4s, v1.4s
+	FMOVQ 992(R3), F14
+	WORD $0x6e2edd49 // fmul v9.4s, v10.4s, v14.4s
+	WORD $0x6ea9e4ce // fcmgt v14.4s, v6.4s, v9.4s
+	VBSL V6.B16, V9.B16, V14.B16
+	WORD $0x6eaee546 // fcmgt v6.4s, v10.4s, v14.4s
+	VBSL V14.B16, V10.B16, V6.B16
+	FMOVQ 432(R3), F14
+	VFMLA V14.S4, V10.S4, V6.S4
+	FMOVQ 1008(R3), F14
+	WORD $0x6e26e5c9 // fcmge v9.4s, v14.4s, v6.4s
+	WORD $0x6e205929 // mvn v9.16b, v9.16b
+	WORD $0x6e26fd4e // fdiv v14.4s, v10.4s, v6.4s
+	FMOVQ 1024(R3), F7
+	WORD $0x6e27ddce // fmul v14.4s, v14.4s, v7.4s
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F4
+	FMOVQ 528(R8), F3
+	WORD $0x6eaeec87 // facgt v7.4s, v4.4s, v14.4s
+	WORD $0x4e21a9c8 // fcvtns v8.4s, v14.4s
+	VBIF V7.B16, V3.B16, V8.B16
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x6eaee50e // fcmgt v14.4s, v8.4s, v14.4s
+	FMOVQ 192(R3), F3
+	WORD $0x4ea3d504 // fsub v4.4s, v8.4s, v3.4s
+	VBSL V8.B16, V4.B16, V14.B16
+	WORD $0x6eaae4c6 // fcmgt v6.4s, v6.4s, v10.4s
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F3
+	FMOVQ 528(R8), F7
+	WORD $0x6eaeec68 // facgt v8.4s, v3.4s, v14.4s
+	WORD $0x4e21a9c4 // fcvtns v4.4s, v14.4s
+	VBIF V8.B16, V7.B16, V4.B16
+	FMOVQ 1040(R3), F14
+	VAND V14.B16, V4.B16, V4.B16
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	FMOVQ 1024(R3), F14
+	VBSL V14.B16, V4.B16, V6.B16
+	WORD $0x6e26fd4e // fdiv v14.4s, v10.4s, v6.4s
+	WORD $0x6e22ddce // fmul v14.4s, v14.4s, v2.4s
+	VMOV V9.B16, V4.B16
+	FMOVQ 448(R3), F7
+	VBSL V14.B16, V7.B16, V4.B16
+	WORD $0x6e2afcca // fdiv v10.4s, v6.4s, v10.4s
+	FMOVQ 432(R3), F6
+	VBSL V10.B16, V6.B16, V9.B16
+	FMOVS F4, 0(R6)
+	FMOVS F9, 0(R7)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
 	SUBS $1, R1
 	BNE one
 
@@ -17324,8 +18329,8 @@ one:
 done:
 	RET
 
-// func vecBytesOfRow_neon(p *vector)
-TEXT ·vecBytesOfRow_neon(SB), NOSPLIT, $0-8
+// func vecRowsBytes_neon(p *vector)
+TEXT ·vecRowsBytes_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -17356,13 +18361,13 @@ abreast:
 	FMOVQ 16(R6), F11
 	FMOVQ 0(R7), F12
 	FMOVQ 16(R7), F13
-	FMOVQ 976(R3), F14
+	FMOVQ 1056(R3), F14
 	VFMLA V0.S4, V6.S4, V14.S4
-	FMOVQ 976(R3), F6
+	FMOVQ 1056(R3), F6
 	VFMLA V0.S4, V7.S4, V6.S4
-	FMOVQ 976(R3), F7
+	FMOVQ 1056(R3), F7
 	VFMLA V0.S4, V8.S4, V7.S4
-	FMOVQ 976(R3), F8
+	FMOVQ 1056(R3), F8
 	VFMLA V0.S4, V9.S4, V8.S4
 	VSHL $8, V7.S4, V9.S4
 	VSHL $8, V8.S4, V15.S4
@@ -17370,9 +18375,9 @@ abreast:
 	VADD V15.S4, V6.S4, V15.S4
 	VADD V7.S4, V14.S4, V7.S4
 	VADD V8.S4, V6.S4, V8.S4
-	FMOVQ 976(R3), F6
+	FMOVQ 1056(R3), F6
 	VFMLA V0.S4, V10.S4, V6.S4
-	FMOVQ 976(R3), F10
+	FMOVQ 1056(R3), F10
 	VFMLA V0.S4, V11.S4, V10.S4
 	VSHL $16, V6.S4, V11.S4
 	VSHL $16, V10.S4, V14.S4
@@ -17380,9 +18385,9 @@ abreast:
 	VADD V14.S4, V15.S4, V14.S4
 	VADD V6.S4, V7.S4, V6.S4
 	VADD V10.S4, V8.S4, V10.S4
-	FMOVQ 976(R3), F8
+	FMOVQ 1056(R3), F8
 	VFMLA V0.S4, V12.S4, V8.S4
-	FMOVQ 976(R3), F12
+	FMOVQ 1056(R3), F12
 	VFMLA V0.S4, V13.S4, V12.S4
 	VSHL $24, V8.S4, V13.S4
 	VSHL $24, V12.S4, V7.S4
@@ -17390,12 +18395,12 @@ abreast:
 	VADD V7.S4, V14.S4, V7.S4
 	VADD V8.S4, V6.S4, V8.S4
 	VADD V12.S4, V10.S4, V12.S4
-	FMOVQ 992(R3), F10
+	FMOVQ 1072(R3), F10
 	VSUB V10.S4, V13.S4, V13.S4
 	VSUB V10.S4, V7.S4, V7.S4
 	VEOR V1.B16, V13.B16, V13.B16
 	VEOR V1.B16, V7.B16, V7.B16
-	FMOVQ 1008(R3), F10
+	FMOVQ 1088(R3), F10
 	VSUB V10.S4, V8.S4, V8.S4
 	VSUB V10.S4, V12.S4, V12.S4
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
@@ -17418,13 +18423,13 @@ abreast:
 	FMOVQ 16(R6), F6
 	FMOVQ 0(R7), F14
 	FMOVQ 16(R7), F11
-	FMOVQ 976(R3), F15
+	FMOVQ 1056(R3), F15
 	VFMLA V0.S4, V12.S4, V15.S4
-	FMOVQ 976(R3), F12
+	FMOVQ 1056(R3), F12
 	VFMLA V0.S4, V7.S4, V12.S4
-	FMOVQ 976(R3), F7
+	FMOVQ 1056(R3), F7
 	VFMLA V0.S4, V8.S4, V7.S4
-	FMOVQ 976(R3), F8
+	FMOVQ 1056(R3), F8
 	VFMLA V0.S4, V13.S4, V8.S4
 	VSHL $8, V7.S4, V13.S4
 	VSHL $8, V8.S4, V9.S4
@@ -17432,9 +18437,9 @@ abreast:
 	VADD V9.S4, V12.S4, V9.S4
 	VADD V7.S4, V15.S4, V7.S4
 	VADD V8.S4, V12.S4, V8.S4
-	FMOVQ 976(R3), F12
+	FMOVQ 1056(R3), F12
 	VFMLA V0.S4, V10.S4, V12.S4
-	FMOVQ 976(R3), F10
+	FMOVQ 1056(R3), F10
 	VFMLA V0.S4, V6.S4, V10.S4
 	VSHL $16, V12.S4, V6.S4
 	VSHL $16, V10.S4, V15.S4
@@ -17442,9 +18447,9 @@ abreast:
 	VADD V15.S4, V9.S4, V15.S4
 	VADD V12.S4, V7.S4, V12.S4
 	VADD V10.S4, V8.S4, V10.S4
-	FMOVQ 976(R3), F8
+	FMOVQ 1056(R3), F8
 	VFMLA V0.S4, V14.S4, V8.S4
-	FMOVQ 976(R3), F14
+	FMOVQ 1056(R3), F14
 	VFMLA V0.S4, V11.S4, V14.S4
 	VSHL $24, V8.S4, V11.S4
 	VSHL $24, V14.S4, V7.S4
@@ -17452,12 +18457,12 @@ abreast:
 	VADD V7.S4, V15.S4, V7.S4
 	VADD V8.S4, V12.S4, V8.S4
 	VADD V14.S4, V10.S4, V14.S4
-	FMOVQ 992(R3), F10
+	FMOVQ 1072(R3), F10
 	VSUB V10.S4, V11.S4, V11.S4
 	VSUB V10.S4, V7.S4, V7.S4
 	VEOR V1.B16, V11.B16, V11.B16
 	VEOR V1.B16, V7.B16, V7.B16
-	FMOVQ 1008(R3), F10
+	FMOVQ 1088(R3), F10
 	VSUB V10.S4, V8.S4, V8.S4
 	VSUB V10.S4, V14.S4, V14.S4
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
@@ -17489,27 +18494,27 @@ four:
 	FMOVQ 0(R5), F4
 	FMOVQ 0(R6), F3
 	FMOVQ 0(R7), F2
-	FMOVQ 976(R3), F14
+	FMOVQ 1056(R3), F14
 	VFMLA V0.S4, V5.S4, V14.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V0.S4, V4.S4, V5.S4
 	VSHL $8, V5.S4, V4.S4
 	VADD V4.S4, V14.S4, V4.S4
 	VADD V5.S4, V14.S4, V5.S4
-	FMOVQ 976(R3), F14
+	FMOVQ 1056(R3), F14
 	VFMLA V0.S4, V3.S4, V14.S4
 	VSHL $16, V14.S4, V3.S4
 	VADD V3.S4, V4.S4, V3.S4
 	VADD V14.S4, V5.S4, V14.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V0.S4, V2.S4, V5.S4
 	VSHL $24, V5.S4, V2.S4
 	VADD V2.S4, V3.S4, V2.S4
 	VADD V5.S4, V14.S4, V5.S4
-	FMOVQ 992(R3), F14
+	FMOVQ 1072(R3), F14
 	VSUB V14.S4, V2.S4, V2.S4
 	VEOR V1.B16, V2.B16, V2.B16
-	FMOVQ 1008(R3), F14
+	FMOVQ 1088(R3), F14
 	VSUB V14.S4, V5.S4, V5.S4
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	FMOVQ F2, 0(R8)
@@ -17535,27 +18540,27 @@ one:
 	FMOVS 0(R5), F2
 	FMOVS 0(R6), F14
 	FMOVS 0(R7), F3
-	FMOVQ 976(R3), F4
+	FMOVQ 1056(R3), F4
 	VFMLA V0.S4, V5.S4, V4.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V0.S4, V2.S4, V5.S4
 	VSHL $8, V5.S4, V2.S4
 	VADD V2.S4, V4.S4, V2.S4
 	VADD V5.S4, V4.S4, V5.S4
-	FMOVQ 976(R3), F4
+	FMOVQ 1056(R3), F4
 	VFMLA V0.S4, V14.S4, V4.S4
 	VSHL $16, V4.S4, V14.S4
 	VADD V14.S4, V2.S4, V14.S4
 	VADD V4.S4, V5.S4, V4.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V0.S4, V3.S4, V5.S4
 	VSHL $24, V5.S4, V3.S4
 	VADD V3.S4, V14.S4, V3.S4
 	VADD V5.S4, V4.S4, V5.S4
-	FMOVQ 992(R3), F4
+	FMOVQ 1072(R3), F4
 	VSUB V4.S4, V3.S4, V3.S4
 	VEOR V1.B16, V3.B16, V3.B16
-	FMOVQ 1008(R3), F4
+	FMOVQ 1088(R3), F4
 	VSUB V4.S4, V5.S4, V5.S4
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	FMOVS F3, 0(R8)
@@ -17620,13 +18625,13 @@ abreast:
 	WORD $0x6e23dd8c // fmul v12.4s, v12.4s, v3.4s
 	FMOVQ 0(R8), F13
 	FMOVQ 16(R8), F14
-	FMOVQ 976(R3), F15
+	FMOVQ 1056(R3), F15
 	VFMLA V13.S4, V5.S4, V15.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V14.S4, V6.S4, V5.S4
-	FMOVQ 976(R3), F6
+	FMOVQ 1056(R3), F6
 	VFMLA V13.S4, V7.S4, V6.S4
-	FMOVQ 976(R3), F7
+	FMOVQ 1056(R3), F7
 	VFMLA V14.S4, V8.S4, V7.S4
 	VSHL $8, V6.S4, V8.S4
 	VSHL $8, V7.S4, V16.S4
@@ -17634,9 +18639,9 @@ abreast:
 	VADD V16.S4, V5.S4, V16.S4
 	VADD V6.S4, V15.S4, V6.S4
 	VADD V7.S4, V5.S4, V7.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V13.S4, V9.S4, V5.S4
-	FMOVQ 976(R3), F9
+	FMOVQ 1056(R3), F9
 	VFMLA V14.S4, V10.S4, V9.S4
 	VSHL $16, V5.S4, V10.S4
 	VSHL $16, V9.S4, V15.S4
@@ -17644,9 +18649,9 @@ abreast:
 	VADD V15.S4, V16.S4, V15.S4
 	VADD V5.S4, V6.S4, V5.S4
 	VADD V9.S4, V7.S4, V9.S4
-	FMOVQ 976(R3), F7
+	FMOVQ 1056(R3), F7
 	VFMLA V13.S4, V11.S4, V7.S4
-	FMOVQ 976(R3), F13
+	FMOVQ 1056(R3), F13
 	VFMLA V14.S4, V12.S4, V13.S4
 	VSHL $24, V7.S4, V14.S4
 	VSHL $24, V13.S4, V12.S4
@@ -17654,12 +18659,12 @@ abreast:
 	VADD V12.S4, V15.S4, V12.S4
 	VADD V7.S4, V5.S4, V7.S4
 	VADD V13.S4, V9.S4, V13.S4
-	FMOVQ 992(R3), F9
+	FMOVQ 1072(R3), F9
 	VSUB V9.S4, V14.S4, V14.S4
 	VSUB V9.S4, V12.S4, V12.S4
 	VEOR V4.B16, V14.B16, V14.B16
 	VEOR V4.B16, V12.B16, V12.B16
-	FMOVQ 1008(R3), F9
+	FMOVQ 1088(R3), F9
 	VSUB V9.S4, V7.S4, V7.S4
 	VSUB V9.S4, V13.S4, V13.S4
 	FMOVQ 0(R9), F9
@@ -17696,27 +18701,27 @@ four:
 	FMOVQ 0(R7), F14
 	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
 	FMOVQ 0(R8), F5
-	FMOVQ 976(R3), F9
+	FMOVQ 1056(R3), F9
 	VFMLA V5.S4, V13.S4, V9.S4
-	FMOVQ 976(R3), F13
+	FMOVQ 1056(R3), F13
 	VFMLA V5.S4, V12.S4, V13.S4
 	VSHL $8, V13.S4, V12.S4
 	VADD V12.S4, V9.S4, V12.S4
 	VADD V13.S4, V9.S4, V13.S4
-	FMOVQ 976(R3), F9
+	FMOVQ 1056(R3), F9
 	VFMLA V5.S4, V7.S4, V9.S4
 	VSHL $16, V9.S4, V7.S4
 	VADD V7.S4, V12.S4, V7.S4
 	VADD V9.S4, V13.S4, V9.S4
-	FMOVQ 976(R3), F13
+	FMOVQ 1056(R3), F13
 	VFMLA V5.S4, V14.S4, V13.S4
 	VSHL $24, V13.S4, V5.S4
 	VADD V5.S4, V7.S4, V5.S4
 	VADD V13.S4, V9.S4, V13.S4
-	FMOVQ 992(R3), F9
+	FMOVQ 1072(R3), F9
 	VSUB V9.S4, V5.S4, V5.S4
 	VEOR V4.B16, V5.B16, V5.B16
-	FMOVQ 1008(R3), F9
+	FMOVQ 1088(R3), F9
 	VSUB V9.S4, V13.S4, V13.S4
 	FMOVQ 0(R9), F9
 	VADD V13.S4, V9.S4, V13.S4
@@ -17747,27 +18752,27 @@ one:
 	FMOVS 0(R7), F7
 	WORD $0x6e23dce7 // fmul v7.4s, v7.4s, v3.4s
 	FMOVS 0(R8), F14
-	FMOVQ 976(R3), F12
+	FMOVQ 1056(R3), F12
 	VFMLA V14.S4, V13.S4, V12.S4
-	FMOVQ 976(R3), F13
+	FMOVQ 1056(R3), F13
 	VFMLA V14.S4, V5.S4, V13.S4
 	VSHL $8, V13.S4, V5.S4
 	VADD V5.S4, V12.S4, V5.S4
 	VADD V13.S4, V12.S4, V13.S4
-	FMOVQ 976(R3), F12
+	FMOVQ 1056(R3), F12
 	VFMLA V14.S4, V9.S4, V12.S4
 	VSHL $16, V12.S4, V9.S4
 	VADD V9.S4, V5.S4, V9.S4
 	VADD V12.S4, V13.S4, V12.S4
-	FMOVQ 976(R3), F13
+	FMOVQ 1056(R3), F13
 	VFMLA V14.S4, V7.S4, V13.S4
 	VSHL $24, V13.S4, V14.S4
 	VADD V14.S4, V9.S4, V14.S4
 	VADD V13.S4, V12.S4, V13.S4
-	FMOVQ 992(R3), F12
+	FMOVQ 1072(R3), F12
 	VSUB V12.S4, V14.S4, V14.S4
 	VEOR V4.B16, V14.B16, V14.B16
-	FMOVQ 1008(R3), F12
+	FMOVQ 1088(R3), F12
 	VSUB V12.S4, V13.S4, V13.S4
 	FMOVS 0(R9), F12
 	VADD V13.S4, V12.S4, V13.S4
@@ -17787,8 +18792,8 @@ one:
 done:
 	RET
 
-// func vecScaleSums_neon(p *vector)
-TEXT ·vecScaleSums_neon(SB), NOSPLIT, $0-8
+// func vecRowsScaleSums_neon(p *vector)
+TEXT ·vecRowsScaleSums_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -17891,8 +18896,8 @@ one:
 done:
 	RET
 
-// func vecQuantizeSums_neon(p *vector)
-TEXT ·vecQuantizeSums_neon(SB), NOSPLIT, $0-8
+// func vecRowsQuantizeSums_neon(p *vector)
+TEXT ·vecRowsQuantizeSums_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -17903,17 +18908,16 @@ TEXT ·vecQuantizeSums_neon(SB), NOSPLIT, $0-8
 	MOVD 16(R0), R5
 	FMOVS 96(R0), F1
 	VDUP V1.S[0], V1.S4
-	MOVD 24(R0), R6
+	MOVD 56(R0), R6
 	FMOVS 104(R0), F2
 	VDUP V2.S[0], V2.S4
-	MOVD 56(R0), R7
-	ADD $160, R0, R8
+	ADD $160, R0, R7
 	SUBS $16, R1
 	BLT few
-	FMOVQ 0(R8), F3
-	FMOVQ 16(R8), F4
-	FMOVQ 32(R8), F5
-	FMOVQ 48(R8), F6
+	FMOVQ 0(R7), F3
+	FMOVQ 16(R7), F4
+	FMOVQ 32(R7), F5
+	FMOVQ 48(R7), F6
 
 abreast:
 	FMOVQ 0(R4), F7
@@ -17953,27 +18957,27 @@ abreast:
 	WORD $0x6e22dd8c // fmul v12.4s, v12.4s, v2.4s
 	WORD $0x6e22ddad // fmul v13.4s, v13.4s, v2.4s
 	WORD $0x6e22ddce // fmul v14.4s, v14.4s, v2.4s
-	MOVD $constants_vec<>(SB), R9
-	FMOVQ 752(R9), F21
-	FMOVQ 528(R9), F22
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F21
+	FMOVQ 528(R8), F22
 	WORD $0x6eabeeb3 // facgt v19.4s, v21.4s, v11.4s
 	WORD $0x4e21a974 // fcvtns v20.4s, v11.4s
 	VBIF V19.B16, V22.B16, V20.B16
-	MOVD $constants_vec<>(SB), R9
-	FMOVQ 752(R9), F21
-	FMOVQ 528(R9), F19
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F21
+	FMOVQ 528(R8), F19
 	WORD $0x6eaceeab // facgt v11.4s, v21.4s, v12.4s
 	WORD $0x4e21a996 // fcvtns v22.4s, v12.4s
 	VBIF V11.B16, V19.B16, V22.B16
-	MOVD $constants_vec<>(SB), R9
-	FMOVQ 752(R9), F21
-	FMOVQ 528(R9), F11
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F21
+	FMOVQ 528(R8), F11
 	WORD $0x6eadeeac // facgt v12.4s, v21.4s, v13.4s
 	WORD $0x4e21a9b3 // fcvtns v19.4s, v13.4s
 	VBIF V12.B16, V11.B16, V19.B16
-	MOVD $constants_vec<>(SB), R9
-	FMOVQ 752(R9), F21
-	FMOVQ 528(R9), F12
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F21
+	FMOVQ 528(R8), F12
 	WORD $0x6eaeeead // facgt v13.4s, v21.4s, v14.4s
 	WORD $0x4e21a9cb // fcvtns v11.4s, v14.4s
 	VBIF V13.B16, V12.B16, V11.B16
@@ -17981,25 +18985,24 @@ abreast:
 	VADD V22.S4, V16.S4, V22.S4
 	VADD V19.S4, V17.S4, V19.S4
 	VADD V11.S4, V18.S4, V11.S4
-	FMOVQ F20, 0(R7)
+	FMOVQ F20, 0(R6)
 	WORD $0x4ea96463 // smax v3.4s, v3.4s, v9.4s
-	FMOVQ F22, 16(R7)
+	FMOVQ F22, 16(R6)
 	WORD $0x4ea86484 // smax v4.4s, v4.4s, v8.4s
-	FMOVQ F19, 32(R7)
+	FMOVQ F19, 32(R6)
 	WORD $0x4ea764a5 // smax v5.4s, v5.4s, v7.4s
-	FMOVQ F11, 48(R7)
+	FMOVQ F11, 48(R6)
 	WORD $0x4eaf64c6 // smax v6.4s, v6.4s, v15.4s
 	ADD $64, R4
 	ADD $64, R5
 	ADD $64, R6
-	ADD $64, R7
 	ADD $16, R2
 	SUBS $16, R1
 	BGE abreast
-	FMOVQ F3, 0(R8)
-	FMOVQ F4, 16(R8)
-	FMOVQ F5, 32(R8)
-	FMOVQ F6, 48(R8)
+	FMOVQ F3, 0(R7)
+	FMOVQ F4, 16(R7)
+	FMOVQ F5, 32(R7)
+	FMOVQ F6, 48(R7)
 
 few:
 	ADD $16, R1
@@ -18017,23 +19020,22 @@ four:
 	VAND V6.B16, V5.B16, V4.B16
 	FMOVQ 0(R6), F6
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
-	MOVD $constants_vec<>(SB), R9
-	FMOVQ 752(R9), F15
-	FMOVQ 528(R9), F19
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F15
+	FMOVQ 528(R8), F19
 	WORD $0x6ea5ede3 // facgt v3.4s, v15.4s, v5.4s
 	WORD $0x4e21a8ab // fcvtns v11.4s, v5.4s
 	VBIF V3.B16, V19.B16, V11.B16
 	VADD V11.S4, V6.S4, V11.S4
-	FMOVQ F11, 0(R7)
-	FMOVQ 0(R8), F6
+	FMOVQ F11, 0(R6)
+	FMOVQ 0(R7), F6
 	WORD $0x4ea464c6 // smax v6.4s, v6.4s, v4.4s
-	FMOVQ F6, 0(R8)
+	FMOVQ F6, 0(R7)
 	ADD $16, R4
 	ADD $16, R5
 	ADD $16, R6
-	ADD $16, R7
 	ADD $4, R2
-	ADD $16, R8
+	ADD $16, R7
 	SUBS $4, R1
 	BGE four
 
@@ -18052,23 +19054,22 @@ one:
 	VAND V11.B16, V4.B16, V6.B16
 	FMOVS 0(R6), F11
 	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	MOVD $constants_vec<>(SB), R9
-	FMOVQ 752(R9), F15
-	FMOVQ 528(R9), F3
+	MOVD $constants_vec<>(SB), R8
+	FMOVQ 752(R8), F15
+	FMOVQ 528(R8), F3
 	WORD $0x6ea4ede5 // facgt v5.4s, v15.4s, v4.4s
 	WORD $0x4e21a893 // fcvtns v19.4s, v4.4s
 	VBIF V5.B16, V3.B16, V19.B16
 	VADD V19.S4, V11.S4, V19.S4
-	FMOVS F19, 0(R7)
-	FMOVS 0(R8), F11
+	FMOVS F19, 0(R6)
+	FMOVS 0(R7), F11
 	WORD $0x4ea6656b // smax v11.4s, v11.4s, v6.4s
-	FMOVS F11, 0(R8)
+	FMOVS F11, 0(R7)
 	ADD $4, R4
 	ADD $4, R5
 	ADD $4, R6
-	ADD $4, R7
 	ADD $1, R2
-	ADD $4, R8
+	ADD $4, R7
 	SUBS $1, R1
 	BNE one
 
@@ -18734,21 +19735,21 @@ abreast:
 	FMOVQ 16(R8), F18
 	FMOVQ 32(R8), F19
 	FMOVQ 48(R8), F20
-	FMOVQ 976(R3), F21
+	FMOVQ 1056(R3), F21
 	VFMLA V17.S4, V1.S4, V21.S4
-	FMOVQ 976(R3), F1
+	FMOVQ 1056(R3), F1
 	VFMLA V18.S4, V2.S4, V1.S4
-	FMOVQ 976(R3), F2
+	FMOVQ 1056(R3), F2
 	VFMLA V19.S4, V3.S4, V2.S4
-	FMOVQ 976(R3), F3
+	FMOVQ 1056(R3), F3
 	VFMLA V20.S4, V4.S4, V3.S4
-	FMOVQ 976(R3), F4
+	FMOVQ 1056(R3), F4
 	VFMLA V17.S4, V5.S4, V4.S4
-	FMOVQ 976(R3), F5
+	FMOVQ 1056(R3), F5
 	VFMLA V18.S4, V6.S4, V5.S4
-	FMOVQ 976(R3), F6
+	FMOVQ 1056(R3), F6
 	VFMLA V19.S4, V7.S4, V6.S4
-	FMOVQ 976(R3), F7
+	FMOVQ 1056(R3), F7
 	VFMLA V20.S4, V8.S4, V7.S4
 	VSHL $8, V4.S4, V4.S4
 	VSHL $8, V5.S4, V5.S4
@@ -18758,13 +19759,13 @@ abreast:
 	VADD V5.S4, V1.S4, V5.S4
 	VADD V6.S4, V2.S4, V6.S4
 	VADD V7.S4, V3.S4, V7.S4
-	FMOVQ 976(R3), F3
+	FMOVQ 1056(R3), F3
 	VFMLA V17.S4, V9.S4, V3.S4
-	FMOVQ 976(R3), F9
+	FMOVQ 1056(R3), F9
 	VFMLA V18.S4, V10.S4, V9.S4
-	FMOVQ 976(R3), F10
+	FMOVQ 1056(R3), F10
 	VFMLA V19.S4, V11.S4, V10.S4
-	FMOVQ 976(R3), F11
+	FMOVQ 1056(R3), F11
 	VFMLA V20.S4, V12.S4, V11.S4
 	VSHL $16, V3.S4, V3.S4
 	VSHL $16, V9.S4, V9.S4
@@ -18774,13 +19775,13 @@ abreast:
 	VADD V9.S4, V5.S4, V9.S4
 	VADD V10.S4, V6.S4, V10.S4
 	VADD V11.S4, V7.S4, V11.S4
-	FMOVQ 976(R3), F7
+	FMOVQ 1056(R3), F7
 	VFMLA V17.S4, V13.S4, V7.S4
-	FMOVQ 976(R3), F17
+	FMOVQ 1056(R3), F17
 	VFMLA V18.S4, V14.S4, V17.S4
-	FMOVQ 976(R3), F18
+	FMOVQ 1056(R3), F18
 	VFMLA V19.S4, V15.S4, V18.S4
-	FMOVQ 976(R3), F19
+	FMOVQ 1056(R3), F19
 	VFMLA V20.S4, V16.S4, V19.S4
 	VSHL $24, V7.S4, V7.S4
 	VSHL $24, V17.S4, V17.S4
@@ -18790,7 +19791,7 @@ abreast:
 	VADD V17.S4, V9.S4, V17.S4
 	VADD V18.S4, V10.S4, V18.S4
 	VADD V19.S4, V11.S4, V19.S4
-	FMOVQ 992(R3), F11
+	FMOVQ 1072(R3), F11
 	VSUB V11.S4, V7.S4, V7.S4
 	VSUB V11.S4, V17.S4, V17.S4
 	VSUB V11.S4, V18.S4, V18.S4
@@ -18824,21 +19825,21 @@ four:
 	FMOVQ 0(R6), F17
 	FMOVQ 0(R7), F7
 	FMOVQ 0(R8), F11
-	FMOVQ 976(R3), F10
+	FMOVQ 1056(R3), F10
 	VFMLA V11.S4, V19.S4, V10.S4
-	FMOVQ 976(R3), F19
+	FMOVQ 1056(R3), F19
 	VFMLA V11.S4, V18.S4, V19.S4
 	VSHL $8, V19.S4, V19.S4
 	VADD V19.S4, V10.S4, V19.S4
-	FMOVQ 976(R3), F10
+	FMOVQ 1056(R3), F10
 	VFMLA V11.S4, V17.S4, V10.S4
 	VSHL $16, V10.S4, V10.S4
 	VADD V10.S4, V19.S4, V10.S4
-	FMOVQ 976(R3), F19
+	FMOVQ 1056(R3), F19
 	VFMLA V11.S4, V7.S4, V19.S4
 	VSHL $24, V19.S4, V19.S4
 	VADD V19.S4, V10.S4, V19.S4
-	FMOVQ 992(R3), F10
+	FMOVQ 1072(R3), F10
 	VSUB V10.S4, V19.S4, V19.S4
 	VEOR V0.B16, V19.B16, V19.B16
 	FMOVQ F19, 0(R9)
@@ -18862,21 +19863,21 @@ one:
 	FMOVS 0(R6), F11
 	FMOVS 0(R7), F7
 	FMOVS 0(R8), F17
-	FMOVQ 976(R3), F18
+	FMOVQ 1056(R3), F18
 	VFMLA V17.S4, V19.S4, V18.S4
-	FMOVQ 976(R3), F19
+	FMOVQ 1056(R3), F19
 	VFMLA V17.S4, V10.S4, V19.S4
 	VSHL $8, V19.S4, V19.S4
 	VADD V19.S4, V18.S4, V19.S4
-	FMOVQ 976(R3), F18
+	FMOVQ 1056(R3), F18
 	VFMLA V17.S4, V11.S4, V18.S4
 	VSHL $16, V18.S4, V18.S4
 	VADD V18.S4, V19.S4, V18.S4
-	FMOVQ 976(R3), F19
+	FMOVQ 1056(R3), F19
 	VFMLA V17.S4, V7.S4, V19.S4
 	VSHL $24, V19.S4, V19.S4
 	VADD V19.S4, V18.S4, V19.S4
-	FMOVQ 992(R3), F18
+	FMOVQ 1072(R3), F18
 	VSUB V18.S4, V19.S4, V19.S4
 	VEOR V0.B16, V19.B16, V19.B16
 	FMOVS F19, 0(R9)
@@ -19911,10 +20912,20 @@ DATA constants_vec<>+944(SB)/8, $0x3e8000003e800000
 DATA constants_vec<>+952(SB)/8, $0x3e8000003e800000
 DATA constants_vec<>+960(SB)/8, $0xffff0000ffff0000
 DATA constants_vec<>+968(SB)/8, $0xffff0000ffff0000
-DATA constants_vec<>+976(SB)/8, $0x4b4000804b400080
-DATA constants_vec<>+984(SB)/8, $0x4b4000804b400080
-DATA constants_vec<>+992(SB)/8, $0x8b4000008b400000
-DATA constants_vec<>+1000(SB)/8, $0x8b4000008b400000
-DATA constants_vec<>+1008(SB)/8, $0x2d0002002d000200
-DATA constants_vec<>+1016(SB)/8, $0x2d0002002d000200
-GLOBL constants_vec<>(SB), RODATA|NOPTR, $1024
+DATA constants_vec<>+976(SB)/8, $0x0d8000000d800000
+DATA constants_vec<>+984(SB)/8, $0x0d8000000d800000
+DATA constants_vec<>+992(SB)/8, $0x4040000040400000
+DATA constants_vec<>+1000(SB)/8, $0x4040000040400000
+DATA constants_vec<>+1008(SB)/8, $0x7f7fffff7f7fffff
+DATA constants_vec<>+1016(SB)/8, $0x7f7fffff7f7fffff
+DATA constants_vec<>+1024(SB)/8, $0x42fe000042fe0000
+DATA constants_vec<>+1032(SB)/8, $0x42fe000042fe0000
+DATA constants_vec<>+1040(SB)/8, $0xfffffffefffffffe
+DATA constants_vec<>+1048(SB)/8, $0xfffffffefffffffe
+DATA constants_vec<>+1056(SB)/8, $0x4b4000804b400080
+DATA constants_vec<>+1064(SB)/8, $0x4b4000804b400080
+DATA constants_vec<>+1072(SB)/8, $0x8b4000008b400000
+DATA constants_vec<>+1080(SB)/8, $0x8b4000008b400000
+DATA constants_vec<>+1088(SB)/8, $0x2d0002002d000200
+DATA constants_vec<>+1096(SB)/8, $0x2d0002002d000200
+GLOBL constants_vec<>(SB), RODATA|NOPTR, $1104

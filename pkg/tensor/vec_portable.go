@@ -1254,8 +1254,82 @@ func vecExpSum(v *vector) {
 	}
 }
 
-// vecSoftmaxBack is p = y*(x-s0).
-func vecSoftmaxBack(v *vector) {
+// vecRowsMax is total = the greatest x; the sign of a zero is unspecified.
+func vecRowsMax(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		part0[i%16] = max32(v0, part0[i%16])
+	}
+}
+
+// vecRowsExpSum is p = exp(x-s0); total += p.
+func vecRowsExpSum(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		v2 := v0 - s0
+		v5 := min32(89, v2)
+		v6 := max32(-104, v5)
+		v9 := fma32(v6, 1.442695, 1.2582912e+07)
+		v10 := v9 - 1.2582912e+07
+		v13 := fma32(v10, -0.6933594, v6)
+		v14 := fma32(v10, 0.00021219444, v13)
+		v17 := fma32(0.0001984127, v14, 0.0013888889)
+		v19 := fma32(v17, v14, 0.008333334)
+		v21 := fma32(v19, v14, 0.041666668)
+		v23 := fma32(v21, v14, 0.16666667)
+		v25 := fma32(v23, v14, 0.5)
+		v26 := math.Float32bits(v9)
+		v28 := v26 - 0x4b400000
+		v29 := float32(v14 * v14)
+		v30 := fma32(v25, v29, v14)
+		v31 := uint32(int32(v28) >> 1)
+		v33 := v30 + 1
+		v35 := v31 + 0x7f
+		v36 := v35 << 23
+		v37 := math.Float32frombits(v36)
+		v38 := float32(v33 * v37)
+		v39 := v28 - v31
+		v40 := v39 + 0x7f
+		v41 := v40 << 23
+		v42 := math.Float32frombits(v41)
+		v43 := float32(v38 * v42)
+		p[i] = v43
+		part0[i%16] += v43
+	}
+}
+
+// vecRowsScale is p = s0*x.
+func vecRowsScale(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * s0)
+		p[i] = v2
+	}
+}
+
+// vecRowsDot is total += x*y, rounded once.
+func vecRowsDot(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		part0[i%16] = fma32(v0, v1, part0[i%16])
+	}
+}
+
+// vecRowsSoftmaxBack is p = y*(x-s0).
+func vecRowsSoftmaxBack(v *vector) {
 	y := unsafe.Slice((*float32)(v.y), v.n)
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -3059,8 +3133,21 @@ func vecPop16(v *vector) {
 	}
 }
 
-// vecTopOfA is part 0 is the greatest |x| + |y| and |z| + |u|.
-func vecTopOfA(v *vector) {
+// vecRowsMul is p = x * y.
+func vecRowsMul(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := float32(v0 * v1)
+		p[i] = v2
+	}
+}
+
+// vecRowsTopOfPairs is total = the greatest |x| + |y| and |z| + |u|.
+func vecRowsTopOfPairs(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	y := unsafe.Slice((*float32)(v.y), v.n)
 	z := unsafe.Slice((*float32)(v.z), v.n)
@@ -3095,8 +3182,8 @@ func vecTopOfA(v *vector) {
 	}
 }
 
-// vecTopOfB is part 0 is the greatest |x|.
-func vecTopOfB(v *vector) {
+// vecRowsTop is total = the greatest |x|.
+func vecRowsTop(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	part0 := &v.part0
 	for i := range v.n {
@@ -3106,6 +3193,87 @@ func vecTopOfB(v *vector) {
 		v4 := math.Float32frombits(v3)
 		v5 := math.Float32bits(v4)
 		part0[i%16] = math.Float32frombits(uint32(max(int32(math.Float32bits(part0[i%16])), int32(v5))))
+	}
+}
+
+// vecRowsSquares is p = p + x² + y² + z² + u².
+func vecRowsSquares(v *vector) {
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	for i := range v.n {
+		v0 := p[i]
+		v1 := x[i]
+		v2 := y[i]
+		v3 := z[i]
+		v4 := u[i]
+		v5 := float32(v1 * v1)
+		v6 := v0 + v5
+		v7 := float32(v2 * v2)
+		v8 := v6 + v7
+		v9 := float32(v3 * v3)
+		v10 := v8 + v9
+		v11 := float32(v4 * v4)
+		v12 := v10 + v11
+		p[i] = v12
+	}
+}
+
+// vecUnits is p = s1 times the value of 1 in a line with the greatest magnitude x + s2 and squares y, q its inverse; s0 is 127/norm.
+func vecUnits(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	s1 := math.Float32frombits(uint32(v.s1))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	for i := range v.n {
+		v1 := x[i]
+		v3 := v1 + s2
+		v4 := max32(7.888609e-31, v3)
+		v5 := y[i]
+		v7 := v5 + 1.1754944e-38
+		v8 := sqrt32(v7)
+		v10 := float32(v8 * s0)
+		v13 := float32(v4 * 3)
+		v14 := min32(v13, v10)
+		v15 := max32(v4, v14)
+		v16 := fma32(v4, 0, v15)
+		v18 := !(v16 <= 3.4028235e+38)
+		v19 := v4 / v16
+		v21 := float32(v19 * 127)
+		v22 := uint32(roundInt(v21))
+		v23 := float32(int32(v22))
+		v24 := v23 > v21
+		v26 := v23 - 1
+		v27 := float32(v23)
+		if v24 {
+			v27 = v26
+		}
+		v28 := v16 > v4
+		v29 := uint32(roundInt(v27))
+		v31 := v29 & 0xfffffffe
+		v32 := float32(int32(v31))
+		v33 := float32(127)
+		if v28 {
+			v33 = v32
+		}
+		v35 := v4 / v33
+		v37 := float32(v35 * s1)
+		v38 := float32(v37)
+		if v18 {
+			v38 = nan32
+		}
+		v39 := v33 / v4
+		v40 := float32(v39)
+		if v18 {
+			v40 = 0
+		}
+		p[i] = v38
+		q[i] = v40
 	}
 }
 
@@ -3235,8 +3403,8 @@ func vecTopsOfB(v *vector) {
 	}
 }
 
-// vecBytesOfRow is p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum.
-func vecBytesOfRow(v *vector) {
+// vecRowsBytes is p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; total is their sum.
+func vecRowsBytes(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	y := unsafe.Slice((*float32)(v.y), v.n)
 	z := unsafe.Slice((*float32)(v.z), v.n)
@@ -3327,8 +3495,8 @@ func vecBytesOfColumns(v *vector) {
 	}
 }
 
-// vecScaleSums is p = float32(x + s0)*y * s1 + z of integers x and s0.
-func vecScaleSums(v *vector) {
+// vecRowsScaleSums is p = float32(x + s0)*y * s1 + z of integers x and s0.
+func vecRowsScaleSums(v *vector) {
 	x := unsafe.Slice((*uint32)(v.x), v.n)
 	w0 := uint32(v.s0)
 	y := unsafe.Slice((*float32)(v.y), v.n)
@@ -3347,15 +3515,14 @@ func vecScaleSums(v *vector) {
 	}
 }
 
-// vecQuantizeSums is p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|.
-func vecQuantizeSums(v *vector) {
+// vecRowsQuantizeSums is p += round(g*s2) in integers, where g = float32(x + s0)*y * s1; total is the greatest |g|.
+func vecRowsQuantizeSums(v *vector) {
 	x := unsafe.Slice((*uint32)(v.x), v.n)
 	w0 := uint32(v.s0)
 	y := unsafe.Slice((*float32)(v.y), v.n)
 	s1 := math.Float32frombits(uint32(v.s1))
-	z := unsafe.Slice((*uint32)(v.z), v.n)
-	s2 := math.Float32frombits(uint32(v.s2))
 	p := unsafe.Slice((*uint32)(v.p), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
 	part0 := &v.part0
 	for i := range v.n {
 		v0 := x[i]
@@ -3368,7 +3535,7 @@ func vecQuantizeSums(v *vector) {
 		v10 := v8 & 0x7fffffff
 		v11 := math.Float32frombits(v10)
 		v12 := math.Float32bits(v11)
-		v13 := z[i]
+		v13 := p[i]
 		v15 := float32(v7 * s2)
 		v16 := uint32(roundInt(v15))
 		v17 := v13 + v16
@@ -3915,243 +4082,386 @@ func sigmoid32(v0 float32) float32 {
 
 // vectors are the element by element kernels.
 type vectors struct {
-	opAdd               func(v *vector) // p = x + y
-	opSub               func(v *vector) // p = x - y
-	opMul               func(v *vector) // p = x * y
-	opDiv               func(v *vector) // p = x / y
-	opAddInt            func(v *vector) // p = x + y in integers
-	opScale             func(v *vector) // p = s0*x
-	opAxpy              func(v *vector) // p = s0*x + y, rounded once
-	opCopy              func(v *vector) // p = x
-	opFill              func(v *vector) // p = s0
-	opExp               func(v *vector) // p = exp(x)
-	opLog               func(v *vector) // p = log(x)
-	opTanh              func(v *vector) // p = tanh(x)
-	opSigmoid           func(v *vector) // p = 1/(1+exp(-x))
-	opNormal            func(v *vector) // p = the normal distribution function of x
-	opFromInt           func(v *vector) // p = float32(x) * s0 of integers x
-	opDrain             func(v *vector) // p = float32(x) * s0 * s1 of integers x; x = 0
-	opQuantize          func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
-	opReLU              func(v *vector) // p = max(0, x)
-	opLeaky             func(v *vector) // p = x if x > 0, else s0*x
-	opELU               func(v *vector) // p = x if x > 0, else s0*(exp(x)-1)
-	opGELU              func(v *vector) // p = x times the normal distribution function of x
-	opSiLU              func(v *vector) // p = x/(1+exp(-x))
-	opSoftplus          func(v *vector) // p = log(1+exp(x))
-	opReLUBack          func(v *vector) // p = x where y > 0, else 0
-	opLeakyBack         func(v *vector) // p = x where y > 0, else s0*x
-	opELUBack           func(v *vector) // p = x where y > 0, else x*(y+s0)
-	opSigmoidBack       func(v *vector) // p = x*(y*(1-y))
-	opTanhBack          func(v *vector) // p = x*(1-y²)
-	opGELUBack          func(v *vector) // p = x times the derivative of GELU at y
-	opSiLUBack          func(v *vector) // p = x times the derivative of SiLU at y
-	opSoftplusBack      func(v *vector) // p = x/(1+exp(-y))
-	opReLU6             func(v *vector) // p = min(6, max(0, x))
-	opReLU6Back         func(v *vector) // p = x where 0 < y < 6, else 0
-	opHardSwish         func(v *vector) // p = x*min(1, max(0, x/6 + 1/2))
-	opHardSwishBack     func(v *vector) // p = x times the derivative of hard swish at y
-	opGELUTanh          func(v *vector) // p = the tanh approximation of GELU at x
-	opGELUTanhBack      func(v *vector) // p = x times the derivative of the tanh approximation of GELU at y
-	opSum               func(v *vector) // part 0 += x
-	opDot               func(v *vector) // part 0 += x*y, rounded once
-	opMax               func(v *vector) // part 0 = the greatest x
-	opMaxAbs            func(v *vector) // part 0 = the greatest |x|; NaN is above Inf
-	opExpSum            func(v *vector) // p = exp(x-s0); part 0 += p
-	opSoftmaxBack       func(v *vector) // p = y*(x-s0)
-	opChannel           func(v *vector) // p = s0*x - s1, both rounded
-	opSquares           func(v *vector) // part 0 += (x - s0)², rounded once
-	opPixelSquares      func(v *vector) // p += (x - z)², rounded once
-	opPixelMax          func(v *vector) // p = x and q = s0 where x is greater than p, or the first NaN
-	opPixel             func(v *vector) // p = (x - z)*u - a, all rounded
-	opPixelPlus         func(v *vector) // p = (x - z)*u - a + y, all rounded
-	opPixelSums         func(v *vector) // p += x; q += x*(y - z), rounded once
-	opPixelBack         func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x
-	opPixelReLU         func(v *vector) // p = (x - z)*u - a, all rounded; of it max(0, p)
-	opPixelPlusReLU     func(v *vector) // p = (x - z)*u - a + y, all rounded; of it max(0, p)
-	opPixelSumsReLU     func(v *vector) // p += x; q += x*(y - z), rounded once, where (y - z)*u - a > 0
-	opPixelBackReLU     func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a > 0
-	opPixelReLU6        func(v *vector) // p = (x - z)*u - a, all rounded; of it min(6, max(0, p))
-	opPixelPlusReLU6    func(v *vector) // p = (x - z)*u - a + y, all rounded; of it min(6, max(0, p))
-	opPixelSumsReLU6    func(v *vector) // p += x; q += x*(y - z), rounded once, where (y - z)*u - a is between 0 and 6
-	opPixelBackReLU6    func(v *vector) // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a is between 0 and 6
-	opPlane             func(v *vector) // p = (x - s0)*s1 - s2, all rounded
-	opPlanePlus         func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded
-	opPlaneSums         func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once
-	opPlaneBack         func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x
-	opPlaneReLU         func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it max(0, p)
-	opPlanePlusReLU     func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it max(0, p)
-	opPlaneSumsReLU     func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 > 0
-	opPlaneBackReLU     func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 > 0
-	opPlaneReLU6        func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it min(6, max(0, p))
-	opPlanePlusReLU6    func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it min(6, max(0, p))
-	opPlaneSumsReLU6    func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 is between 0 and 6
-	opPlaneBackReLU6    func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 is between 0 and 6
-	opChannels          func(v *vector) // p = y*x - z, both rounded
-	opChannelsBack      func(v *vector) // p = (z*x - u*y) - a, all rounded
-	opCentre            func(v *vector) // p = x - s0; part 0 += p*p, rounded once
-	opNormalize         func(v *vector) // p = s0*x; q = p*y + z, both rounded
-	opNormSums          func(v *vector) // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
-	opNormBack          func(v *vector) // p = ((x*y - s0) - z*s1)*s2, all rounded
-	opNormBackAdd       func(v *vector) // p += ((x*y - s0) - z*s1)*s2, all rounded
-	opRootNorm          func(v *vector) // p = s0*x; q = p*y
-	opRootNormBack      func(v *vector) // p = (s0*z + x*y)*s1; s0*z is not rounded
-	opRootNormBackAdd   func(v *vector) // p += (s0*z + x*y)*s1; s0*z is not rounded
-	opSGD               func(v *vector) // g = y + s1*x; p = x - s0*g
-	opMomentum          func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*q
-	opNesterov          func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
-	opAdam              func(v *vector) // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
-	opKeep              func(v *vector) // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
-	opUniform           func(v *vector) // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
-	opMaxPool           func(v *vector) // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
-	opMaxPool3          func(v *vector) // p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row
-	opMaxPoolBack       func(v *vector) // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
-	opAvgPool           func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
-	opSplit             func(v *vector) // p = x[2i], q = x[2i+1]
-	opJoin              func(v *vector) // p[2i] = x, p[2i+1] = y
-	opWiden             func(v *vector) // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
-	opLSTM              func(v *vector) // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
-	opLSTMBack          func(v *vector) // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
-	opGRU               func(v *vector) // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
-	opGRUBack           func(v *vector) // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
-	opRound             func(v *vector) // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
-	opPush8             func(v *vector) // p = x<<8 + y in integers
-	opPop8              func(v *vector) // p = the low 8 bits of x with their sign, q = (x - p)>>8
-	opPush16            func(v *vector) // p = x<<16 + y in integers
-	opPop16             func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
-	opTopOfA            func(v *vector) // part 0 is the greatest |x| + |y| and |z| + |u|
-	opTopOfB            func(v *vector) // part 0 is the greatest |x|
-	opTopsOfA           func(v *vector) // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum
-	opTopsOfB           func(v *vector) // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum
-	opBytesOfRow        func(v *vector) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum
-	opBytesOfColumns    func(v *vector) // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
-	opScaleSums         func(v *vector) // p = float32(x + s0)*y * s1 + z of integers x and s0
-	opQuantizeSums      func(v *vector) // p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|
-	opSignedButterflies func(v *vector) // p, q, r, a = the Hadamard transform of s0*x, s1*y, s2*z, s3*u
-	opButterflies       func(v *vector) // x, y, z, u = their Hadamard transform
-	opGroupBounds       func(v *vector) // p = max(p, |x|, |y|, |z|, |u|) without NaN; q = q + x² + y² + z² + u²
-	opJoinBounds        func(v *vector) // p = max(x, p), or NaN if p or y is; q = max(y, q) of y >= 0
-	opBytesOfStrip      func(v *vector) // p = the bytes of round(x*a) … round(u*a), each plus 128, xor s4
-	opRMSProp           func(v *vector) // g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4))
-	opRMSPropM          func(v *vector) // vecRMSProp with momentum s6 in a
-	opRMSPropC          func(v *vector) // vecRMSProp centred by the mean in u
-	opRMSPropCM         func(v *vector) // vecRMSPropC with momentum s6 in a
-	opAdadelta          func(v *vector) // g and z as in vecRMSProp; d = g*sqrt((u + s4)/(z + s4)); u = s2*u + s3*d²; p = x - s0*d
+	opAdd               func(*vector)     // p = x + y
+	opSub               func(*vector)     // p = x - y
+	opMul               func(*vector)     // p = x * y
+	opDiv               func(*vector)     // p = x / y
+	opAddInt            func(*vector)     // p = x + y in integers
+	opScale             func(*vector)     // p = s0*x
+	opAxpy              func(*vector)     // p = s0*x + y, rounded once
+	opCopy              func(*vector)     // p = x
+	opFill              func(*vector)     // p = s0
+	opExp               func(*vector)     // p = exp(x)
+	opLog               func(*vector)     // p = log(x)
+	opTanh              func(*vector)     // p = tanh(x)
+	opSigmoid           func(*vector)     // p = 1/(1+exp(-x))
+	opNormal            func(*vector)     // p = the normal distribution function of x
+	opFromInt           func(*vector)     // p = float32(x) * s0 of integers x
+	opDrain             func(*vector)     // p = float32(x) * s0 * s1 of integers x; x = 0
+	opQuantize          func(*vector)     // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
+	opReLU              func(*vector)     // p = max(0, x)
+	opLeaky             func(*vector)     // p = x if x > 0, else s0*x
+	opELU               func(*vector)     // p = x if x > 0, else s0*(exp(x)-1)
+	opGELU              func(*vector)     // p = x times the normal distribution function of x
+	opSiLU              func(*vector)     // p = x/(1+exp(-x))
+	opSoftplus          func(*vector)     // p = log(1+exp(x))
+	opReLUBack          func(*vector)     // p = x where y > 0, else 0
+	opLeakyBack         func(*vector)     // p = x where y > 0, else s0*x
+	opELUBack           func(*vector)     // p = x where y > 0, else x*(y+s0)
+	opSigmoidBack       func(*vector)     // p = x*(y*(1-y))
+	opTanhBack          func(*vector)     // p = x*(1-y²)
+	opGELUBack          func(*vector)     // p = x times the derivative of GELU at y
+	opSiLUBack          func(*vector)     // p = x times the derivative of SiLU at y
+	opSoftplusBack      func(*vector)     // p = x/(1+exp(-y))
+	opReLU6             func(*vector)     // p = min(6, max(0, x))
+	opReLU6Back         func(*vector)     // p = x where 0 < y < 6, else 0
+	opHardSwish         func(*vector)     // p = x*min(1, max(0, x/6 + 1/2))
+	opHardSwishBack     func(*vector)     // p = x times the derivative of hard swish at y
+	opGELUTanh          func(*vector)     // p = the tanh approximation of GELU at x
+	opGELUTanhBack      func(*vector)     // p = x times the derivative of the tanh approximation of GELU at y
+	opSum               func(*vector)     // part 0 += x
+	opDot               func(*vector)     // part 0 += x*y, rounded once
+	opMax               func(*vector)     // part 0 = the greatest x
+	opMaxAbs            func(*vector)     // part 0 = the greatest |x|; NaN is above Inf
+	opExpSum            func(*vector)     // p = exp(x-s0); part 0 += p
+	opRowsMax           func(*vectorTile) // total = the greatest x; the sign of a zero is unspecified
+	opRowsExpSum        func(*vectorTile) // p = exp(x-s0); total += p
+	opRowsScale         func(*vectorTile) // p = s0*x
+	opRowsDot           func(*vectorTile) // total += x*y, rounded once
+	opRowsSoftmaxBack   func(*vectorTile) // p = y*(x-s0)
+	opChannel           func(*vector)     // p = s0*x - s1, both rounded
+	opSquares           func(*vector)     // part 0 += (x - s0)², rounded once
+	opPixelSquares      func(*vector)     // p += (x - z)², rounded once
+	opPixelMax          func(*vector)     // p = x and q = s0 where x is greater than p, or the first NaN
+	opPixel             func(*vector)     // p = (x - z)*u - a, all rounded
+	opPixelPlus         func(*vector)     // p = (x - z)*u - a + y, all rounded
+	opPixelSums         func(*vector)     // p += x; q += x*(y - z), rounded once
+	opPixelBack         func(*vector)     // p = (u*x - b*(y - z)) - q, all rounded, x
+	opPixelReLU         func(*vector)     // p = (x - z)*u - a, all rounded; of it max(0, p)
+	opPixelPlusReLU     func(*vector)     // p = (x - z)*u - a + y, all rounded; of it max(0, p)
+	opPixelSumsReLU     func(*vector)     // p += x; q += x*(y - z), rounded once, where (y - z)*u - a > 0
+	opPixelBackReLU     func(*vector)     // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a > 0
+	opPixelReLU6        func(*vector)     // p = (x - z)*u - a, all rounded; of it min(6, max(0, p))
+	opPixelPlusReLU6    func(*vector)     // p = (x - z)*u - a + y, all rounded; of it min(6, max(0, p))
+	opPixelSumsReLU6    func(*vector)     // p += x; q += x*(y - z), rounded once, where (y - z)*u - a is between 0 and 6
+	opPixelBackReLU6    func(*vector)     // p = (u*x - b*(y - z)) - q, all rounded, x, where (y - z)*u - a is between 0 and 6
+	opPlane             func(*vector)     // p = (x - s0)*s1 - s2, all rounded
+	opPlanePlus         func(*vector)     // p = (x - s0)*s1 - s2 + y, all rounded
+	opPlaneSums         func(*vector)     // part 0 += x; part 1 += x*(y - s0), rounded once
+	opPlaneBack         func(*vector)     // p = (s1*x - s2*(y - s0)) - s3, all rounded, x
+	opPlaneReLU         func(*vector)     // p = (x - s0)*s1 - s2, all rounded; of it max(0, p)
+	opPlanePlusReLU     func(*vector)     // p = (x - s0)*s1 - s2 + y, all rounded; of it max(0, p)
+	opPlaneSumsReLU     func(*vector)     // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 > 0
+	opPlaneBackReLU     func(*vector)     // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 > 0
+	opPlaneReLU6        func(*vector)     // p = (x - s0)*s1 - s2, all rounded; of it min(6, max(0, p))
+	opPlanePlusReLU6    func(*vector)     // p = (x - s0)*s1 - s2 + y, all rounded; of it min(6, max(0, p))
+	opPlaneSumsReLU6    func(*vector)     // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 is between 0 and 6
+	opPlaneBackReLU6    func(*vector)     // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 is between 0 and 6
+	opChannels          func(*vector)     // p = y*x - z, both rounded
+	opChannelsBack      func(*vector)     // p = (z*x - u*y) - a, all rounded
+	opCentre            func(*vector)     // p = x - s0; part 0 += p*p, rounded once
+	opNormalize         func(*vector)     // p = s0*x; q = p*y + z, both rounded
+	opNormSums          func(*vector)     // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
+	opNormBack          func(*vector)     // p = ((x*y - s0) - z*s1)*s2, all rounded
+	opNormBackAdd       func(*vector)     // p += ((x*y - s0) - z*s1)*s2, all rounded
+	opRootNorm          func(*vector)     // p = s0*x; q = p*y
+	opRootNormBack      func(*vector)     // p = (s0*z + x*y)*s1; s0*z is not rounded
+	opRootNormBackAdd   func(*vector)     // p += (s0*z + x*y)*s1; s0*z is not rounded
+	opSGD               func(*vector)     // g = y + s1*x; p = x - s0*g
+	opMomentum          func(*vector)     // g = y + s1*x; q = s2*z + g; p = x - s0*q
+	opNesterov          func(*vector)     // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
+	opAdam              func(*vector)     // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
+	opKeep              func(*vector)     // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
+	opUniform           func(*vector)     // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
+	opMaxPool           func(*vector)     // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
+	opMaxPool3          func(*vector)     // p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row
+	opMaxPoolBack       func(*vector)     // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
+	opAvgPool           func(*vector)     // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
+	opSplit             func(*vector)     // p = x[2i], q = x[2i+1]
+	opJoin              func(*vector)     // p[2i] = x, p[2i+1] = y
+	opWiden             func(*vector)     // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
+	opLSTM              func(*vector)     // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
+	opLSTMBack          func(*vector)     // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
+	opGRU               func(*vector)     // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
+	opGRUBack           func(*vector)     // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
+	opRound             func(*vector)     // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
+	opPush8             func(*vector)     // p = x<<8 + y in integers
+	opPop8              func(*vector)     // p = the low 8 bits of x with their sign, q = (x - p)>>8
+	opPush16            func(*vector)     // p = x<<16 + y in integers
+	opPop16             func(*vector)     // p = the low 16 bits of x with their sign, q = (x - p)>>16
+	opRowsMul           func(*vectorTile) // p = x * y
+	opRowsTopOfPairs    func(*vectorTile) // total = the greatest |x| + |y| and |z| + |u|
+	opRowsTop           func(*vectorTile) // total = the greatest |x|
+	opRowsSquares       func(*vectorTile) // p = p + x² + y² + z² + u²
+	opUnits             func(*vector)     // p = s1 times the value of 1 in a line with the greatest magnitude x + s2 and squares y, q its inverse; s0 is 127/norm
+	opTopsOfA           func(*vector)     // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum
+	opTopsOfB           func(*vector)     // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum
+	opRowsBytes         func(*vectorTile) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; total is their sum
+	opBytesOfColumns    func(*vector)     // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
+	opRowsScaleSums     func(*vectorTile) // p = float32(x + s0)*y * s1 + z of integers x and s0
+	opRowsQuantizeSums  func(*vectorTile) // p += round(g*s2) in integers, where g = float32(x + s0)*y * s1; total is the greatest |g|
+	opSignedButterflies func(*vector)     // p, q, r, a = the Hadamard transform of s0*x, s1*y, s2*z, s3*u
+	opButterflies       func(*vector)     // x, y, z, u = their Hadamard transform
+	opGroupBounds       func(*vector)     // p = max(p, |x|, |y|, |z|, |u|) without NaN; q = q + x² + y² + z² + u²
+	opJoinBounds        func(*vector)     // p = max(x, p), or NaN if p or y is; q = max(y, q) of y >= 0
+	opBytesOfStrip      func(*vector)     // p = the bytes of round(x*a) … round(u*a), each plus 128, xor s4
+	opRMSProp           func(*vector)     // g = y + s1*x; z = s2*z + s3*g²; p = x - s0*(g/(sqrt(z + s5) + s4))
+	opRMSPropM          func(*vector)     // vecRMSProp with momentum s6 in a
+	opRMSPropC          func(*vector)     // vecRMSProp centred by the mean in u
+	opRMSPropCM         func(*vector)     // vecRMSPropC with momentum s6 in a
+	opAdadelta          func(*vector)     // g and z as in vecRMSProp; d = g*sqrt((u + s4)/(z + s4)); u = s2*u + s3*d²; p = x - s0*d
 }
 
 // vectors_portable lists the kernels.
 func vectors_portable() vectors {
 	return vectors{
-		opAdd:               vecAdd,
-		opSub:               vecSub,
-		opMul:               vecMul,
-		opDiv:               vecDiv,
-		opAddInt:            vecAddInt,
-		opScale:             vecScale,
-		opAxpy:              vecAxpy,
-		opCopy:              vecCopy,
-		opFill:              vecFill,
-		opExp:               vecExp,
-		opLog:               vecLog,
-		opTanh:              vecTanh,
-		opSigmoid:           vecSigmoid,
-		opNormal:            vecNormal,
-		opFromInt:           vecFromInt,
-		opDrain:             vecDrain,
-		opQuantize:          vecQuantize,
-		opReLU:              vecReLU,
-		opLeaky:             vecLeaky,
-		opELU:               vecELU,
-		opGELU:              vecGELU,
-		opSiLU:              vecSiLU,
-		opSoftplus:          vecSoftplus,
-		opReLUBack:          vecReLUBack,
-		opLeakyBack:         vecLeakyBack,
-		opELUBack:           vecELUBack,
-		opSigmoidBack:       vecSigmoidBack,
-		opTanhBack:          vecTanhBack,
-		opGELUBack:          vecGELUBack,
-		opSiLUBack:          vecSiLUBack,
-		opSoftplusBack:      vecSoftplusBack,
-		opReLU6:             vecReLU6,
-		opReLU6Back:         vecReLU6Back,
-		opHardSwish:         vecHardSwish,
-		opHardSwishBack:     vecHardSwishBack,
-		opGELUTanh:          vecGELUTanh,
-		opGELUTanhBack:      vecGELUTanhBack,
-		opSum:               vecSum,
-		opDot:               vecDot,
-		opMax:               vecMax,
-		opMaxAbs:            vecMaxAbs,
-		opExpSum:            vecExpSum,
-		opSoftmaxBack:       vecSoftmaxBack,
-		opChannel:           vecChannel,
-		opSquares:           vecSquares,
-		opPixelSquares:      vecPixelSquares,
-		opPixelMax:          vecPixelMax,
-		opPixel:             vecPixel,
-		opPixelPlus:         vecPixelPlus,
-		opPixelSums:         vecPixelSums,
-		opPixelBack:         vecPixelBack,
-		opPixelReLU:         vecPixelReLU,
-		opPixelPlusReLU:     vecPixelPlusReLU,
-		opPixelSumsReLU:     vecPixelSumsReLU,
-		opPixelBackReLU:     vecPixelBackReLU,
-		opPixelReLU6:        vecPixelReLU6,
-		opPixelPlusReLU6:    vecPixelPlusReLU6,
-		opPixelSumsReLU6:    vecPixelSumsReLU6,
-		opPixelBackReLU6:    vecPixelBackReLU6,
-		opPlane:             vecPlane,
-		opPlanePlus:         vecPlanePlus,
-		opPlaneSums:         vecPlaneSums,
-		opPlaneBack:         vecPlaneBack,
-		opPlaneReLU:         vecPlaneReLU,
-		opPlanePlusReLU:     vecPlanePlusReLU,
-		opPlaneSumsReLU:     vecPlaneSumsReLU,
-		opPlaneBackReLU:     vecPlaneBackReLU,
-		opPlaneReLU6:        vecPlaneReLU6,
-		opPlanePlusReLU6:    vecPlanePlusReLU6,
-		opPlaneSumsReLU6:    vecPlaneSumsReLU6,
-		opPlaneBackReLU6:    vecPlaneBackReLU6,
-		opChannels:          vecChannels,
-		opChannelsBack:      vecChannelsBack,
-		opCentre:            vecCentre,
-		opNormalize:         vecNormalize,
-		opNormSums:          vecNormSums,
-		opNormBack:          vecNormBack,
-		opNormBackAdd:       vecNormBackAdd,
-		opRootNorm:          vecRootNorm,
-		opRootNormBack:      vecRootNormBack,
-		opRootNormBackAdd:   vecRootNormBackAdd,
-		opSGD:               vecSGD,
-		opMomentum:          vecMomentum,
-		opNesterov:          vecNesterov,
-		opAdam:              vecAdam,
-		opKeep:              vecKeep,
-		opUniform:           vecUniform,
-		opMaxPool:           vecMaxPool,
-		opMaxPool3:          vecMaxPool3,
-		opMaxPoolBack:       vecMaxPoolBack,
-		opAvgPool:           vecAvgPool,
-		opSplit:             vecSplit,
-		opJoin:              vecJoin,
-		opWiden:             vecWiden,
-		opLSTM:              vecLSTM,
-		opLSTMBack:          vecLSTMBack,
-		opGRU:               vecGRU,
-		opGRUBack:           vecGRUBack,
-		opRound:             vecRound,
-		opPush8:             vecPush8,
-		opPop8:              vecPop8,
-		opPush16:            vecPush16,
-		opPop16:             vecPop16,
-		opTopOfA:            vecTopOfA,
-		opTopOfB:            vecTopOfB,
-		opTopsOfA:           vecTopsOfA,
-		opTopsOfB:           vecTopsOfB,
-		opBytesOfRow:        vecBytesOfRow,
-		opBytesOfColumns:    vecBytesOfColumns,
-		opScaleSums:         vecScaleSums,
-		opQuantizeSums:      vecQuantizeSums,
+		opAdd:           vecAdd,
+		opSub:           vecSub,
+		opMul:           vecMul,
+		opDiv:           vecDiv,
+		opAddInt:        vecAddInt,
+		opScale:         vecScale,
+		opAxpy:          vecAxpy,
+		opCopy:          vecCopy,
+		opFill:          vecFill,
+		opExp:           vecExp,
+		opLog:           vecLog,
+		opTanh:          vecTanh,
+		opSigmoid:       vecSigmoid,
+		opNormal:        vecNormal,
+		opFromInt:       vecFromInt,
+		opDrain:         vecDrain,
+		opQuantize:      vecQuantize,
+		opReLU:          vecReLU,
+		opLeaky:         vecLeaky,
+		opELU:           vecELU,
+		opGELU:          vecGELU,
+		opSiLU:          vecSiLU,
+		opSoftplus:      vecSoftplus,
+		opReLUBack:      vecReLUBack,
+		opLeakyBack:     vecLeakyBack,
+		opELUBack:       vecELUBack,
+		opSigmoidBack:   vecSigmoidBack,
+		opTanhBack:      vecTanhBack,
+		opGELUBack:      vecGELUBack,
+		opSiLUBack:      vecSiLUBack,
+		opSoftplusBack:  vecSoftplusBack,
+		opReLU6:         vecReLU6,
+		opReLU6Back:     vecReLU6Back,
+		opHardSwish:     vecHardSwish,
+		opHardSwishBack: vecHardSwishBack,
+		opGELUTanh:      vecGELUTanh,
+		opGELUTanhBack:  vecGELUTanhBack,
+		opSum:           vecSum,
+		opDot:           vecDot,
+		opMax:           vecMax,
+		opMaxAbs:        vecMaxAbs,
+		opExpSum:        vecExpSum,
+		opRowsMax: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.x = moved(t.x, i*t.xStep)
+				v.part0 = lowestParts()
+				vecRowsMax(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsExpSum: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.part0 = [sums]float32{}
+				vecRowsExpSum(&v)
+				*at32(t.totals, 4*i) = tree(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsScale: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				vecRowsScale(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsDot: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.part0 = [sums]float32{}
+				vecRowsDot(&v)
+				*at32(t.totals, 4*i) = tree(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsSoftmaxBack: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				vecRowsSoftmaxBack(&v)
+				v.n += t.growth
+			}
+		},
+		opChannel:         vecChannel,
+		opSquares:         vecSquares,
+		opPixelSquares:    vecPixelSquares,
+		opPixelMax:        vecPixelMax,
+		opPixel:           vecPixel,
+		opPixelPlus:       vecPixelPlus,
+		opPixelSums:       vecPixelSums,
+		opPixelBack:       vecPixelBack,
+		opPixelReLU:       vecPixelReLU,
+		opPixelPlusReLU:   vecPixelPlusReLU,
+		opPixelSumsReLU:   vecPixelSumsReLU,
+		opPixelBackReLU:   vecPixelBackReLU,
+		opPixelReLU6:      vecPixelReLU6,
+		opPixelPlusReLU6:  vecPixelPlusReLU6,
+		opPixelSumsReLU6:  vecPixelSumsReLU6,
+		opPixelBackReLU6:  vecPixelBackReLU6,
+		opPlane:           vecPlane,
+		opPlanePlus:       vecPlanePlus,
+		opPlaneSums:       vecPlaneSums,
+		opPlaneBack:       vecPlaneBack,
+		opPlaneReLU:       vecPlaneReLU,
+		opPlanePlusReLU:   vecPlanePlusReLU,
+		opPlaneSumsReLU:   vecPlaneSumsReLU,
+		opPlaneBackReLU:   vecPlaneBackReLU,
+		opPlaneReLU6:      vecPlaneReLU6,
+		opPlanePlusReLU6:  vecPlanePlusReLU6,
+		opPlaneSumsReLU6:  vecPlaneSumsReLU6,
+		opPlaneBackReLU6:  vecPlaneBackReLU6,
+		opChannels:        vecChannels,
+		opChannelsBack:    vecChannelsBack,
+		opCentre:          vecCentre,
+		opNormalize:       vecNormalize,
+		opNormSums:        vecNormSums,
+		opNormBack:        vecNormBack,
+		opNormBackAdd:     vecNormBackAdd,
+		opRootNorm:        vecRootNorm,
+		opRootNormBack:    vecRootNormBack,
+		opRootNormBackAdd: vecRootNormBackAdd,
+		opSGD:             vecSGD,
+		opMomentum:        vecMomentum,
+		opNesterov:        vecNesterov,
+		opAdam:            vecAdam,
+		opKeep:            vecKeep,
+		opUniform:         vecUniform,
+		opMaxPool:         vecMaxPool,
+		opMaxPool3:        vecMaxPool3,
+		opMaxPoolBack:     vecMaxPoolBack,
+		opAvgPool:         vecAvgPool,
+		opSplit:           vecSplit,
+		opJoin:            vecJoin,
+		opWiden:           vecWiden,
+		opLSTM:            vecLSTM,
+		opLSTMBack:        vecLSTMBack,
+		opGRU:             vecGRU,
+		opGRUBack:         vecGRUBack,
+		opRound:           vecRound,
+		opPush8:           vecPush8,
+		opPop8:            vecPop8,
+		opPush16:          vecPush16,
+		opPop16:           vecPop16,
+		opRowsMul: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				vecRowsMul(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsTopOfPairs: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				v.part0 = [sums]float32{}
+				vecRowsTopOfPairs(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsTop: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.x = moved(t.x, i*t.xStep)
+				v.part0 = [sums]float32{}
+				vecRowsTop(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opRowsSquares: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				vecRowsSquares(&v)
+				v.n += t.growth
+			}
+		},
+		opUnits:   vecUnits,
+		opTopsOfA: vecTopsOfA,
+		opTopsOfB: vecTopsOfB,
+		opRowsBytes: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.u = moved(t.u, i*t.uStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.part0 = [sums]float32{}
+				vecRowsBytes(&v)
+				*at32(t.totals, 4*i) = tree(&v.part0)
+				v.n += t.growth
+			}
+		},
+		opBytesOfColumns: vecBytesOfColumns,
+		opRowsScaleSums: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.z = moved(t.z, i*t.zStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.s1 = bits(*at32(t.ofRow1, 4*i))
+				vecRowsScaleSums(&v)
+				v.n += t.growth
+			}
+		},
+		opRowsQuantizeSums: func(t *vectorTile) {
+			v := t.vector
+			for i := range uintptr(t.rows) {
+				v.p = moved(t.p, i*t.pStep)
+				v.x = moved(t.x, i*t.xStep)
+				v.y = moved(t.y, i*t.yStep)
+				v.s0 = bits(*at32(t.ofRow0, 4*i))
+				v.s1 = bits(*at32(t.ofRow1, 4*i))
+				v.part0 = [sums]float32{}
+				vecRowsQuantizeSums(&v)
+				*at32(t.totals, 4*i) = greatestPart(&v.part0)
+				v.n += t.growth
+			}
+		},
 		opSignedButterflies: vecSignedButterflies,
 		opButterflies:       vecButterflies,
 		opGroupBounds:       vecGroupBounds,

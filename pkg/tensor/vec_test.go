@@ -11,10 +11,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// opNamed returns an element by element kernel of an instruction set.
-func opNamed(k *kernels, name string) func(*vector) {
+// opNamed returns an element by element kernel of an instruction set, whose argument is a T.
+func opNamed[T vector | vectorTile](k *kernels, name string) func(*T) {
 	f, _ := reflect.TypeOf(k.vectors).FieldByName(name)
-	return *(*func(*vector))(unsafe.Add(unsafe.Pointer(&k.vectors), f.Offset))
+	return *(*func(*T))(unsafe.Add(unsafe.Pointer(&k.vectors), f.Offset))
 }
 
 // strange is any float32 now and then, a usual one mostly.
@@ -31,7 +31,10 @@ func TestKernelsAgree(t *testing.T) {
 	tier.Compute(t)
 	all := available()
 	for field := range reflect.TypeOf(all[0].vectors).Fields() {
-		name := field.Name
+		name, runKernel := field.Name, runKernel
+		if field.Type == reflect.TypeFor[func(*vectorTile)]() {
+			runKernel = runTileKernel
+		}
 		t.Run(name, func(t *testing.T) {
 			for n := range 70 {
 				if tier.Sampling() && n > 35 && n < 62 {
@@ -95,9 +98,44 @@ func runKernel(t *testing.T, k *kernels, name string, n int, seed uint64) *run {
 	if name == "opMaxPoolBack" {
 		v.s0, v.s1 = 0, 2
 	}
-	opNamed(k, name)(v)
+	opNamed[vector](k, name)(v)
 	for _, check := range checks {
 		check(fmt.Sprintf("%s n=%d", k.name, n))
+	}
+	return out
+}
+
+// runTileKernel runs a kernel over 1 to 3 rows, which have gaps between them. With an odd seed they grow.
+func runTileKernel(t *testing.T, k *kernels, name string, n int, seed uint64) *run {
+	r := rand.New(rand.NewPCG(seed, uint64(n)))
+	out := &run{}
+	tile := vectorTile{rows: 1 + n%3, growth: int(seed % 2)}
+	tile.n, tile.masks, tile.s2, tile.s4 = n, k.masks, bits(value(r)), bits(value(r))
+
+	var checks []func(string)
+	place := func(size int) unsafe.Pointer {
+		x, check := guarded(t, r, size)
+		for i := range x {
+			x[i] = strange(r)
+		}
+		out.out[len(checks)], checks = x, append(checks, check)
+		return start(x)
+	}
+	steps := []*uintptr{&tile.xStep, &tile.yStep, &tile.zStep, &tile.uStep, &tile.pStep}
+	for i, p := range []*unsafe.Pointer{&tile.x, &tile.y, &tile.z, &tile.u, &tile.p} {
+		step := n + tile.rows + i
+		*p, *steps[i] = place(tile.rows*step), uintptr(4*step)
+	}
+	tile.ofRow0, tile.ofRow1, tile.totals = place(tile.rows), place(tile.rows), place(tile.rows)
+
+	opNamed[vectorTile](k, name)(&tile)
+	for _, check := range checks {
+		check(fmt.Sprintf("%s n=%d", k.name, n))
+	}
+	for i, total := range out.out[len(checks)-1] {
+		if name == "opRowsMax" && total == 0 { // its sign is unspecified
+			out.out[len(checks)-1][i] = 0
+		}
 	}
 	return out
 }

@@ -40,6 +40,7 @@ type prog struct {
 	outs    []output
 	reduces []reduce
 	ahead   []string // see prefetchOnly; nil for all operands
+	ofRows  []value  // see ofRow
 }
 
 // prefetchOnly is for kernels whose next call does not take what lies behind the operands. On x86 they

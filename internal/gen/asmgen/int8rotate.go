@@ -8,19 +8,7 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// swap returns v with each element in the place of the one that is d away.
-func (g *int8Writer) swap(v reg.VecVirtual, d int) reg.VecVirtual {
-	t := g.isa.vec(g.Context)
-	switch order := operand.Imm(map[int]uint64{1: 0xb1, 2: 0x4e, 4: 0xb1, 8: 0x4e}[d]); {
-	case d < 4:
-		g.VSHUFPS(order, v, v, t)
-	case g.isa.wide():
-		g.VSHUFF32X4(order, v, v, t)
-	default:
-		g.VPERM2F128(operand.Imm(1), v, v, t)
-	}
-	return t
-}
+func (g *int8Writer) swap(v reg.VecVirtual, d int) reg.VecVirtual { return g.isa.swap(g.Context, v, d) }
 
 // hadamard rotates a block. Within a vector, a multiply-add with ±1 adds and subtracts at once.
 func (g *int8Writer) hadamard(v []reg.VecVirtual) {
@@ -69,11 +57,15 @@ func (g *int8Writer) rotate(f layout) {
 	arg := g.begin("int8Rotate_"+g.isa.name, "int8Rows", f)
 	dst, src, factors, n := g.field(arg("dst")), g.field(arg("src")), g.field(arg("factors")), g.field(arg("n"))
 	load, bias, step := g.field(arg("load")), g.field(arg("bias")), g.field(arg("dstStep"))
+	ahead := g.field(arg("ahead"))
 	g.Label("block")
 	for at := 0; at < 256; at += 64 { // rows of C lie too far apart for the hardware to prefetch them
 		g.PREFETCHT0(operand.Mem{Base: dst, Index: step, Scale: 4, Disp: at})
 	}
 	v := g.block(src)
+	for at := 0; at < 256; at += 64 {
+		g.PREFETCHT1(operand.Mem{Base: dst, Index: ahead, Scale: 1, Disp: at})
+	}
 	g.hadamard(v)
 	g.combine(g.VMULPS, v, factors)
 	for i, term := range [][2]reg.GPVirtual{{load, dst}, {bias, bias}} {

@@ -133,6 +133,20 @@ func (s isa) part(c *build.Context, m mask, v reg.VecVirtual) {
 	}
 }
 
+// swap returns v with each element in the place of the one that is d away.
+func (s isa) swap(c *build.Context, v reg.VecVirtual, d int) reg.VecVirtual {
+	t := s.vec(c)
+	switch order := operand.Imm(map[int]uint64{1: 0xb1, 2: 0x4e, 4: 0xb1, 8: 0x4e}[d]); {
+	case d < 4:
+		c.VSHUFPS(order, v, v, t)
+	case s.wide():
+		c.VSHUFF32X4(order, v, v, t)
+	default:
+		c.VPERM2F128(operand.Imm(1), v, v, t)
+	}
+	return t
+}
+
 // function begins a kernel: func name(p *kind), where kind is a struct of package
 // tensor. It returns the pointer.
 func function(c *build.Context, name, kind string) reg.GPVirtual {

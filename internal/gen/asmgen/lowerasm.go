@@ -128,8 +128,21 @@ func (l *lowerer) halves() int {
 
 func (l *lowerer) write() {
 	l.last = l.p.lastUse()
-	l.arg = function(l.Context, l.p.name+"_"+l.name, "vector")
+	l.arg = function(l.Context, l.p.name+"_"+l.name, l.p.argument())
 	l.begin()
+	if l.p.tiled() {
+		l.rows()
+	} else {
+		l.eachPart(func(acc reg.VecVirtual, part operand.Mem) { l.VMOVUPS(part, acc) })
+		l.elements()
+		l.eachPart(func(acc reg.VecVirtual, part operand.Mem) { l.VMOVUPS(acc, part) })
+	}
+	l.VZEROUPPER()
+	l.RET()
+}
+
+// elements writes the loops over n elements.
+func (l *lowerer) elements() {
 	step := uint64(l.halves() * l.lanes)
 	if many := l.abreast(); many > 1 {
 		all := operand.Imm(uint64(many * l.lanes))
@@ -159,38 +172,38 @@ func (l *lowerer) write() {
 		l.bodies(1, h, l.partMasks(masks, h))
 	}
 	l.Label("done")
-	for r := range l.p.reduces {
-		for h, acc := range l.acc[r] {
-			l.VMOVUPS(acc, l.part(r, h))
-		}
-	}
-	l.VZEROUPPER()
-	l.RET()
 }
 
-func (l *lowerer) part(r, half int) operand.Mem {
-	m := l.field("part0")
-	m.Disp += 64*r + half*l.bytes()
-	return m
+// eachPart calls f with each register of partial results, and its place in the vector.
+func (l *lowerer) eachPart(f func(acc reg.VecVirtual, part operand.Mem)) {
+	for r := range l.p.reduces {
+		for h, acc := range l.acc[r] {
+			f(acc, l.field("part0").Offset(64*r+h*l.bytes()))
+		}
+	}
 }
 
 // partMasks loads the masks of what is left: of elements, and of the two vectors
 // that hold pairs of elements.
 func (l *lowerer) partMasks(masks reg.GPVirtual, half int) []mask {
 	at := func(first uint64, times uint64) mask {
-		n, zero := l.GP64(), l.GP64()
+		n := l.GP64()
 		l.MOVQ(l.n, n)
 		if times == 2 {
 			l.ADDQ(n, n)
 		}
-		l.SUBQ(operand.Imm(first), n)
-		l.XORQ(zero, zero)
-		l.CMPQ(n, operand.Imm(0))
-		l.CMOVQLT(zero, n)
-		most := l.GP64()
-		l.MOVQ(operand.U32(uint32(l.lanes)), most)
-		l.CMPQ(n, most)
-		l.CMOVQGT(most, n)
+		if first > 0 {
+			zero := l.GP64()
+			l.XORQ(zero, zero)
+			l.SUBQ(operand.Imm(first), n)
+			l.CMOVQLT(zero, n)
+		}
+		if first == 0 && int(times)*l.halves() > 1 {
+			most := l.GP64()
+			l.MOVQ(operand.U32(uint32(l.lanes)), most)
+			l.CMPQ(n, most)
+			l.CMOVQGT(most, n)
+		}
 		l.MOVQ(operand.Mem{Base: masks, Index: n, Scale: 8}, n)
 		return l.loadMask(l.Context, operand.Mem{Base: n})
 	}
@@ -217,34 +230,22 @@ func (l *lowerer) begin() {
 	l.MOVQ(l.field("n"), l.n)
 	l.XORQ(l.i, l.i)
 	l.ptr, l.scalars = map[string]reg.GPVirtual{}, map[value]reg.VecVirtual{}
-	pointer := func(name string) {
-		if _, ok := l.ptr[name]; !ok {
-			l.ptr[name] = l.GP64()
-			l.MOVQ(l.field(name), l.ptr[name])
-		}
+	for _, name := range l.p.operands() {
+		l.ptr[name] = l.GP64()
+		l.MOVQ(l.field(name), l.ptr[name])
 	}
 	for i, x := range l.p.exprs {
-		switch x.op {
-		case "in", "even":
-			pointer(inputField(int(x.imm)))
-		case "scalar":
+		if x.op == "scalar" {
 			v := l.vec(l.Context)
 			l.VBROADCASTSS(l.field(fmt.Sprintf("s%d", x.imm)), v)
 			l.scalars[value(i)] = v
 		}
 	}
-	for _, o := range l.p.outs {
-		pointer(outputField(o.place))
-	}
-	l.acc = nil
-	for r := range l.p.reduces {
-		var accs []reg.VecVirtual
-		for h := range l.halves() {
-			v := l.vec(l.Context)
-			l.VMOVUPS(l.part(r, h), v)
-			accs = append(accs, v)
+	l.acc = make([][]reg.VecVirtual, len(l.p.reduces))
+	for r := range l.acc {
+		for range l.halves() {
+			l.acc[r] = append(l.acc[r], l.vec(l.Context))
 		}
-		l.acc = append(l.acc, accs)
 	}
 }
 

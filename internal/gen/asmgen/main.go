@@ -32,6 +32,7 @@
 //	mixed*.go      mixed products: their integer sums, and their quantization as expressions
 //	amx*.go        both with AMX
 //	ops.go         the list of element by element kernels, as expressions
+//	rows.go        their loop over the rows of a tile
 //	planes.go      those of batch normalization; pixels.go has them for channels-last images
 //	mathfn.go      exp, log, tanh, …, as expressions
 //	lower*.go      expressions to assembly, and to Go
@@ -79,6 +80,9 @@ func run(dir string) error {
 	fields, err := structFields(filepath.Join(dir, "kernels.go"))
 	if err != nil {
 		return err
+	}
+	for name, at := range fields["vectorTile"] { // they follow its vector, which ends with two arrays
+		fields["vector"][name] = fields["vector"]["part0"] + 2*64 + at
 	}
 	for _, isa := range []isa{avx2, avx512} {
 		c := build.NewContext()
@@ -146,13 +150,11 @@ func vectors(dir string, isa isa, f layout) error {
 	}
 	sums(c, isa, f)
 	columns(c, isa, f)
-	if isa.name == "avx2" {
-		philox(c, f, k)
-	}
+	philox(c, isa, f, k)
 	if err := k.write(isa); err != nil {
 		return err
 	}
-	return write(c, filepath.Join(dir, "vec_"+isa.name+"_amd64"), vectorTable(all, "_"+isa.name))
+	return write(c, filepath.Join(dir, "vec_"+isa.name+"_amd64"), vectorTable(all, "_"+isa.name, false))
 }
 
 // portable writes the element by element kernels in Go.
@@ -169,30 +171,29 @@ func portable(dir string) error {
 	}
 	text += "\n// vectors are the element by element kernels.\ntype vectors struct {\n"
 	for _, p := range all {
-		text += fmt.Sprintf("op%s func(v *vector) // %s\n", strings.TrimPrefix(p.name, "vec"), p.doc)
+		text += fmt.Sprintf("op%s func(*%s) // %s\n", strings.TrimPrefix(p.name, "vec"), p.argument(), p.doc)
 	}
 	text += "}\n"
-	src, err := format.Source([]byte(text + vectorTable(all, "")))
+	src, err := format.Source([]byte(text + vectorTable(all, "", true)))
 	if err != nil {
 		return fmt.Errorf("vec_portable.go: %w\n%s", err, text)
 	}
 	return os.WriteFile(filepath.Join(dir, "vec_portable.go"), src, 0o644)
 }
 
-// vectorTable is Go that lists the kernels.
-func vectorTable(all []*prog, suffix string) string {
+// vectorTable is Go that lists the kernels. With loops, it adds those over the rows of tiles.
+func vectorTable(all []*prog, suffix string, loops bool) string {
 	name := strings.TrimPrefix(suffix, "_")
 	if name == "" {
 		name = "portable"
 	}
 	text := fmt.Sprintf("\n// vectors_%s lists the kernels.\nfunc vectors_%[1]s() vectors {\n\treturn vectors{\n", name)
-	width := 0
 	for _, p := range all {
-		width = max(width, len(p.name)-2)
-	}
-	for _, p := range all {
-		field := "op" + strings.TrimPrefix(p.name, "vec")
-		text += fmt.Sprintf("\t\t%-*s %s,\n", width+1, field+":", p.name+suffix)
+		kernel := p.name + suffix
+		if loops && p.tiled() {
+			kernel = p.rowLoop(kernel)
+		}
+		text += fmt.Sprintf("op%s: %s,\n", strings.TrimPrefix(p.name, "vec"), kernel)
 	}
 	return text + "\t}\n}\n"
 }

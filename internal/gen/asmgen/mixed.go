@@ -1,16 +1,31 @@
 package main
 
+import "math"
+
 // mixed lists the kernels that quantize the operands of mixed products and scale their sums. x, y, z
 // and u are the four steps of k that become the bytes of a word: see mixedKernel in package tensor.
 func mixed(def define) {
-	def("vecTopOfA", "part 0 is the greatest |x| + |y| and |z| + |u|", func(p *prog) {
+	def("vecRowsMul", "p = x * y", func(p *prog) {
+		p.prefetchOnly("x")
+		p.out(0, p.mul(p.in(0), p.in(1)))
+	})
+	def("vecRowsTopOfPairs", "total = the greatest |x| + |y| and |z| + |u|", func(p *prog) {
 		p.prefetchOnly()
 		p.top(p.word(p.sticky(p.pairSums(p.steps(false)))))
 	})
-	def("vecTopOfB", "part 0 is the greatest |x|", func(p *prog) {
+	def("vecRowsTop", "total = the greatest |x|", func(p *prog) {
 		p.prefetchOnly()
 		p.top(p.word(p.abs(p.in(0))))
 	})
+	def("vecRowsSquares", "p = p + x² + y² + z² + u²", func(p *prog) {
+		p.prefetchOnly()
+		squares := p.into(0)
+		for _, v := range p.steps(false) {
+			squares = p.add(squares, p.mul(v, v))
+		}
+		p.out(0, squares)
+	})
+	def("vecUnits", "p = s1 times the value of 1 in a line with the greatest magnitude x + s2 and squares y, q its inverse; s0 is 127/norm", units)
 	def("vecTopsOfA", "p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum", func(p *prog) {
 		p.prefetchOnly("x", "y", "z", "u")
 		first, second := p.pairSums(p.steps(true))
@@ -23,9 +38,9 @@ func mixed(def define) {
 		p.out(0, p.max(p.max(p.max(p.abs(v[0]), p.abs(v[1])), p.max(p.abs(v[2]), p.abs(v[3]))), p.into(0)))
 		p.squares()
 	})
-	def("vecBytesOfRow", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum", func(p *prog) {
-		p.prefetchOnly("x", "y", "z", "u")
-		word, sum := p.bytes(p.steps(false), p.scalar(0), true)
+	def("vecRowsBytes", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; total is their sum", func(p *prog) {
+		p.prefetchOnly()
+		word, sum := p.bytes(p.steps(false), p.ofRow(0, float), true)
 		p.out(0, word)
 		p.sum(p.fromInt(sum))
 	})
@@ -35,16 +50,36 @@ func mixed(def define) {
 		p.out(0, word)
 		p.out(1, p.iadd(p.inWord(outputBase+1), sum))
 	})
-	def("vecScaleSums", "p = float32(x + s0)*y * s1 + z of integers x and s0", func(p *prog) {
+	def("vecRowsScaleSums", "p = float32(x + s0)*y * s1 + z of integers x and s0", func(p *prog) {
 		p.prefetchOnly("p")
-		p.out(0, p.fma(p.scaledSum(), p.scalar(1), p.in(2)))
+		p.out(0, p.fma(p.scaledSum(), p.ofRow(1, float), p.in(2)))
 	})
-	def("vecQuantizeSums", "p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|", func(p *prog) {
+	def("vecRowsQuantizeSums", "p += round(g*s2) in integers, where g = float32(x + s0)*y * s1; total is the greatest |g|", func(p *prog) {
 		p.prefetchOnly()
-		g := p.mul(p.scaledSum(), p.scalar(1))
+		g := p.mul(p.scaledSum(), p.ofRow(1, float))
 		p.top(p.word(p.abs(g)))
-		p.out(0, p.iadd(p.inWord(2), p.toInt(p.mul(g, p.scalar(2)))))
+		p.out(0, p.iadd(p.inWord(outputBase), p.toInt(p.mul(g, p.scalar(2)))))
 	})
+}
+
+// units computes the scales of lines of A or B, with the bound of boundNorm in package tensor. If a line is not
+// finite, its unit is NaN and its inverse 0.
+func units(p *prog) {
+	p.prefetchOnly()
+	top := p.max(p.f(0x1p-100), p.add(p.in(0), p.scalar(2)))
+	norm := p.mul(p.sqrt(p.add(p.in(1), p.f(0x1p-126))), p.scalar(0))
+	bound := p.fma(top, p.f(0), p.max(top, p.min(p.mul(top, p.f(3)), norm))) // NaN if top is
+	broken := p.notLE(bound, p.f(math.MaxFloat32))
+
+	// An outlier becomes a block of equal magnitudes, whose rounding errors would all have one sign. With
+	// an even number of levels it has none.
+	most := p.mul(p.div(top, bound), p.f(127))
+	nearest := p.fromInt(p.toInt(most))
+	floor := p.choose(p.gt(nearest, most), p.sub(nearest, p.f(1)), nearest)
+	levels := p.choose(p.gt(bound, top), p.fromInt(p.and(p.toInt(floor), p.bits(^uint32(1)))), p.f(127))
+
+	p.out(0, p.choose(broken, p.f(math.NaN()), p.mul(p.div(top, levels), p.scalar(1))))
+	p.out(1, p.choose(broken, p.f(0), p.div(levels, top)))
 }
 
 // steps returns the first four inputs, with scaled each times its scalar.
@@ -101,5 +136,5 @@ func (p *prog) bytes(v [4]value, factor value, summed bool) (packed, sum value) 
 }
 
 func (p *prog) scaledSum() value {
-	return p.mul(p.fromInt(p.iadd(p.inWord(0), p.scalarWord(0))), p.in(1))
+	return p.mul(p.fromInt(p.iadd(p.inWord(0), p.ofRow(0, word))), p.in(1))
 }

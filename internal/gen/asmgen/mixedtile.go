@@ -13,6 +13,7 @@ type mixedTile struct {
 	int8Tile
 	arg       func(string) operand.Mem
 	b, column reg.GPVirtual
+	left      operand.Mem   // see prefetchLeft
 	panel     reg.GPVirtual // its size in bytes, while two are computed at once
 }
 
@@ -33,7 +34,7 @@ func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
 		offsets := "mixedOffsets" + g.suffix(form)
 		g.mixedOffsets(g.begin(offsets, "mixedTile", f))
 		t.rows, depth = groupedRows, 1
-		more = fmt.Sprintf(", offsets: %s, arrange: arrangeGroups[[%d]uint32]", offsets, t.vecs*g.isa.lanes)
+		more = ", offsets: " + offsets
 	}
 	t.arg = g.begin(name, "mixedTile", f)
 	t.write()
@@ -71,6 +72,9 @@ func (t *mixedTile) width() int { return panelVecs * t.isa.bytes() }
 
 func (t *mixedTile) write() {
 	t.b, t.column = t.field(t.arg("b")), t.count(0)
+	if t.grouped {
+		t.left = t.AllocLocal(8)
+	}
 	if t.grouped && t.isa.wide() {
 		t.pairs()
 	}
@@ -97,17 +101,30 @@ func (t *mixedTile) pairs() {
 
 // multiply computes the next vecs vectors of columns, and moves b by one panel.
 func (t *mixedTile) multiply() {
-	t.eachRow(t.arg("ahead"), t.arg("aheadRow"), t.column, func(_ int, row operand.Mem) {
-		for at := 0; at < t.vecs*t.isa.bytes(); at += 64 {
-			t.PREFETCHT1(row.Offset(at))
-		}
-	})
 	if t.grouped {
 		t.sumGroups()
 	} else {
+		t.eachRow(t.arg("ahead"), t.arg("aheadRow"), t.column, func(_ int, row operand.Mem) { t.prefetchRow(row) })
 		t.sumWords()
 	}
 	t.ADDQ(operand.U32(t.vecs*t.isa.bytes()), t.column)
+}
+
+// prefetchRow prefetches the current columns of a row of the caller's result.
+func (t *mixedTile) prefetchRow(row operand.Mem) {
+	for at := 0; at < t.vecs*t.isa.bytes(); at += 64 {
+		t.PREFETCHT1(row.Offset(at))
+	}
+}
+
+// prefetchLeft prefetches one of the rows of the caller's result that are left, or jumps to a label.
+func (t *mixedTile) prefetchLeft(none string) {
+	t.DECQ(t.left)
+	t.JLT(operand.LabelRef(none))
+	row := t.field(t.left)
+	t.IMULQ(t.arg("aheadRow"), row)
+	t.ADDQ(t.arg("ahead"), row)
+	t.prefetchRow(operand.Mem{Base: row, Index: t.column, Scale: 1})
 }
 
 // sumWords computes a panel, word after word.
@@ -156,7 +173,10 @@ func (t *mixedTile) sumGroups() {
 		t.SUBQ(groups, index)
 	}
 	t.SUBQ(groups, index)
+	t.MOVQ(operand.I32(t.rows), t.left)
 	t.Label(group)
+	t.prefetchLeft(group + "Sum") // all rows at once would occupy the fill buffers that B needs
+	t.Label(group + "Sum")
 	t.PREFETCHT1(operand.Mem{Base: t.field(t.arg("aNext"))})
 	t.ADDQ(operand.Imm(64), t.arg("aNext"))
 	t.ADDQ(t.arg("words"), index)
@@ -165,6 +185,11 @@ func (t *mixedTile) sumGroups() {
 		t.startGroup(r, word(r))
 	}
 	t.SUBQ(groups, index)
+	t.CMPQ(index, t.arg("used"))
+	t.JLT(operand.LabelRef(group + "First"))
+	t.ADDQ(operand.U32(t.width()), t.b)
+	t.SUBQ(groups, index)
+	t.Label(group + "First")
 	step(true)
 	t.JLT(operand.LabelRef(summed))
 	t.Label(words)
@@ -179,6 +204,11 @@ func (t *mixedTile) sumGroups() {
 	})
 	t.INCQ(index)
 	t.JNE(operand.LabelRef(group))
+
+	t.Label(group + "Rest")
+	t.prefetchLeft(group + "Done")
+	t.JMP(operand.LabelRef(group + "Rest"))
+	t.Label(group + "Done")
 }
 
 // rowPointers returns a new register for each row of A.

@@ -19,7 +19,7 @@ func arm64(dir string, fields map[string]layout) error {
 		l := &neonLowerer{Asm: vec, p: p}
 		l.write(fields["vector"])
 	}
-	vec.Go(vectorTable(all, "_neon"))
+	vec.Go(vectorTable(all, "_neon", true))
 	for name, a := range map[string]*neon.Asm{"gemm": neon.Products(f), "gemm_held": neon.Helds(f), "gemm_narrow": neon.Narrows(f), "pack": neon.Packs(f), "sums": neon.Sums(f),
 		"conv": neon.Directs(f), "conv_block": neon.Blocks(f), "conv_weight": neon.Weights(f), "vec": vec} {
 		if err := writeNeon(filepath.Join(dir, name+"_neon_arm64"), a); err != nil {

@@ -14,6 +14,7 @@ func programs(scalef bool) []*prog {
 	activations(def)
 	gates(def)
 	reductions(def)
+	softmax(def)
 	norms(def)
 	training(def)
 	pooling(def)
@@ -121,7 +122,19 @@ func reductions(def define) {
 		p.out(0, e)
 		p.sum(e)
 	})
-	def("vecSoftmaxBack", "p = y*(x-s0)", func(p *prog) { p.out(0, p.mul(p.in(1), p.sub(p.in(0), p.scalar(0)))) })
+}
+
+// softmax defines its stages, forward and backward.
+func softmax(def define) {
+	def("vecRowsMax", "total = the greatest x; the sign of a zero is unspecified", func(p *prog) { p.greatest(p.in(0)) })
+	def("vecRowsExpSum", "p = exp(x-s0); total += p", func(p *prog) {
+		e := p.exp(p.sub(p.in(0), p.ofRow(0, float)))
+		p.out(0, e)
+		p.sum(e)
+	})
+	def("vecRowsScale", "p = s0*x", func(p *prog) { p.out(0, p.mul(p.in(0), p.ofRow(0, float))) })
+	def("vecRowsDot", "total += x*y, rounded once", func(p *prog) { p.sumProduct(p.in(0), p.in(1)) })
+	def("vecRowsSoftmaxBack", "p = y*(x-s0)", func(p *prog) { p.out(0, p.mul(p.in(1), p.sub(p.in(0), p.ofRow(0, float)))) })
 }
 
 // norms defines the parts of normalization, of channels and of rows.
