@@ -83,6 +83,19 @@ func TestManyThreadsChangeNoBit(t *testing.T) {
 	}
 }
 
+// One thread computes several heads of a short record at once. With 64 threads, each task has a single head.
+func TestJoinedHeadsChangeNoBit(t *testing.T) {
+	for _, length := range []int{1, 12, 17, 33} {
+		for _, fields := range [][]any{{"dropout", 0.2}, {"causal", true}} {
+			in := classInput(3, length)
+			in.Features[0].Tokens = 7
+			attend := append(l("dot_product_attention", "heads", 14), fields...)
+			n := checkedNetwork{classSpec(2, layers(l("embedding", "dim", 3*14*5), attend, l("sequence_pool"), l("dense", "units", 3))), in}
+			sameState(t, trainDivided(t, n, tensor.Config{Threads: 64}, func(int) {}, 5, 4), trainDivided(t, n, tensor.Config{Threads: 1}, nil, 5, 4))
+		}
+	}
+}
+
 // The fork-joins of a step and their parts decide how well it uses many cores, and depend on no clock. After a
 // change of these numbers, compare the results of `lockstep bench cores`.
 func TestForksAndParts(t *testing.T) {

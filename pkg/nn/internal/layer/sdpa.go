@@ -184,7 +184,8 @@ type sdpaBatch struct {
 	past    int        // positions in the cache, before those of the batch
 	table   *ropeTable // nil without RoPE
 	tables  ropeTables
-	each    int // key and value heads per task
+	each    int  // key and value heads per task
+	joins   bool // a task may compute several of them at once
 	split   sdpaSplit
 }
 
@@ -198,9 +199,8 @@ func (l SDPA) run(p *Pass, t sdpaTensors) {
 		longest, scores = max(longest, n), scores+max(n, 8)*min(b.past+l.keysFor(n), l.blockKeys()) // few queries wait for memory
 	}
 	b.table = b.tables.table(l.rope, b.past+longest)
-	if b.each = 1; l.masks == 1 && t.dx[l.maskInput()] != nil { // all heads add to one gradient, in their order
-		b.each = l.kvHeads
-	}
+	b.joins = l.group() == 1 && !l.biased && l.masks == 0 && l.window == 0 && b.table == nil && len(t.flags) == 0 && p.v.Cache == nil
+	b.each = b.headsPerTask()
 	work := 2*scores*l.dim() + blockWork*p.Rows()*l.heads
 	if b.split.choose(b, longest) {
 		b.split.run(work)
@@ -209,13 +209,30 @@ func (l SDPA) run(p *Pass, t sdpaTensors) {
 	}
 }
 
+// headsPerTask returns a divisor of the number of key and value heads.
+func (b *sdpaBatch) headsPerTask() int {
+	if b.masks == 1 && b.dx[b.maskInput()] != nil { // all heads add to one gradient, in their order
+		return b.kvHeads
+	}
+	if !b.joins {
+		return 1
+	}
+
+	const tasksPerThread = 16
+	each := max(min(b.p.Rows()*b.kvHeads/(tasksPerThread*b.p.Engine().Threads()), b.kvHeads), 1)
+	for b.kvHeads%each != 0 {
+		each--
+	}
+	return each
+}
+
 // blockWork is the number of multiply-adds that take as long as the small operations of a query head.
 const blockWork = 1 << 16
 
 // headAt returns key and value head i of the batch.
 func (b *sdpaBatch) headAt(eng *tensor.Engine, i int) sdpaHead {
 	row := i / b.kvHeads
-	return sdpaHead{sdpaBatch: b, eng: eng, row: row, head: i % b.kvHeads, first: b.start(row), n: b.start(row+1) - b.start(row)}
+	return sdpaHead{sdpaBatch: b, eng: eng, row: row, head: i % b.kvHeads, count: 1, first: b.start(row), n: b.start(row+1) - b.start(row)}
 }
 
 // start returns the first position of a record in the batch.
@@ -228,8 +245,12 @@ func (b *sdpaBatch) start(row int) int {
 
 // Run implements tensor.Tasks.
 func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
-	for i := task * b.each; i < (task+1)*b.each; i++ {
-		if h := b.headAt(eng, i); h.n > 0 {
+	for i, end := task*b.each, (task+1)*b.each; i < end; {
+		h := b.headAt(eng, i)
+		h.count = min(h.joinable(), end-i)
+		i += h.count
+
+		if h.n > 0 {
 			h.run()
 		} else if h.masks > 0 && h.dx[h.maskInput()] != nil {
 			h.clearMaskGradient()

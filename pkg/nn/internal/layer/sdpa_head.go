@@ -13,10 +13,14 @@ const QueryBlock = 64
 
 // sdpaHead computes one key and value head of one record, with the query heads that share it.
 // Its buffers are scratch memory of its engine.
+//
+// In a short record it computes several heads at once, since the calls for one would take longer than its arithmetic.
+// Their columns then lie side by side, as in the operands, and their scores below each other.
 type sdpaHead struct {
 	*sdpaBatch
 	eng      *tensor.Engine
 	head     int // of the keys and values
+	count    int // of the heads from that one on
 	row      int // the record
 	first, n int // its positions in the batch
 
@@ -44,13 +48,32 @@ func (l SDPA) Scratch(n, past int) (keys, block, scores, all int) {
 	return keys, block, scores, 7*keys + 2*block + 3*scores
 }
 
+// joinedElements is the most elements that the keys or the scores of several heads have together.
+const joinedElements = 6 << 10
+
+// joinable returns the number of heads that the record can compute at once.
+func (h *sdpaHead) joinable() int {
+	if !h.joins || h.n > QueryBlock {
+		return 1
+	}
+	return max(joinedElements/(paddedKeys(h.keysFor(h.n))*max(h.n, h.width)), 1)
+}
+
+// columns returns the length of a row of the buffers.
+func (h *sdpaHead) columns() int { return h.count * h.width }
+
+// gemm computes a product for each head. The strides are the distances between heads in c, a and b.
+func (h *sdpaHead) gemm(c, a, b []float32, g tensor.Gemm, strides [3]int) {
+	h.eng.GemmBatch(c, a, b, g, h.count, strides[0], strides[1], strides[2])
+}
+
 // allocate divides the engine's scratch memory.
 func (h *sdpaHead) allocate() {
 	h.ld = paddedKeys(h.keysFor(h.n))
 	keys, block, scores, all := h.Scratch(h.n, h.past)
-	free := h.eng.Scratch(all)
+	free := h.eng.Scratch(h.count * all)
 	take := func(n int) (part []float32) {
-		part, free = free[:n], free[n:]
+		part, free = free[:h.count*n], free[h.count*n:]
 		return part
 	}
 	h.k, h.v, h.kT, h.spare, h.q, h.probs = take(keys), take(keys), take(keys), take(keys), take(block), take(scores)
@@ -68,7 +91,7 @@ func (h *sdpaHead) origin(operand int) int {
 // load copies m positions of a head of an operand to dst (m, W), and applies RoPE.
 func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
-	x, w := h.x[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.width
+	x, w := h.x[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.columns()
 	h.eng.CopyStrided(tensor.Strided{X: dst, Step: w}, tensor.Strided{X: x, Step: stride}, m, w)
 	if operand != operandV {
 		h.table.rotate(h.eng, dst[:m*w], h.spare, h.past+from, false)
@@ -81,7 +104,7 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	if h.dx[input] == nil {
 		return
 	}
-	dx, w := h.dx[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.width
+	dx, w := h.dx[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.columns()
 	if operand != operandV {
 		h.table.rotate(h.eng, d[:m*w], h.spare, from, true)
 	}
@@ -102,8 +125,8 @@ func (h *sdpaHead) loadKeys() {
 
 // transpose sets dst (W, ld) to the transposed x (keys, W), padded with zeros.
 func (h *sdpaHead) transpose(dst, x []float32) {
-	clear(x[h.keysFor(h.n)*h.width:])
-	h.eng.Transpose(dst, x, h.ld, h.width)
+	clear(x[h.keysFor(h.n)*h.columns():])
+	h.eng.Transpose(dst, x, h.ld, h.columns())
 }
 
 // weights loads the queries of a block and returns their probabilities, and with dropout the mask.
@@ -111,19 +134,22 @@ func (h *sdpaHead) weights(b queryBlock) (probs, mask []float32) {
 	head, from, m, key, seen := b.head, b.from, b.m, b.key, b.seen
 	query, first := h.past+from, h.base+key
 	h.load(h.q, operandQ, head, from, m)
-	h.eng.Scale(h.q[:m*h.width], h.scale())
-	probs = h.probs[:m*seen]
-	h.eng.Gemm(probs, h.q, h.kT[key:], tensor.Gemm{M: m, N: seen, K: h.width, Ldb: h.ld})
+	h.eng.Scale(h.q[:m*h.columns()], h.scale())
+	probs = h.probs[:h.count*m*seen]
+	h.gemm(probs, h.q, h.kT[key:], tensor.Gemm{M: m, N: seen, K: h.width, Lda: h.columns(), Ldb: h.ld}, [3]int{m * seen, h.width, h.width * h.ld})
 	if h.biased {
 		h.addBias(probs, head, query, first, m)
 	}
 	for i := 0; i < m && (h.window > 0 || len(h.flags) > 0); i++ {
 		h.hide(probs[i*seen:][:seen], first, query+i)
 	}
-	if h.masks > 0 {
+	switch {
+	case h.masks > 0:
 		h.maskedSoftmax(probs, head, query, first, m)
-	} else {
-		h.eng.RowSoftmaxPrefix(probs, probs, m, seen, h.endKey(query)-first)
+	case h.count > 1 && h.Causal:
+		h.eng.RowSoftmaxCausal(probs, probs, h.count, m)
+	default:
+		h.eng.RowSoftmaxPrefix(probs, probs, h.count*m, seen, h.endKey(query)-first)
 	}
 	if h.drops() {
 		lane, before := h.draws()
@@ -180,7 +206,8 @@ func (h *sdpaHead) forward(b queryBlock) {
 	if mask != nil {
 		h.eng.Mul(probs, probs, mask)
 	}
-	h.eng.Gemm(h.y[h.outputAt(b):], probs, h.v[b.key*h.width:], tensor.Gemm{M: b.m, N: h.width, K: b.seen, Ldc: h.dim()})
+	g := tensor.Gemm{M: b.m, N: h.width, K: b.seen, Ldb: h.columns(), Ldc: h.dim()}
+	h.gemm(h.y[h.outputAt(b):], probs, h.v[b.key*h.width:], g, [3]int{h.width, b.m * b.seen, h.width})
 }
 
 // outputAt returns where a block begins in y and dy.
@@ -194,20 +221,20 @@ func (h *sdpaHead) outputAt(b queryBlock) int { return (h.first+b.from)*h.dim() 
 func (h *sdpaHead) backwardQueries(b queryBlock) {
 	probs, mask := h.weights(b)
 	w, dp := h.width, h.dprobs[:len(probs)]
-	h.eng.Gemm(dp, h.dy[h.outputAt(b):], h.vT[b.key:], tensor.Gemm{M: b.m, N: b.seen, K: w, Lda: h.dim(), Ldb: h.ld})
+	h.gemm(dp, h.dy[h.outputAt(b):], h.vT[b.key:], tensor.Gemm{M: b.m, N: b.seen, K: w, Lda: h.dim(), Ldb: h.ld}, [3]int{b.m * b.seen, w, w * h.ld})
 	if mask != nil {
 		h.eng.Mul(dp, dp, mask)
 		h.eng.Mul(mask, mask, probs)
 	}
-	h.eng.RowSoftmaxBackward(dp, dp, probs, b.m, b.seen)
+	h.eng.RowSoftmaxBackward(dp, dp, probs, h.count*b.m, b.seen)
 	if h.biased && h.dx[biasInput] != nil {
 		h.addBiasGradient(dp, b.head, b.from, b.key, b.m)
 	}
 	if h.masks > 0 && h.dx[h.maskInput()] != nil {
 		h.addMaskGradient(dp, b.head, b.from, b.key, b.m)
 	}
-	h.eng.Gemm(h.dq, dp, h.k[b.key*w:], tensor.Gemm{M: b.m, N: w, K: b.seen})
-	h.eng.Scale(h.dq[:b.m*w], h.scale())
+	h.gemm(h.dq, dp, h.k[b.key*w:], tensor.Gemm{M: b.m, N: w, K: b.seen, Ldb: h.columns(), Ldc: h.columns()}, [3]int{w, b.m * b.seen, w})
+	h.eng.Scale(h.dq[:b.m*h.columns()], h.scale())
 	h.store(h.dq, operandQ, b.head, b.from, b.m)
 }
 
@@ -228,10 +255,11 @@ func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
 	if from, to = max(from, b.key), min(to, b.key+b.seen); from >= to {
 		return
 	}
-	g := tensor.Gemm{M: to - from, N: h.width, K: b.m, TransA: true, Accumulate: true, Lda: b.seen}
-	h.eng.Gemm(h.dk[from*h.width:], h.dprobs[from-b.key:], h.q, g)
+	g := tensor.Gemm{M: to - from, N: h.width, K: b.m, TransA: true, Accumulate: true, Lda: b.seen, Ldb: h.columns(), Ldc: h.columns()}
+	strides := [3]int{h.width, b.m * b.seen, h.width}
+	h.gemm(h.dk[from*h.width:], h.dprobs[from-b.key:], h.q, g, strides)
 	g.Ldb = h.dim()
-	h.eng.Gemm(h.dv[from*h.width:], (*h.dropped())[from-b.key:], h.dy[h.outputAt(b):], g)
+	h.gemm(h.dv[from*h.width:], (*h.dropped())[from-b.key:], h.dy[h.outputAt(b):], g, strides)
 }
 
 // run computes the forward pass or, if there is a gradient, the backward pass.
