@@ -49,6 +49,8 @@ type limits struct {
 	streamB int
 	// multiplyNarrow: this much of A stays in L1 while groups of columns pass by.
 	narrowA int
+	// multiplyTogether: the operands and results of a run of products stay in L2.
+	batchRun int
 
 	// packA: rows of A that share sets of L1 are copied for more columns than this.
 	streamN int
@@ -98,7 +100,7 @@ func usualLimits() limits {
 		pageApart: 1 << 10, crowdedDepth: 256, farApart: 1 << 12, farDepth: 16,
 		heldC: 1 << 13, heldDepth: 16,
 		shallowDepth: 128, shallowFew: 32, shallowRows: 4, shallowPanels: 4,
-		streamB: 1 << 16, narrowA: 6 << 10, streamN: 512, skimmedDepth: 16,
+		streamB: 1 << 16, narrowA: 6 << 10, batchRun: 1 << 14, streamN: 512, skimmedDepth: 16,
 		laneDepth: 512, laneA: 1 << 16, laneB: 1 << 20, longLane: 512,
 		thinSide: 32, thinWidth: 512, thinDepth: 16,
 		directDepth: 320, directImage: 1 << 17, bandImages: 4,

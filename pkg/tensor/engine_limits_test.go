@@ -173,6 +173,7 @@ var atLimit = map[string]func(c *trial, at int){
 	"narrowA": func(c *trial, at int) {
 		sweepGemm(c, Gemm{M: 4 + c.upTo(40), N: c.upTo(15), K: at / c.upTo(9), TransB: true})
 	},
+	"batchRun": func(c *trial, at int) { sweepGemmBatch(c, Gemm{M: 16, N: 16, K: at / 64 / c.upTo(3)}, 5, 0) },
 	"streamN": func(c *trial, at int) {
 		sweepGemm(c, Gemm{M: 13 + c.upTo(40), N: at, K: 9 + c.upTo(40), Lda: usualLimits().pageApart})
 	},

@@ -42,10 +42,49 @@ func (e *Engine) GemmBatch(c, a, b []float32, g Gemm, count, strideC, strideA, s
 }
 
 func (j *batchJob) part(w *worker, i int) {
+	own, run := interval{0, j.count}.piece(i, j.parts), j.together(w.k)
+	if run > 1 {
+		for n := own.from; n < own.to; n += run {
+			w.multiplyTogether(j, n, min(run, own.to-n))
+		}
+		return
+	}
+
 	p := &w.product
-	for n := j.count * i / j.parts; n < j.count*(i+1)/j.parts; n++ {
+	for n := own.from; n < own.to; n++ {
 		*p = j.product
 		p.c, p.a, p.b = p.c[n*j.strideC:], p.a[n*j.strideA:], p.b[n*j.strideB:]
 		w.computeAll(p, j.swap)
+	}
+}
+
+// together returns the number of products that multiplyTogether should take at once. Its kernels read whole vectors of B.
+func (j *batchJob) together(k *kernels) int {
+	end := (j.count-1)*j.strideB + (j.k-1)*j.bRow + pieces(j.n, 1, k.width)
+	if j.bCol != 1 || j.k == 0 || j.colBias != nil || j.act != ActNone || j.relu || end > len(j.b) {
+		return 0
+	}
+	return min(k.batchRun/(j.m*j.k+j.k*j.n+j.m*j.n), j.count)
+}
+
+// multiplyTogether computes count small products from the first on, with their operands in place. One call of a kernel
+// computes the same tile of each, since choosing a path for each product would take longer than its arithmetic.
+func (w *worker) multiplyTogether(j *batchJob, first, count int) {
+	t := &w.t
+	w.depth(&j.product, 0, 1)
+	w.ahead(nil, 0, 0, 0)
+	t.rowBias, t.colBias, t.panels = nil, nil, count
+	t.aRow, t.aCol, t.bRow, t.cRow = uintptr(4*j.aRow), uintptr(4*j.aCol), uintptr(4*j.bRow), uintptr(4*j.cRow)
+	t.aNext, t.bNext, t.cNext = uintptr(4*j.strideA), uintptr(4*j.strideB), uintptr(4*j.strideC)
+
+	panels := blocksOf(j.m, w.k.rows)
+	for col := 0; col < j.n; col += w.k.panel() {
+		kernels := w.k.tile[w.width(min(w.k.panel(), j.n-col))-1]
+		t.b = pointer(j.b, first*j.strideB+col)
+		for i := range panels {
+			rows := interval{0, j.m}.piece(i, panels)
+			t.a, t.c = pointer(j.a, first*j.strideA+rows.from*j.aRow), pointer(j.c, first*j.strideC+rows.from*j.cRow+col)
+			kernels[rows.len()-1](t)
+		}
 	}
 }

@@ -8,7 +8,14 @@ func productSweeps() []sweep {
 		{[]string{"Gemm"}, 192, func(c *trial) { sweepGemm(c, c.fewNarrow()) }},
 		{[]string{"Gemm"}, 192, func(c *trial) { sweepGemm(c, c.fewSteps()) }},
 		{[]string{"Pack", "GemmPacked"}, 400, sweepPacked},
-		{[]string{"GemmBatch"}, 100, sweepGemmBatch},
+		{[]string{"GemmBatch"}, 100, func(c *trial) {
+			g := Gemm{M: c.upTo(20), N: c.upTo(40), K: c.upTo(20), TransB: c.r.IntN(2) == 0, Accumulate: c.r.IntN(2) == 0}
+			sweepGemmBatch(c, g, c.r.IntN(5), c.r.IntN(3))
+		}},
+		{[]string{"GemmBatch"}, 100, func(c *trial) { // with room behind B, they are computed together
+			g := Gemm{M: c.upTo(30), N: c.upTo(50), K: c.upTo(12), TransA: c.r.IntN(2) == 0, Accumulate: c.r.IntN(2) == 0}
+			sweepGemmBatch(c, g, 2+c.r.IntN(6), 15+c.r.IntN(3))
+		}},
 		{[]string{"GemmLanes"}, 400, func(c *trial) { sweepGemmLanes(c, c.lanesProduct()) }},
 		{[]string{"ColSumLanes"}, 120, func(c *trial) { sweepColumns(c, false) }},
 		{[]string{"ColDotLanes"}, 120, func(c *trial) { sweepColumns(c, true) }},
@@ -175,10 +182,7 @@ func sweepPacked(c *trial) {
 	c.checkGemm(y, a, b, g, false)
 }
 
-func sweepGemmBatch(c *trial) {
-	g := Gemm{M: c.upTo(20), N: c.upTo(40), K: c.upTo(20), TransB: c.r.IntN(2) == 0, Accumulate: c.r.IntN(2) == 0}
-	count := c.r.IntN(5)
-	gap := c.r.IntN(3)
+func sweepGemmBatch(c *trial, g Gemm, count, gap int) {
 	sizeC, sizeA, sizeB := g.M*g.N+gap, g.M*g.K+gap, g.K*g.N+gap
 	y, a, b := c.out(count*sizeC), c.in(count*sizeA), c.in(count*sizeB)
 	c.batch(count, func(from, to int) {
