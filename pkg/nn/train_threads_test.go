@@ -102,11 +102,11 @@ func TestForksAndParts(t *testing.T) {
 	tier.Compute(t)
 	type count struct{ forks, parts int }
 	for name, want := range tier.SampleKeys(t, tier.CI, 5, map[string][2]count{ // for 8 and 64 threads
-		"causal attention": {{13, 96}, {15, 474}},
+		"causal attention": {{12, 88}, {14, 456}},
 		"lstm":             {{90, 584}, {90, 1175}},
 		"padded recurrent": {{22, 140}, {22, 266}},
-		"adapter":          {{21, 148}, {21, 428}},
-		"convolutions":     {{22, 175}, {22, 453}},
+		"adapter":          {{19, 132}, {19, 404}},
+		"convolutions":     {{21, 167}, {21, 444}},
 	}) {
 		var got [2]count
 		for i, threads := range []int{8, 64} {

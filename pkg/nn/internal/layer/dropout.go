@@ -54,48 +54,53 @@ func (d dropout) Forward(p *Pass) {
 		p.Engine().Copy(p.Y(), p.X(0))
 		return
 	}
-	mask := p.Keep(0)
-	d.drawLanes(p, mask)
-	p.Engine().Mul(p.Y(), p.X(0), mask)
+	d.apply(p, p.Y(), p.X(0), p.Keep(0))
 }
 
-// dropoutBatch draws the mask of a batch as tensor.Tasks. A task is a run of draws, one for each group of elements
+// dropoutBatch draws and applies the mask of a batch as tensor.Tasks. A task is a run of draws, one for each group of elements
 // that are dropped together.
 type dropoutBatch struct {
 	dropout
 	p            *Pass
-	mask         []float32
+	y, x, mask   []float32
 	draws, tasks int
 }
 
 // dropoutWork is the number of multiply-adds that take as long as a draw.
 const dropoutWork = 64
 
-// drawLanes fills the mask of a batch.
-func (d dropout) drawLanes(p *Pass, mask []float32) {
+// dropoutTile is the number of elements whose mask is applied while it is in L1.
+const dropoutTile = 2048
+
+// apply fills the mask of a batch, and sets y to x times the mask.
+func (d dropout) apply(p *Pass, y, x, mask []float32) {
 	_, rows := p.Lane(p.LaneCount() - 1)
 	b := &p.v.Room.dropout
-	*b = dropoutBatch{d, p, mask, rows * d.size / d.each, p.Engine().Threads()}
+	*b = dropoutBatch{d, p, y, x, mask, rows * d.size / d.each, p.Engine().Threads()}
 	p.Engine().Parallel(b, b.tasks, dropoutWork*b.draws+8*rows*d.size)
 }
 
-// Traffic returns the bytes of the mask: see tensor.Engine.Traffic.
-func (b *dropoutBatch) Traffic() int { return 4 * b.draws * b.each }
+// Traffic returns the bytes of x, y and the mask: see tensor.Engine.Traffic.
+func (b *dropoutBatch) Traffic() int { return 3 * 4 * b.draws * b.each }
 
 // Run implements tensor.Tasks.
 func (b *dropoutBatch) Run(eng *tensor.Engine, task int) {
 	from, to, each := b.draws*task/b.tasks, b.draws*(task+1)/b.tasks, b.size/b.each
-	for lane := 0; from < to; lane++ {
+	for lane, tile := 0, max(dropoutTile/b.each, 1); from < to; {
 		first, end := b.p.Lane(lane)
-		n := min(end*each, to) - from
+		n := min(end*each-from, to-from, tile)
 		if n <= 0 {
+			lane++
 			continue
 		}
-		mask := b.mask[from*b.each:]
+
+		at := from * b.each
+		mask := b.mask[at:][:n*b.each]
 		eng.DropoutMask(mask[:n], b.keep, b.p.Stream(lane), uint64(from-first*each))
 		for j := n - 1; b.each > 1 && j >= 0; j-- { // spread the draws, the last first
 			eng.Fill(mask[j*b.each:][:b.each], mask[j])
 		}
+		eng.Mul(b.y[at:][:len(mask)], b.x[at:], mask)
 		from += n
 	}
 }

@@ -77,8 +77,7 @@ func (l LoRA) input(p *Pass) (x, mask []float32) {
 	}
 	n, free := p.Rows()*l.drop.size, p.Scratch()[p.Rows()*l.base.Each*l.rank:]
 	x, mask = free[:n], free[n:]
-	l.drop.drawLanes(p, mask)
-	p.Engine().Mul(x, p.X(0), mask)
+	l.drop.apply(p, x, p.X(0), mask)
 	return x, mask
 }
 
