@@ -6526,38 +6526,17 @@ TEXT ·mixedMultiply_avx2paired(SB), $8-8
 	MOVL $0x00000000, DX
 
 panel:
-	VXORPS  Y14, Y14, Y14
-	MOVQ    48(AX), BX
-	ADDQ    DX, BX
-	VMOVUPS Y14, (BX)
-	VMOVUPS Y14, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y14, (BX)
-	VMOVUPS Y14, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y14, (BX)
-	VMOVUPS Y14, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y14, (BX)
-	VMOVUPS Y14, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y14, (BX)
-	VMOVUPS Y14, 32(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Y14, (BX)
-	VMOVUPS Y14, 32(BX)
-	ADDQ    56(AX), BX
-	MOVQ    (AX), BX
-	MOVQ    8(AX), SI
-	LEAQ    (BX)(SI*1), DI
-	LEAQ    (DI)(SI*1), R8
-	LEAQ    (R8)(SI*1), R9
-	LEAQ    (R9)(SI*1), R10
-	LEAQ    (R10)(SI*1), SI
-	MOVQ    32(AX), R11
-	MOVL    $0x00000000, R12
-	SUBQ    R11, R12
-	MOVQ    $+6, (SP)
+	MOVQ (AX), BX
+	MOVQ 8(AX), SI
+	LEAQ (BX)(SI*1), DI
+	LEAQ (DI)(SI*1), R8
+	LEAQ (R8)(SI*1), R9
+	LEAQ (R9)(SI*1), R10
+	LEAQ (R10)(SI*1), SI
+	MOVQ 32(AX), R11
+	MOVL $0x00000000, R12
+	SUBQ R11, R12
+	MOVQ $+6, (SP)
 
 group2:
 	DECQ       (SP)
@@ -6662,6 +6641,45 @@ words2:
 	JGE          words2
 
 summed2:
+	MOVQ         R12, R13
+	ADDQ         R11, R13
+	JNE          group2Add
+	VBROADCASTSS words00010001<>+0(SB), Y14
+	MOVQ         48(AX), R13
+	ADDQ         DX, R13
+	VPMADDWD     Y14, Y0, Y0
+	VMOVUPS      Y0, (R13)
+	VPMADDWD     Y14, Y1, Y1
+	VMOVUPS      Y1, 32(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Y14, Y2, Y2
+	VMOVUPS      Y2, (R13)
+	VPMADDWD     Y14, Y3, Y3
+	VMOVUPS      Y3, 32(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Y14, Y4, Y4
+	VMOVUPS      Y4, (R13)
+	VPMADDWD     Y14, Y5, Y5
+	VMOVUPS      Y5, 32(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Y14, Y6, Y6
+	VMOVUPS      Y6, (R13)
+	VPMADDWD     Y14, Y7, Y7
+	VMOVUPS      Y7, 32(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Y14, Y8, Y8
+	VMOVUPS      Y8, (R13)
+	VPMADDWD     Y14, Y9, Y9
+	VMOVUPS      Y9, 32(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Y14, Y10, Y10
+	VMOVUPS      Y10, (R13)
+	VPMADDWD     Y14, Y11, Y11
+	VMOVUPS      Y11, 32(R13)
+	ADDQ         56(AX), R13
+	JMP          group2Next
+
+group2Add:
 	VBROADCASTSS words00010001<>+0(SB), Y14
 	MOVQ         48(AX), R13
 	ADDQ         DX, R13
@@ -6707,8 +6725,10 @@ summed2:
 	VPADDD       32(R13), Y11, Y11
 	VMOVUPS      Y11, 32(R13)
 	ADDQ         56(AX), R13
-	INCQ         R12
-	JNE          group2
+
+group2Next:
+	INCQ R12
+	JNE  group2
 
 group2Rest:
 	DECQ       (SP)

@@ -11578,7 +11578,7 @@ word:
 	RET
 
 // func mixedMultiply_avx512paired(p *mixedTile)
-// Requires: AVX, AVX512BW, AVX512DQ, AVX512F, MMX+
+// Requires: AVX, AVX512BW, AVX512F, MMX+
 TEXT ·mixedMultiply_avx512paired(SB), $8-8
 	MOVQ   p+0(FP), AX
 	MOVQ   16(AX), CX
@@ -11586,52 +11586,19 @@ TEXT ·mixedMultiply_avx512paired(SB), $8-8
 	IMUL3Q $0x00000080, 24(AX), BX
 
 pair:
-	CMPQ    40(AX), $0x01
-	JEQ     panel
-	VXORPS  Z28, Z28, Z28
-	MOVQ    48(AX), SI
-	ADDQ    DX, SI
-	VMOVUPS Z28, (SI)
-	VMOVUPS Z28, 64(SI)
-	VMOVUPS Z28, 128(SI)
-	VMOVUPS Z28, 192(SI)
-	ADDQ    56(AX), SI
-	VMOVUPS Z28, (SI)
-	VMOVUPS Z28, 64(SI)
-	VMOVUPS Z28, 128(SI)
-	VMOVUPS Z28, 192(SI)
-	ADDQ    56(AX), SI
-	VMOVUPS Z28, (SI)
-	VMOVUPS Z28, 64(SI)
-	VMOVUPS Z28, 128(SI)
-	VMOVUPS Z28, 192(SI)
-	ADDQ    56(AX), SI
-	VMOVUPS Z28, (SI)
-	VMOVUPS Z28, 64(SI)
-	VMOVUPS Z28, 128(SI)
-	VMOVUPS Z28, 192(SI)
-	ADDQ    56(AX), SI
-	VMOVUPS Z28, (SI)
-	VMOVUPS Z28, 64(SI)
-	VMOVUPS Z28, 128(SI)
-	VMOVUPS Z28, 192(SI)
-	ADDQ    56(AX), SI
-	VMOVUPS Z28, (SI)
-	VMOVUPS Z28, 64(SI)
-	VMOVUPS Z28, 128(SI)
-	VMOVUPS Z28, 192(SI)
-	ADDQ    56(AX), SI
-	MOVQ    (AX), SI
-	MOVQ    8(AX), DI
-	LEAQ    (SI)(DI*1), R8
-	LEAQ    (R8)(DI*1), R9
-	LEAQ    (R9)(DI*1), R10
-	LEAQ    (R10)(DI*1), R11
-	LEAQ    (R11)(DI*1), DI
-	MOVQ    32(AX), R12
-	MOVL    $0x00000000, R13
-	SUBQ    R12, R13
-	MOVQ    $+6, (SP)
+	CMPQ 40(AX), $0x01
+	JEQ  panel
+	MOVQ (AX), SI
+	MOVQ 8(AX), DI
+	LEAQ (SI)(DI*1), R8
+	LEAQ (R8)(DI*1), R9
+	LEAQ (R9)(DI*1), R10
+	LEAQ (R10)(DI*1), R11
+	LEAQ (R11)(DI*1), DI
+	MOVQ 32(AX), R12
+	MOVL $0x00000000, R13
+	SUBQ R12, R13
+	MOVQ $+6, (SP)
 
 group4:
 	DECQ       (SP)
@@ -11797,6 +11764,69 @@ words4:
 	JGE          words4
 
 summed4:
+	MOVQ         R13, R14
+	ADDQ         R12, R14
+	JNE          group4Add
+	VBROADCASTSS words00010001<>+0(SB), Z28
+	MOVQ         48(AX), R14
+	ADDQ         DX, R14
+	VPMADDWD     Z28, Z0, Z0
+	VMOVUPS      Z0, (R14)
+	VPMADDWD     Z28, Z1, Z1
+	VMOVUPS      Z1, 64(R14)
+	VPMADDWD     Z28, Z2, Z2
+	VMOVUPS      Z2, 128(R14)
+	VPMADDWD     Z28, Z3, Z3
+	VMOVUPS      Z3, 192(R14)
+	ADDQ         56(AX), R14
+	VPMADDWD     Z28, Z4, Z4
+	VMOVUPS      Z4, (R14)
+	VPMADDWD     Z28, Z5, Z5
+	VMOVUPS      Z5, 64(R14)
+	VPMADDWD     Z28, Z6, Z6
+	VMOVUPS      Z6, 128(R14)
+	VPMADDWD     Z28, Z7, Z7
+	VMOVUPS      Z7, 192(R14)
+	ADDQ         56(AX), R14
+	VPMADDWD     Z28, Z8, Z8
+	VMOVUPS      Z8, (R14)
+	VPMADDWD     Z28, Z9, Z9
+	VMOVUPS      Z9, 64(R14)
+	VPMADDWD     Z28, Z10, Z10
+	VMOVUPS      Z10, 128(R14)
+	VPMADDWD     Z28, Z11, Z11
+	VMOVUPS      Z11, 192(R14)
+	ADDQ         56(AX), R14
+	VPMADDWD     Z28, Z12, Z12
+	VMOVUPS      Z12, (R14)
+	VPMADDWD     Z28, Z13, Z13
+	VMOVUPS      Z13, 64(R14)
+	VPMADDWD     Z28, Z14, Z14
+	VMOVUPS      Z14, 128(R14)
+	VPMADDWD     Z28, Z15, Z15
+	VMOVUPS      Z15, 192(R14)
+	ADDQ         56(AX), R14
+	VPMADDWD     Z28, Z16, Z16
+	VMOVUPS      Z16, (R14)
+	VPMADDWD     Z28, Z17, Z17
+	VMOVUPS      Z17, 64(R14)
+	VPMADDWD     Z28, Z18, Z18
+	VMOVUPS      Z18, 128(R14)
+	VPMADDWD     Z28, Z19, Z19
+	VMOVUPS      Z19, 192(R14)
+	ADDQ         56(AX), R14
+	VPMADDWD     Z28, Z20, Z20
+	VMOVUPS      Z20, (R14)
+	VPMADDWD     Z28, Z21, Z21
+	VMOVUPS      Z21, 64(R14)
+	VPMADDWD     Z28, Z22, Z22
+	VMOVUPS      Z22, 128(R14)
+	VPMADDWD     Z28, Z23, Z23
+	VMOVUPS      Z23, 192(R14)
+	ADDQ         56(AX), R14
+	JMP          group4Next
+
+group4Add:
 	VBROADCASTSS words00010001<>+0(SB), Z28
 	MOVQ         48(AX), R14
 	ADDQ         DX, R14
@@ -11878,8 +11908,10 @@ summed4:
 	VPADDD       192(R14), Z23, Z23
 	VMOVUPS      Z23, 192(R14)
 	ADDQ         56(AX), R14
-	INCQ         R13
-	JNE          group4
+
+group4Next:
+	INCQ R13
+	JNE  group4
 
 group4Rest:
 	DECQ       (SP)
@@ -11902,38 +11934,17 @@ group4Done:
 	RET
 
 panel:
-	VXORPS  Z14, Z14, Z14
-	MOVQ    48(AX), BX
-	ADDQ    DX, BX
-	VMOVUPS Z14, (BX)
-	VMOVUPS Z14, 64(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Z14, (BX)
-	VMOVUPS Z14, 64(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Z14, (BX)
-	VMOVUPS Z14, 64(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Z14, (BX)
-	VMOVUPS Z14, 64(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Z14, (BX)
-	VMOVUPS Z14, 64(BX)
-	ADDQ    56(AX), BX
-	VMOVUPS Z14, (BX)
-	VMOVUPS Z14, 64(BX)
-	ADDQ    56(AX), BX
-	MOVQ    (AX), BX
-	MOVQ    8(AX), SI
-	LEAQ    (BX)(SI*1), DI
-	LEAQ    (DI)(SI*1), R8
-	LEAQ    (R8)(SI*1), R9
-	LEAQ    (R9)(SI*1), R10
-	LEAQ    (R10)(SI*1), SI
-	MOVQ    32(AX), R11
-	MOVL    $0x00000000, R12
-	SUBQ    R11, R12
-	MOVQ    $+6, (SP)
+	MOVQ (AX), BX
+	MOVQ 8(AX), SI
+	LEAQ (BX)(SI*1), DI
+	LEAQ (DI)(SI*1), R8
+	LEAQ (R8)(SI*1), R9
+	LEAQ (R9)(SI*1), R10
+	LEAQ (R10)(SI*1), SI
+	MOVQ 32(AX), R11
+	MOVL $0x00000000, R12
+	SUBQ R11, R12
+	MOVQ $+6, (SP)
 
 group2:
 	DECQ       (SP)
@@ -12041,6 +12052,45 @@ words2:
 	JGE          words2
 
 summed2:
+	MOVQ         R12, R13
+	ADDQ         R11, R13
+	JNE          group2Add
+	VBROADCASTSS words00010001<>+0(SB), Z14
+	MOVQ         48(AX), R13
+	ADDQ         DX, R13
+	VPMADDWD     Z14, Z0, Z0
+	VMOVUPS      Z0, (R13)
+	VPMADDWD     Z14, Z1, Z1
+	VMOVUPS      Z1, 64(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Z14, Z2, Z2
+	VMOVUPS      Z2, (R13)
+	VPMADDWD     Z14, Z3, Z3
+	VMOVUPS      Z3, 64(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Z14, Z4, Z4
+	VMOVUPS      Z4, (R13)
+	VPMADDWD     Z14, Z5, Z5
+	VMOVUPS      Z5, 64(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Z14, Z6, Z6
+	VMOVUPS      Z6, (R13)
+	VPMADDWD     Z14, Z7, Z7
+	VMOVUPS      Z7, 64(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Z14, Z8, Z8
+	VMOVUPS      Z8, (R13)
+	VPMADDWD     Z14, Z9, Z9
+	VMOVUPS      Z9, 64(R13)
+	ADDQ         56(AX), R13
+	VPMADDWD     Z14, Z10, Z10
+	VMOVUPS      Z10, (R13)
+	VPMADDWD     Z14, Z11, Z11
+	VMOVUPS      Z11, 64(R13)
+	ADDQ         56(AX), R13
+	JMP          group2Next
+
+group2Add:
 	VBROADCASTSS words00010001<>+0(SB), Z14
 	MOVQ         48(AX), R13
 	ADDQ         DX, R13
@@ -12086,8 +12136,10 @@ summed2:
 	VPADDD       64(R13), Z11, Z11
 	VMOVUPS      Z11, 64(R13)
 	ADDQ         56(AX), R13
-	INCQ         R12
-	JNE          group2
+
+group2Next:
+	INCQ R12
+	JNE  group2
 
 group2Rest:
 	DECQ       (SP)

@@ -181,8 +181,10 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 // setTokens makes the first four tokens the inputs of a kernel, with their factors. Missing ones repeat the
 // last with the factor 0. It returns NaN if a factor is NaN, and otherwise 0.
 func (v *vector) setTokens(src []float32, step int, factors []float32, tokens interval) float32 {
-	var f [4]float32
-	copy(f[:], factors[tokens.from:min(tokens.from+4, tokens.to)])
+	f := [4]float32(factors[tokens.from:])
+	for i := tokens.len(); i < len(f); i++ {
+		f[i] = 0
+	}
 	at, last := tokens.from*step, (tokens.to-1)*step
 	v.x, v.y, v.z, v.u = start(src[at:]), start(src[min(at+step, last):]), start(src[min(at+2*step, last):]), start(src[min(at+3*step, last):])
 	v.s0, v.s1, v.s2, v.s3 = bits(f[0]), bits(f[1]), bits(f[2]), bits(f[3])

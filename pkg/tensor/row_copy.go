@@ -22,6 +22,9 @@ type copyJob struct {
 	transposed     bool
 }
 
+// longRow is the length from which rows are copied one after the other. Shorter ones are copied in strips of columns.
+const longRow = 128
+
 // unit returns the number of rows at whose multiples parts begin: a cache line of x, if that is transposed.
 func (j *copyJob) unit() int { return max(flag(j.transposed)*cacheLine/4, 1) }
 
@@ -50,6 +53,13 @@ func (j *copyJob) copy(w *worker, rows interval) {
 		w.turnC(&product{c: j.x.X, cRow: j.x.Step, to: j.dst.X, toRow: j.dst.Step}, 0, j.n, rows.from, rows.to)
 		return
 	}
+	if j.n >= longRow {
+		for r := rows.from; r < rows.to; r++ {
+			w.copy(j.dst.X[r*j.dst.Step:][:j.n], j.x.X[r*j.x.Step:])
+		}
+		return
+	}
+
 	dst, x, whole := j.dst.From(rows.from*j.dst.Step), j.x.From(rows.from*j.x.Step), j.n/8*8 // the kernels write whole vectors
 	if rows.len() > 0 && whole > 0 {
 		w.copyLines(dst.X, dst.Step, x.X, x.Step, whole, rows.len())

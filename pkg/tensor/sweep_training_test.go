@@ -306,6 +306,7 @@ func sweepStrided(c *trial) {
 
 func sweepCopyStrided(c *trial) {
 	s := c.cells()
+	s.n += c.r.IntN(2) * (longRow - 8)
 	dst, x := s.matrix(1, s.out), s.before()
 	s.batch(s.rows, func(from, to int) { s.e.CopyStrided(dst.of(from), x.of(from), to-from, s.n) })
 	s.checkCells("copy", dst.X, dst, 1, 1, func(row, _, i int) num { return exact(x.X[row*x.Step+i]) })

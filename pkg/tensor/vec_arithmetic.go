@@ -63,12 +63,8 @@ func (e *Engine) Copy(dst, x []float32) {
 	inPlace("Copy", dst, x[:len(dst)])
 	if start(dst) != start(x) {
 		e.args(dst, x)
-		e.each(copyVector)
+		e.each(e.k.opCopy)
 	}
-}
-
-func copyVector(v *vector) {
-	copy(unsafe.Slice((*float32)(v.p), v.n), unsafe.Slice((*float32)(v.x), v.n))
 }
 
 // AddInt adds q to dst.

@@ -18189,7 +18189,7 @@ run:
 	RET
 
 // func squares64_avx2(p *vector)
-// Requires: AVX, MMX+
+// Requires: AVX, FMA3, MMX+
 TEXT ·squares64_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -18201,26 +18201,22 @@ TEXT ·squares64_avx2(SB), $0-8
 	VMOVUPD 96(AX), Y3
 
 run:
-	PREFETCHT0 2048(DX)
-	VCVTPS2PD  (DX), Y4
-	VMULPD     Y4, Y4, Y4
-	VADDPD     Y4, Y0, Y0
-	VCVTPS2PD  16(DX), Y4
-	VMULPD     Y4, Y4, Y4
-	VADDPD     Y4, Y1, Y1
-	VCVTPS2PD  32(DX), Y4
-	VMULPD     Y4, Y4, Y4
-	VADDPD     Y4, Y2, Y2
-	VCVTPS2PD  48(DX), Y4
-	VMULPD     Y4, Y4, Y4
-	VADDPD     Y4, Y3, Y3
-	ADDQ       $0x40, DX
-	DECQ       CX
-	JNE        run
-	VMOVUPD    Y0, (AX)
-	VMOVUPD    Y1, 32(AX)
-	VMOVUPD    Y2, 64(AX)
-	VMOVUPD    Y3, 96(AX)
+	PREFETCHT0  2048(DX)
+	VCVTPS2PD   (DX), Y4
+	VFMADD231PD Y4, Y4, Y0
+	VCVTPS2PD   16(DX), Y4
+	VFMADD231PD Y4, Y4, Y1
+	VCVTPS2PD   32(DX), Y4
+	VFMADD231PD Y4, Y4, Y2
+	VCVTPS2PD   48(DX), Y4
+	VFMADD231PD Y4, Y4, Y3
+	ADDQ        $0x40, DX
+	DECQ        CX
+	JNE         run
+	VMOVUPD     Y0, (AX)
+	VMOVUPD     Y1, 32(AX)
+	VMOVUPD     Y2, 64(AX)
+	VMOVUPD     Y3, 96(AX)
 	VZEROUPPER
 	RET
 

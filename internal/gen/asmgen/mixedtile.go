@@ -163,8 +163,6 @@ func (t *mixedTile) sumWords() {
 // and both loops: between groups, it is minus the number of groups that are left.
 func (t *mixedTile) sumGroups() {
 	group, words, summed := fmt.Sprint("group", t.vecs), fmt.Sprint("words", t.vecs), fmt.Sprint("summed", t.vecs)
-	t.VXORPS(t.word(), t.word(), t.word())
-	t.eachSum(func(_ reg.Physical, c operand.Mem) { t.VMOVUPS(t.word(), c) })
 	rows, groups, index := t.rowPointers(), t.field(t.arg("groups")), t.count(0)
 	word := func(r int) operand.Mem { return operand.Mem{Base: rows[r], Index: index, Scale: 4} }
 	step := func(first bool) {
@@ -196,12 +194,15 @@ func (t *mixedTile) sumGroups() {
 	step(false)
 	t.JGE(operand.LabelRef(words))
 	t.Label(summed)
-	t.VBROADCASTSS(t.splat(0x00010001), t.word())
-	t.eachSum(func(sum reg.Physical, c operand.Mem) {
-		t.VPMADDWD(t.word(), sum, sum)
-		t.VPADDD(c, sum, sum)
-		t.VMOVUPS(sum, c)
-	})
+	done := t.GP64()
+	t.MOVQ(index, done)
+	t.ADDQ(groups, done)
+	t.JNE(operand.LabelRef(group + "Add"))
+	t.widen(false)
+	t.JMP(operand.LabelRef(group + "Next"))
+	t.Label(group + "Add")
+	t.widen(true)
+	t.Label(group + "Next")
 	t.INCQ(index)
 	t.JNE(operand.LabelRef(group))
 
@@ -209,6 +210,18 @@ func (t *mixedTile) sumGroups() {
 	t.prefetchLeft(group + "Done")
 	t.JMP(operand.LabelRef(group + "Rest"))
 	t.Label(group + "Done")
+}
+
+// widen stores the sums of a group in C as int32, or adds them to those of earlier groups.
+func (t *mixedTile) widen(add bool) {
+	t.VBROADCASTSS(t.splat(0x00010001), t.word())
+	t.eachSum(func(sum reg.Physical, c operand.Mem) {
+		t.VPMADDWD(t.word(), sum, sum)
+		if add {
+			t.VPADDD(c, sum, sum)
+		}
+		t.VMOVUPS(sum, c)
+	})
 }
 
 // rowPointers returns a new register for each row of A.

@@ -29,10 +29,11 @@ func sums(c *build.Context, s isa, f layout) {
 		for i, a := range acc {
 			v := s.vec(c)
 			c.VCVTPS2PD(operand.Mem{Base: x, Disp: i * s.bytes() / 2}, v)
-			if square {
-				c.VMULPD(v, v, v)
+			if square { // the square of a float32 is exact
+				c.VFMADD231PD(v, v, a)
+			} else {
+				c.VADDPD(v, a, a)
 			}
-			c.VADDPD(v, a, a)
 		}
 		c.ADDQ(operand.Imm(64), x)
 		c.DECQ(n)
