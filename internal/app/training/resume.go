@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -191,6 +192,12 @@ func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 		r.from = 0
 		display.Warn(warn, "lockstep: warning: the checkpoint does not fit the job and its data after all, so training has started from the beginning")
 	}
+}
+
+// lacksLastStep reports whether a job has succeeded without a checkpoint of its last step, so that only its model has that work.
+func (r *Resumption) lacksLastStep(j *pb.Job) bool {
+	last := checkpoint.Cursor{Epoch: int(j.GetCursor().GetEpoch()), Step: int(j.GetCursor().GetStep())}
+	return r.kept != nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !r.kept.HasSaved(last)
 }
 
 // close deletes the checkpoints of a training whose model is delivered. Otherwise it keeps the newest,

@@ -32,6 +32,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -129,6 +130,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if t.asJSON {
 		t.Notes = stderr
 	}
+	t.ExamineLater = !t.parent.attached // the data of a script may be temporary files
+	ctx = digest.With(ctx, t.File.Reader.Decoding.Cache)
 	spec, request, err := t.Read(ctx)
 	if err != nil {
 		return err
