@@ -146,7 +146,7 @@
 //	channel  normalization and pooling of images, as planes or channels-last
 //	row      softmax, normalization, copies and sums of matrix rows and columns
 //	vec      operations on each element by itself: arithmetic, activations, recurrent
-//	         cells, optimizers and random numbers
+//	         cells, optimizers and random numbers; vec.go has the tiles of rows on which chains of them run
 //	sweep    tests of all operations with generated calls
 //
 // internal/gen/asmgen writes the files ending in _avx2_amd64, _avx512_amd64 and _neon_arm64, and

@@ -94,6 +94,7 @@ func calls(e *Engine) map[string]call {
 		"GRUForward":                   {args: []any{2, 3, row(3), row(9), row(9), row(3)}},
 		"GRUBackward":                  {args: []any{2, 3, row(9), row(9), row(3), row(3)}},
 		"CopyStrided":                  {args: []any{row(3), row(3), 2, 3}},
+		"TransposeStrided":             {args: []any{row(2), row(2), 2, 2}},
 		"AddStrided":                   {args: []any{row(3), row(3), 2, 3}},
 		"Add":                          {args: []any{f32(5), f32(5), f32(5)}, free: "0"},
 		"Sub":                          {args: []any{f32(5), f32(5), f32(5)}, free: "0"},

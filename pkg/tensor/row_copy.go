@@ -15,6 +15,13 @@ func (e *Engine) Transpose(dst, x []float32, rows, cols int) {
 	e.copyRows(copyJob{dst: Strided{dst, rows}, x: Strided{x, cols}, rows: cols, n: rows, transposed: true})
 }
 
+// TransposeStrided sets dst (cols, rows) to the transposed x (rows, cols). They may be disjoint blocks of one matrix.
+func (e *Engine) TransposeStrided(dst, x Strided, rows, cols int) {
+	checkRows("TransposeStrided", cols, rows, dst)
+	checkRows("TransposeStrided", rows, cols, x)
+	e.copyRows(copyJob{dst: dst, x: x, rows: cols, n: rows, transposed: true})
+}
+
 // copyJob fills rows of n elements with the rows of x, or with its columns. Its parts are runs of these.
 type copyJob struct {
 	dst, x         Strided

@@ -9,6 +9,7 @@ func trainingSweeps() []sweep {
 		{[]string{"LSTMForward", "LSTMBackward"}, 200, sweepLSTM},
 		{[]string{"GRUForward", "GRUBackward"}, 200, sweepGRU},
 		{[]string{"CopyStrided"}, 120, sweepCopyStrided},
+		{[]string{"TransposeStrided"}, 120, sweepTransposeStrided},
 		{[]string{"AddStrided", "ScaleStrided"}, 120, sweepStrided},
 	}
 }
@@ -302,6 +303,14 @@ func sweepStrided(c *trial) {
 	s.checkCells("dst", dst.X, dst, 1, 1, func(row, _, i int) num {
 		return exact(c.was(dst.X)[row*dst.Step+i]).add(exact(x.X[row*x.Step+i]))
 	})
+}
+
+func sweepTransposeStrided(c *trial) {
+	s := &cells{trial: c, rows: c.upTo(40), n: 1 + c.i%40, gap: c.r.IntN(3)}
+	transposed := cells{trial: c, rows: s.n, n: s.rows, gap: c.r.IntN(3)}
+	dst, x := s.matrix(1, s.out), transposed.matrix(1, s.in)
+	s.batch(s.rows, func(from, to int) { s.e.TransposeStrided(dst.of(from), x.From(from), s.n, to-from) })
+	s.checkCells("transposed", dst.X, dst, 1, 1, func(row, _, i int) num { return exact(x.X[i*x.Step+row]) })
 }
 
 func sweepCopyStrided(c *trial) {

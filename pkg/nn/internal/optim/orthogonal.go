@@ -63,7 +63,7 @@ func (m Matrix) MultiplyAdds() (work float64) {
 }
 
 // ScratchSize returns the number of floats that Orthogonalize needs.
-func (m Matrix) ScratchSize() int { return m.Size() + 9*m.side()*m.side()/2 }
+func (m Matrix) ScratchSize() int { return m.Size() + 4*m.side()*m.side() }
 
 // Orthogonalize replaces x (Rows, Columns) by the result of the iterations. It overwrites room.
 func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Symmetric) {
@@ -74,7 +74,7 @@ func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Sy
 	}
 	from, to := x, take(m.Size())
 	it := iteration{eng: eng, n: n, r: take(n * n), z: take(n * n), q: take(n * n), spare: take(n * n), product: room}
-	room.divide(n, m.stripe(), eng.Threads(), take(n*n/2))
+	room.divide(n, m.stripe(), eng.Threads())
 	defer func() { *room = Symmetric{} }() // so that the scratch memory can be freed
 	eng.Scale(x, float32(1/max(math.Sqrt(eng.SumSquares(x)), minNorm)))
 	for _, iterations := range m.runs() {

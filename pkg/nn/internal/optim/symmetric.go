@@ -9,7 +9,6 @@ type Symmetric struct {
 	n, stripe  int
 	rows, cols int // of a tile; multiples of tileUnit
 	tiles      int
-	mirror     []float32 // as large as all that is mirrored
 
 	c, a, b []float32
 	g       tensor.Gemm
@@ -18,12 +17,12 @@ type Symmetric struct {
 // tileUnit divides the sides of stripes and tiles.
 const tileUnit = 32
 
-// tile is some rows and columns of C. Its stripe begins at row top, and its memory at mirror[at].
-type tile struct{ top, row, rows, col, cols, at int }
+// tile is some rows and columns of C. Its stripe begins at row top.
+type tile struct{ top, row, rows, col, cols int }
 
 // divide chooses tiles for the threads.
-func (s *Symmetric) divide(n, stripe, threads int, mirror []float32) {
-	*s = Symmetric{n: n, stripe: stripe, rows: stripe, cols: (n + tileUnit - 1) / tileUnit * tileUnit, mirror: mirror}
+func (s *Symmetric) divide(n, stripe, threads int) {
+	*s = Symmetric{n: n, stripe: stripe, rows: stripe, cols: (n + tileUnit - 1) / tileUnit * tileUnit}
 	half := func(side int) int { return (side/tileUnit + 1) / 2 * tileUnit }
 	for _, s.tiles = s.tile(-1); threads > 1 && s.tiles < 2*threads && max(s.rows, s.cols) > tileUnit; _, s.tiles = s.tile(-1) {
 		if s.cols >= s.rows {
@@ -45,10 +44,9 @@ func (s *Symmetric) tile(i int) (t tile, tiles int) {
 				if t.col, t.cols = (i-tiles)*s.cols, s.cols; i == tiles+across-1 {
 					t.cols = end - t.col
 				}
-				t.at += t.rows * t.col
 				return t, 0
 			}
-			tiles, t.at = tiles+across, t.at+t.rows*t.top
+			tiles += across
 		}
 	}
 	return t, tiles
@@ -71,11 +69,9 @@ func (s *Symmetric) Run(eng *tensor.Engine, task int) {
 	}
 	g.M, g.N, g.Ldc = t.rows, t.cols, s.n
 	eng.Gemm(s.c[t.row*s.n+t.col:], s.a[t.row*aStep:], s.b[t.col*bStep:], g)
-	half := (min(t.col+t.cols, t.top) - t.col) / 2 // the tile's memory holds half of it twice
-	for i := 0; i < 2 && half > 0; i++ {
-		col, left, above := t.col+i*half, s.mirror[t.at:][:t.rows*half], s.mirror[t.at+t.rows*half:][:t.rows*half]
-		eng.CopyStrided(tensor.Strided{X: left, Step: half}, tensor.Strided{X: s.c[t.row*s.n+col:], Step: s.n}, t.rows, half)
-		eng.Transpose(above, left, t.rows, half)
-		eng.CopyStrided(tensor.Strided{X: s.c[col*s.n+t.row:], Step: s.n}, tensor.Strided{X: above, Step: t.rows}, half, t.rows)
+
+	if cols := min(t.col+t.cols, t.top) - t.col; cols > 0 {
+		c := tensor.Strided{X: s.c, Step: s.n}
+		eng.TransposeStrided(c.From(t.col*s.n+t.row), c.From(t.row*s.n+t.col), t.rows, cols)
 	}
 }
