@@ -24,10 +24,15 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
 	pairs := flags.Int("pairs", 5, "of steps")
 	editions := flags.Bool("editions", false, "compare with mixed precision in edition 9, instead of float32")
+	lanes := flags.Int("lanes", 0, "compare the time of a step with this many lanes and with one, instead")
 	return func(ctx context.Context, w io.Writer) error {
 		chosen, err := choose(flags.Args(), "minilm", "distilbert", "smollm2")
 		if err != nil {
 			return err
+		}
+
+		if *lanes > 0 {
+			return compareLanes(ctx, w, chosen, *batch, *lanes, max(*pairs, 1))
 		}
 
 		ratio, sets := "mixed over float32", [2]string{"precision=float32", "precision=mixed"}
@@ -79,6 +84,39 @@ func (t task) writeDivided(ctx context.Context, w io.Writer, sets [2]string, wor
 		fmt.Fprintf(w, "| %s | %d | %d | %s | %s |\n", t.title, t.batch, n, gains, share)
 	}
 	return nil
+}
+
+// compareLanes writes the cost of lanes for one worker in mixed precision.
+func compareLanes(ctx context.Context, w io.Writer, chosen []network, batch, lanes, pairs int) error {
+	fmt.Fprint(w, "\n| network | batch | lanes | time of a step, over that with one lane |\n| --- | ---: | ---: | ---: |\n")
+	for _, n := range chosen {
+		t, err := newTask(ctx, n.withBatch(batch), n.withBatch(batch).plan(shortJob))
+		if err != nil {
+			return err
+		}
+		if err := t.writeLanes(ctx, w, lanes, pairs); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t task) writeLanes(ctx context.Context, w io.Writer, lanes, pairs int) (err error) {
+	var both [2]turn
+	for i, n := range [2]int{lanes, 1} {
+		if both[i].trainer, err = newTrainer(ctx, t, 1, "precision=mixed", fmt.Sprint("lanes=", n), "steps=1000"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, both[i].close()) }()
+		both[i].lanes = both[i].loop.Lanes
+	}
+
+	cost, err := stepRatios(both, pairs)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "| %s | %d | %d | %s |\n", t.title, t.batch, lanes, cost)
+	return err
 }
 
 // turn is a step of a trainer on some lanes.
