@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"runtime/pprof"
+	"slices"
 	"testing"
 )
 
@@ -57,8 +58,19 @@ func allInt8Products(e *Engine, m int) (results []float32) {
 		e.GemmInt8Mixed(y, x, frozen, g)
 		e.GemmMixed(y, x, w, g)
 	}
+	for _, g := range bothProducts(m, out, in) {
+		g.Outliers = &Outliers{Channels: []int{3, 64, 299}}
+		c := f32(g.M * g.N)
+		e.GemmMixed(c, x, w, g)
+		results = append(results, c...)
+	}
+
+	exact := Grad{Int: i32(out * in), Max: f32(2), Scale: 16}
+	e.GemmLanesMixed(&exact, y, x, out, in, []int{0, m / 3, m})
 	e.GemmLanesMixed(&Grad{Float: dw}, y, x, out, in, []int{0, m})
-	return append(y, dw...)
+	sums := f32(out * in)
+	e.Dequantise(sums, exact.Int, 1)
+	return slices.Concat(results, y, dw, sums, exact.Max)
 }
 
 // TestAMXKernelsAgree calls the kernel of every height, and the tallest with up to five panels.

@@ -11,8 +11,8 @@ import "unsafe"
 // The same two bytes of every groups-th word are a group, which has at most 16 steps. Without the bias, its products
 // fit an int16 too: see mixedNormOfA.
 type mixedKernel struct {
-	// A call multiplies this many rows by panels of cols columns, a multiple of 8 up to 32. The number
-	// of words along k is a multiple of depth.
+	// A call multiplies this many rows, at most tileRows, by panels of cols columns, a multiple of 8 up to 32.
+	// The number of words along k is a multiple of depth.
 	rows, cols, depth int
 	multiply          func(*mixedTile)
 	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply; c has room for a copy
