@@ -45,7 +45,7 @@ func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		}
 
 		fmt.Fprintf(w, "\nWhole jobs, and their records per second after a warm-up; medians of %d alternating runs.\n\n", b.runs)
-		fmt.Fprint(w, "| network | build | s | records/s | range | over the first build | update, ms | MB |\n|---|---|---:|---:|---:|---:|---:|---:|\n")
+		fmt.Fprint(w, "| network | build | s | records/s | range | over the first build | median step, ms | its update, ms | MB |\n|---|---|---:|---:|---:|---:|---:|---:|---:|\n")
 		for _, n := range chosen {
 			n = n.withBatch(*batch)
 			t, err := newTask(ctx, n, n.plan(*length))
@@ -95,9 +95,11 @@ func (b builds) compare(ctx context.Context, w io.Writer, t task) error {
 	for _, variant := range b.variants {
 		r, title := results[variant], strings.TrimSuffix(t.title+", "+variant, ", ")
 		for _, program := range b.programs {
-			rates, update := r.values(program, stepRate), r.median(program, func(r run) float64 { return 1e3 * r.update })
-			fmt.Fprintf(w, "| %s | %s | %.1f | %s | %s to %s | %.2f | %s | %.0f |\n", title, program, r.median(program, seconds), digits(bench.Median(rates)),
-				digits(slices.Min(rates)), digits(slices.Max(rates)), bench.Median(r.ratios(program, b.programs[0], stepRate)), digits(update), r.median(program, megabytes))
+			rates := r.values(program, stepRate)
+			step := r.median(program, func(r run) float64 { return 1e3 * r.step })
+			update := r.median(program, func(r run) float64 { return 1e3 * r.update })
+			fmt.Fprintf(w, "| %s | %s | %.1f | %s | %s to %s | %.2f | %s | %s | %.0f |\n", title, program, r.median(program, seconds), digits(bench.Median(rates)),
+				digits(slices.Min(rates)), digits(slices.Max(rates)), bench.Median(r.ratios(program, b.programs[0], stepRate)), digits(step), digits(update), r.median(program, megabytes))
 		}
 	}
 	return nil

@@ -51,6 +51,20 @@ func TestComparedJobsHaveTenSteadySteps(t *testing.T) {
 	}
 }
 
+func TestMedianSecondsIgnoresASlowStep(t *testing.T) {
+	var spans []span
+	for step, seconds := range []float64{9, 1, 2, 50, 9} {
+		for _, name := range []string{"forward", "update", "evaluation"} {
+			s := span{Name: name, Dur: seconds * 1e6, Pid: 1, Tid: 1}
+			s.Args.Step = step
+			spans = append(spans, s)
+		}
+	}
+	if got := medianSeconds(spans, window{1, 3}, "forward", "update"); got != 4 {
+		t.Errorf("%v seconds, want 4", got)
+	}
+}
+
 func TestSteadySteps(t *testing.T) {
 	var spans []span
 	now := 0.0

@@ -59,7 +59,8 @@ type run struct {
 	began       time.Time
 	cpu         time.Duration
 	timed       window    // of lockstep: the steps in its Rate
-	update      float64   // of lockstep: the mean seconds of the optimizer in these steps
+	step        float64   // of lockstep: the median seconds of these steps,
+	update      float64   // and of the optimizer in them
 	stepSeconds []float64 // of PyTorch
 }
 

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 
 	"gonum.org/v1/gonum/floats"
+
+	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
 // window is the steps that give the step rate, counted from 1.
@@ -29,7 +32,7 @@ type span struct {
 	Args     struct{ Step int }
 }
 
-// readTrace sets the records per second, the steps that they rest on, and the time of an update.
+// readTrace sets the records per second, the steps that they rest on, and the times of a step and of its update.
 func (r *run) readTrace(path string, t task) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -45,12 +48,21 @@ func (r *run) readTrace(path string, t task) error {
 		return fmt.Errorf("the trace of %s lacks steps %d to %d, or the last evaluation", t.name, w.first, w.last)
 	}
 	r.Rate, r.timed = float64(w.steps()*t.batch)/seconds, w
-	for _, s := range trace.TraceEvents {
-		if s.Name == "update" && s.Pid == 1 && s.Tid == 1 && w.first <= s.Args.Step && s.Args.Step <= w.last {
-			r.update += s.Dur / 1e6 / float64(w.steps())
+	r.step = medianSeconds(trace.TraceEvents, w, "forward", "backward", "update")
+	r.update = medianSeconds(trace.TraceEvents, w, "update")
+	return nil
+}
+
+// medianSeconds returns the time that the first worker spends in some phases of a typical step of w. Unlike the
+// step rate, it is not affected by what only some steps do, such as hashing the model.
+func medianSeconds(spans []span, w window, phases ...string) float64 {
+	seconds := make([]float64, w.steps())
+	for _, s := range spans {
+		if step := s.Args.Step; s.Pid == 1 && s.Tid == 1 && w.first <= step && step <= w.last && slices.Contains(phases, s.Name) {
+			seconds[step-w.first] += s.Dur / 1e6
 		}
 	}
-	return nil
+	return bench.Median(seconds)
 }
 
 // steadySteps returns the time of the first worker for the steps of w: repeated steps and
