@@ -243,7 +243,7 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	}
 	snapshot, err := client.Resolve(ctx, ref)
 	if err == nil {
-		s.name, s.files = snapshot.Ref().String(), snapshot.FS(ctx)
+		s.name, s.files = snapshot.Ref().String(), snapshot.FS(digest.With(ctx, p.Data.Decoding.Cache))
 	}
 	return err
 }
