@@ -254,4 +254,11 @@ func TestTheLeaderVerifiesOnlyCopies(t *testing.T) {
 	if readFile(t, stored) != table {
 		t.Error("data add has left the damaged copy")
 	}
+
+	flip(t, stored, digit)
+	named := exec.CommandContext(t.Context(), program("lockstep"), "submit", u.path("job.yaml"), "-c", c.addresses[0], "--set=data.name=table", "--set=data.test.fraction=0.2")
+	noError(t, os.RemoveAll(store+"/prepared"))
+	if out, err := named.CombinedOutput(); err == nil || !bytes.Contains(out, []byte("lockstep data add table")) {
+		t.Errorf("a job on a damaged dataset: %v\n%s", err, out)
+	}
 }
