@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -338,4 +339,12 @@ func TestInterruptedWhileTheModelIsWritten(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestModelIsWrittenToAPipe(t *testing.T) {
+	d := newDesk(t)
+	noError(t, syscall.Mkfifo(d.path("pipe"), 0o600))
+	writing := d.train("--set=epochs=1", "--set=steps=2", "--out=pipe")
+	sum := sha256.Sum256([]byte(readFile(t, d.path("pipe"))))
+	writing.ends(0, fmt.Sprintf("weights sha256:%x", sum))
 }
