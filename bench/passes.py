@@ -1,6 +1,6 @@
 """Measures what short jobs cost around their steps, for several builds of lockstep side by side. Linux only.
 
-    python bench/passes.py OLD NEW [--gigabytes 0.1] [--rows distilbert,table,photos]
+    python bench/passes.py OLD NEW [--gigabytes 0.1] [--rows distilbert,table,photos] [--commands train,submit]
 
 Run it in the root of the repository. It downloads DistilBERT, and generates the other data.
 bench/results/passes.md explains the columns.
@@ -86,29 +86,30 @@ class Bench:
     def sample(self) -> dict[str, Usage]:
         return {"command": usage(os.getpid(), ended_only=True), **{name: usage(pid) for name, pid in self.daemons.items()}}
 
-    def print(self, row: str, times: list[float | None], before: dict[str, Usage], after: dict[str, Usage], model: str) -> None:
+    def print(self, row: str, times: list[float], before: dict[str, Usage], after: dict[str, Usage], model: str) -> None:
         """Prints a line for each role."""
         roles = {name: minus(after[name], before[name]) for name in after}
-        cells = [row, self.version, *(f"{t:.1f}" if t else "" for t in times), model]
+        cells = [row, self.version, *(f"{t:.1f}" for t in times), model]
         for role, (cpu, read, written) in roles.items():
             print("|", " | ".join([*cells, role, f"{cpu:.1f}", f"{read / 1e6:.1f}", f"{written / 1e6:.1f}"]), "|", flush=True)
             cells = [""] * len(cells)
 
     def job(self, row: str, *args: str) -> None:
         """Trains a job, on the cluster if there is one."""
-        command = [self.program, "submit" if self.daemons else "train", *args, *self.flags, f"--out={self.home}/model.safetensors"]
-        before, began, first, text = self.sample(), time.monotonic(), None, ""
+        command = [self.program, *args, *self.flags, f"--out={self.home}/model.safetensors"]
+        before, began, start, epoch, text = self.sample(), time.monotonic(), 0.0, 0.0, ""
         with subprocess.Popen(command, env=self.env("me"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
             for line in process.stdout or []:
                 text += line
-                if line.startswith("epoch "):
-                    first = first or time.monotonic() - began
+                if report := re.match(r"epoch .* train: .* ([\d.]+) s$", line):
+                    epoch = float(report[1])
+                    start = time.monotonic() - began - epoch
         wall, after = time.monotonic() - began, self.sample()
 
-        model, steps = re.search(r"weights sha256:(\w{8})", text), re.search(r"train: .* ([\d.]+) s$", text, re.MULTILINE)
+        model = re.search(r"weights sha256:(\w{8})", text)
         if process.returncode or not model:
             raise SystemExit(text)
-        self.print(row, [wall, first, float(steps[1]) if steps else None], before, after, f"`{model[1]}`")
+        self.print(row, [wall, start, epoch], before, after, f"`{model[1]}`")
 
         busy = self.sample()  # the cluster examines the model now
         while self.daemons:
@@ -134,17 +135,17 @@ def generate(data: Path, rows: list[str], gigabytes: float) -> None:
         subprocess.run(["go", "run", "./bench/datasets", *flags], check=True)
 
 
-def measure(b: Bench, row: str, data: Path, on_cluster: bool) -> None:
+def measure(b: Bench, row: str, data: Path, command: str) -> None:
     args = {
         "distilbert": [f"{data}/distilbert.yaml"],
         "table": [f"{data}/table.csv", "--target=y", "--set=steps=2"],
         "photos": [f"{data}/photos/job.yaml", "--set=steps=2", "--set=workers.min=1"],
     }[row]
     with ExitStack() as stack:
-        if on_cluster:
+        if command == "submit":
             stack.enter_context(b.cluster())
         for seed, nth in enumerate(["first", "second"]):
-            b.job(f"{row}, {'submit' if on_cluster else 'train'}, {nth} job", *args, f"--set=seed={seed}")
+            b.job(f"{row}, {command}, {nth} job", command, *args, f"--set=seed={seed}")
 
 
 def main() -> None:
@@ -152,6 +153,7 @@ def main() -> None:
     parser.add_argument("programs", nargs="+")
     parser.add_argument("--gigabytes", type=float, default=0.1, help="the size of the table, and of the photos")
     parser.add_argument("--rows", default="distilbert,table,photos")
+    parser.add_argument("--commands", default="train,submit")
     options = parser.parse_args()
     rows = options.rows.split(",")
 
@@ -161,13 +163,13 @@ def main() -> None:
             download = [options.programs[0], "validate", f"{data}/distilbert.yaml", "--set=precision=float32"]
             subprocess.check_output(download, env={**os.environ, "LOCKSTEP_DATA_CACHE": ""})
 
-        print("| work | build | wall, s | to the first report, s | steps, s | model | role | CPU, s | read, MB | written, MB |")
+        print("| work | build | wall, s | start, s | epoch, s | model | role | CPU, s | read, MB | written, MB |")
         print("|---|---|---:|---:|---:|---|---|---:|---:|---:|")
         for row in rows:
-            for on_cluster in [False, True]:
+            for command in options.commands.split(","):
                 for program in options.programs:
                     with tempfile.TemporaryDirectory() as home:
-                        measure(Bench(program, Path(home)), row, Path(data), on_cluster)
+                        measure(Bench(program, Path(home)), row, Path(data), command)
 
 
 if __name__ == "__main__":
