@@ -96,6 +96,19 @@ func TestJoinedHeadsChangeNoBit(t *testing.T) {
 	}
 }
 
+func TestJoinedHeadsOfOtherInputsChangeNoBit(t *testing.T) {
+	in := classInput(3, 12)
+	in.Features[0].Tokens = 3
+	embed := l("embedding", "dim", 14*5, "name", "x")
+	for _, attention := range [][][]any{
+		{embed, l("attention", "heads", 14, "padding", 2)},
+		{embed, l("slice", "end", 5, "name", "k"), l("tanh", "name", "v"), l("dot_product_attention", "heads", 14, "dropout", 0.2, "from", from("x", "k", "v"))},
+	} {
+		n := checkedNetwork{classSpec(2, layers(append(attention, l("sequence_pool"), l("dense", "units", 3))...)), in}
+		sameState(t, trainDivided(t, n, tensor.Config{Threads: 64}, func(int) {}, 5, 4), trainDivided(t, n, tensor.Config{Threads: 1}, nil, 5, 4))
+	}
+}
+
 // The fork-joins of a step and their parts decide how well it uses many cores, and depend on no clock. After a
 // change of these numbers, compare the results of `lockstep bench cores`.
 func TestForksAndParts(t *testing.T) {

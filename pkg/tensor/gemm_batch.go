@@ -61,7 +61,7 @@ func (j *batchJob) part(w *worker, i int) {
 // together returns the number of products that multiplyTogether should take at once. Its kernels read whole vectors of B.
 func (j *batchJob) together(k *kernels) int {
 	end := (j.count-1)*j.strideB + (j.k-1)*j.bRow + pieces(j.n, 1, k.width)
-	if j.bCol != 1 || j.k == 0 || j.colBias != nil || j.act != ActNone || j.relu || end > len(j.b) {
+	if j.bCol != 1 || j.k == 0 || j.strideC == 0 || j.colBias != nil || j.act != ActNone || j.relu || end > len(j.b) {
 		return 0
 	}
 	return min(k.batchRun/(j.m*j.k+j.k*j.n+j.m*j.n), j.count)

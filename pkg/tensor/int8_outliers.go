@@ -98,7 +98,7 @@ func (s *outlierJobs) from(row, col int) outlierPart { return outlierPart{s, row
 // read follows the quantization of some rows of A. It gathers their channels, or computes those of C.
 func (o *outlierPart) read(w *worker, rows interval) {
 	switch from, to := o.row+rows.from, o.row+rows.to; {
-	case o.channels == nil:
+	case o.channels == nil || o.col > 0: // the first slab of B has left the values of all rows
 	case o.transB:
 		gatherColumns(o.values, o.wide, o.channels, interval{from, to})
 	default:

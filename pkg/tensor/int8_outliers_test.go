@@ -18,8 +18,10 @@ type outlierLayer struct {
 	products          []func(c, a []float32, g Gemm)
 }
 
-func newOutlierLayer(e *Engine) outlierLayer {
-	const m, out, in = 19, 150, 270
+func newOutlierLayer(e *Engine) outlierLayer { return outlierLayerOf(e, 19) }
+
+func outlierLayerOf(e *Engine, m int) outlierLayer {
+	const out, in = 150, 270
 	draw := func(stream, size int) []float32 {
 		x := f32(size)
 		e.Normal(x, 0, 1, philox.New(9, philox.Noise, stream, 0, 0), 0)
@@ -113,6 +115,37 @@ func TestOutlierBitsArePinned(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The slabs of a product depend on the threads and the caches of a machine.
+func TestOutliersIgnoreSlabs(t *testing.T) {
+	const m = 131
+	results := func(e *Engine, rows int) (all []float32) {
+		l := outlierLayerOf(e, m)
+		in, out := l.forward.K, l.forward.N
+		l.forward.M, l.backward.M, l.forward.Bias = rows, rows, l.w[:out]
+		for _, product := range l.products {
+			y, dx := f32(m*out), f32(m*in)
+			for r := 0; r < m; r += rows {
+				product(y[r*out:], l.x[r*in:], l.forward)
+				product(dx[r*in:], l.dy[r*out:], l.backward)
+			}
+			all = slices.Concat(all, y, dx)
+		}
+		return all
+	}
+
+	want := results(int8Engine(t, "", nil, 1), 1)
+	for _, threads := range []int{1, 5} {
+		e := int8Engine(t, "", nil, threads)
+		small := *e.k.int8
+		small.slabBytes, small.blockBytes, small.minRows = 1, 1, 60
+		for _, e.k.int8 = range []*int8Kernels{e.k.int8, &small} {
+			if !slices.Equal(results(e, m), want) {
+				t.Errorf("%d threads with the limits %+v differ from single rows", threads, e.k.int8.int8Limits)
+			}
+		}
+	}
 }
 
 func TestOutliersAllocateNothing(t *testing.T) {

@@ -96,7 +96,7 @@ func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int3
 		t.ofRow0, t.totals, t.s4 = start(inverses), start(byteSums), signsOf(r.ofB)
 		w.k.opRowsBytes(t)
 		for i := 0; i < n && !r.ofB; i++ {
-			totals[first+i] = int32(byteSums[i])
+			totals[first+i] = int32(byteSums[i]) // exact: at most 64 × MaxMixedDepth = 2²⁴
 		}
 	}
 }

@@ -117,8 +117,8 @@ func lowestParts() (p [sums]float32) {
 	return p
 }
 
-// greatestPart returns the greatest partial result of opMax, none of which is NaN. It compares their bits,
-// because max is several times slower for floats.
+// greatestPart returns the greatest partial result of a kernel. It compares their bits, because max is several times
+// slower for floats. So a NaN without a sign wins, as the maxima of magnitudes need.
 func greatestPart(parts *[sums]float32) float32 {
 	p := (*[sums]int32)(unsafe.Pointer(parts))
 	top := max(max(p[0], p[1], p[2], p[3]), max(p[4], p[5], p[6], p[7]), max(p[8], p[9], p[10], p[11]), max(p[12], p[13], p[14], p[15]))
