@@ -90,7 +90,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // lastCheckpointPays reports whether the state is saved although only the model is left to make. A job that saves by
 // time risks as much work here as at the end of any epoch, unless its client has yet to collect the optimizer's state.
 func (g *generation) lastCheckpointPays() bool {
-	if !g.savesByTime() || g.savesEveryEpoch() || g.assignment.WithOptimizer || g.assignment.Supervised {
+	if !g.savesByTime() || g.savesEveryEpoch() || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
 		return true
 	}
 	return checkpointDue(g.saver.unsaved, 0, g.saver.expectedPause(g.replica), true)

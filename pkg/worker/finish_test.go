@@ -21,6 +21,7 @@ func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
 		save, store error
 		predicts    bool
 		byTime      bool
+		savesLast   bool
 		want        []bool // by rank
 	}{
 		"a ring":                     {want: []bool{false, true, true}},
@@ -30,6 +31,7 @@ func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
 		"the model cannot be stored": {store: full, want: []bool{true, true}},
 
 		"none is due":                             {byTime: true, predicts: true, want: []bool{false, false}},
+		"none is due, a script waits":             {byTime: true, savesLast: true, want: []bool{true}},
 		"none is due, the model cannot be made":   {byTime: true, save: full, want: []bool{true, true}},
 		"none is due, the model cannot be stored": {byTime: true, store: full, want: []bool{true, false}},
 	} {
@@ -38,6 +40,7 @@ func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
 				if !c.predicts {
 					job.jobEnd = nil
 				}
+				job.savesLast = c.savesLast
 				if c.byTime {
 					job.checkpointEvery = 0
 				}

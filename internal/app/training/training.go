@@ -137,9 +137,9 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	advice := t.Resume.close(succeeded, t.On.Log)
 	r := t.result(j)
 	switch {
-	case rescued != "" && ctx.Err() != nil:
-		r.State = "interrupted"
-		return r, usererr.Interruption{Cause: errors.New("the training had ended, and " + rescued)}
+	case rescued != "" && ctx.Err() != nil && t.Resume.kept != nil:
+		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
+		return r, usererr.Interruption{Cause: fmt.Errorf("the training had ended, and %s\n  the same command would train again from step %d", rescued, r.Steps)}
 	case rescued != "":
 		r, err = nil, usererr.Hint(err, rescued)
 	case !succeeded && ctx.Err() != nil && t.Resume.kept != nil:

@@ -131,6 +131,7 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 		t.Notes = stderr
 	}
 	t.ExamineLater = !t.parent.attached // the data of a script may be temporary files
+	t.Resume.SaveLast = t.parent.attached
 	ctx = digest.With(ctx, t.File.Reader.Decoding.Cache)
 	spec, request, err := t.Read(ctx)
 	if err != nil {
@@ -200,6 +201,8 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	readable := err != nil || out.Mode().IsRegular() // reading a pipe would wait forever
 	if readable {
 		recorded = t.provenance()
+	} else {
+		display.Warn(t.On.Log, "lockstep: warning: "+t.Out+" cannot be read back, so thresholds, errors by series and metrics of retrieval are not shown; name a regular file for them")
 	}
 
 	r.BatchesSHA256 = recorded.BatchesSHA256
