@@ -20,6 +20,8 @@ from pathlib import Path
 
 Usage = tuple[float, ...]  # CPU seconds, bytes read, bytes written
 
+WORDS = "card money transfer fee account pending cash rate lost new my the why is how can I get when will"
+
 DISTILBERT = """name: distilbert
 data: {format: csv, train: texts.csv, target: kind, columns: {text: text, kind: category}}
 model: [pretrained: {model: "hf://distilbert/distilbert-base-uncased", mode: full}]
@@ -121,8 +123,7 @@ class Bench:
 
 def generate(data: Path, rows: list[str], gigabytes: float) -> None:
     r = random.Random(1)
-    words = "card money transfer fee account pending cash rate lost new my the why is how can I get when will".split()
-    (data / "texts.csv").write_text("text,kind\n" + "".join(f"{' '.join(r.choices(words, k=12))},k{i % 8}\n" for i in range(400)))
+    (data / "texts.csv").write_text("text,kind\n" + "".join(f"{' '.join(r.choices(WORDS.split(), k=12))},k{i % 8}\n" for i in range(400)))
     (data / "distilbert.yaml").write_text(DISTILBERT)
 
     if "table" in rows:
