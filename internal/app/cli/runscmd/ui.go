@@ -21,7 +21,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // uiPort is the port of the web UI on this machine. Trainings use it too, so that an open browser
@@ -29,7 +28,7 @@ import (
 const uiPort = 7480
 
 // NewUI returns the command ui.
-func NewUI(r job.Reader) *cobra.Command {
+func NewUI() *cobra.Command {
 	var k keptRuns
 	var cluster connect.Session
 	port := uiPort
@@ -48,7 +47,7 @@ does not need.`,
 		Example: "  lockstep ui\n  lockstep ui -c joined\n  lockstep ui -c 10.0.0.1:7400 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			handler, err := k.handler(cluster, r)
+			handler, err := k.handler(cluster)
 			if err != nil {
 				return err
 			}
@@ -74,7 +73,7 @@ does not need.`,
 }
 
 // handler returns the web UI of the recorded runs or, if coordinators are given, of a cluster.
-func (k *keptRuns) handler(cluster connect.Session, r job.Reader) (http.Handler, error) {
+func (k *keptRuns) handler(cluster connect.Session) (http.Handler, error) {
 	if len(cluster.Coordinators) > 0 {
 		cluster, err := cluster.Resolve()
 		if err != nil {
@@ -91,7 +90,7 @@ func (k *keptRuns) handler(cluster connect.Session, r job.Reader) (http.Handler,
 		return web.Proxy(cluster.Coordinators, conf(), through), nil
 	}
 	s, err := k.store()
-	return web.Handler(web.Config{Runs: s, Examine: runlog.Examiner(s, r)}), err
+	return web.Handler(web.Config{Runs: s}), err
 }
 
 // privateUI returns the guard of a web UI on this machine, which shows this user's data or acts with their certificate.
