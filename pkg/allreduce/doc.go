@@ -65,8 +65,9 @@
 //	wave 1           8 4 2 1 1 2 4 8
 //	wave 2                   8 4 2 1 1 2 4 8
 //
-// One goroutine packs and sends about 2 Gbit/s. After [Ring.AllowPackedStripes], ranks that exceed 1 Gbit/s therefore
-// also try long packed vectors in the four stripes, each on a goroutine of its own (packed_stripes.go).
+// One goroutine packs and sends about 2 Gbit/s of int8, and less of int4. After [Ring.AllowPackedStripes], ranks that exceed
+// 1 Gbit/s or spend an eighth of a sum packing therefore also try long packed vectors in the four stripes, each on a
+// goroutine of its own (packed_stripes.go).
 //
 // # All-gather
 //

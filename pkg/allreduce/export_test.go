@@ -1,6 +1,9 @@
 package allreduce
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // UseAlternative makes a ring sum vectors of n numbers by halving or in stripes from now on. All
 // ranks must do so after their first sum of such a vector.
@@ -37,6 +40,11 @@ func (r *Ring) PackInStripes(n int) {
 // TriedStripes reports whether the trial of stripes for packed sums of n numbers has ended.
 func (r *Ring) TriedStripes(n int) bool {
 	return r.selector.striping != nil && r.selector.striping.trials[n].decided()
+}
+
+// CoreMayLimit is coreMayLimit for all that a ring has sent, if that took some times as long as its packing. The rate is 0.
+func (r *Ring) CoreMayLimit(times time.Duration) bool {
+	return coreMayLimit(0, r.packing, times*r.packing)
 }
 
 // Broken is closed when the connection breaks.

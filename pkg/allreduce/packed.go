@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 )
@@ -222,6 +223,7 @@ func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) erro
 
 // pack sets r.packed to the chunks of a segment that f sends.
 func (r *Ring) pack(w *wave, round, segment int, f fold) {
+	defer r.timePacking(time.Now())
 	r.packed = r.packed[:0]
 	for i := range w.rows * f.chunks {
 		piece := w.piece(r.size, segment, f.send, f.chunks, i)
@@ -232,12 +234,15 @@ func (r *Ring) pack(w *wave, round, segment int, f fold) {
 	}
 }
 
+func (r *Ring) timePacking(began time.Time) { r.packing += time.Since(began) }
+
 // recvPacked receives a message of a wave.
 func (r *Ring) recvPacked(ctx context.Context, w *wave, want Header, link Link, f fold) error {
 	rest, err := r.payload(ctx, link, want)
 	if err != nil {
 		return err
 	}
+	defer r.timePacking(time.Now())
 	unpack := bitpack.Decode
 	if f.reduce {
 		unpack = bitpack.Add

@@ -10,9 +10,10 @@ import (
 const (
 	// minStripedLen is the length from which a packed sum may go in stripes.
 	minStripedLen = 1 << 17
-	// minStripedRate, in bytes per second, is what a rank must reach without stripes for them to be tried. Below it the
-	// link is the limit rather than a core, and a trial would cost much.
-	minStripedRate = 1e9 / 8
+	// Stripes are tried if a rank without them reaches minStripedRate, in bytes per second, or packs for minPackingFraction of
+	// the time. Narrow integers and slow cores do the latter on slower links, and TLS and system calls take longer than the
+	// packing. Otherwise the link is the limit rather than a core, and a trial would cost much.
+	minStripedRate, minPackingFraction = 1e9 / 8, 0.125
 	// rateProbes is the number of sums in which the ranks measure that.
 	rateProbes = 3
 )
@@ -21,7 +22,7 @@ const (
 // its own. Parts consist of whole blocks, which are rounded by themselves, so stripes change no bit.
 type striping struct {
 	probes int            // sums so far, up to rateProbes
-	fast   bool           // this rank has reached minStripedRate; after the probes, any has
+	fast   bool           // this rank may be limited by its core; after the probes, any may
 	trials map[int]*trial // by the length of the vector
 }
 
@@ -59,7 +60,7 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 	if err := r.finishPacked(ctx); err != nil {
 		return err
 	}
-	began, before := time.Now(), r.sent
+	began, before, packed := time.Now(), r.sent, r.packing
 	if err := w.startUnstriped(ctx, r, o); err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 	}
 
 	s := w.striping
-	s.fast = s.fast || float64(r.sent-before) > minStripedRate*time.Since(began).Seconds()
+	s.fast = s.fast || coreMayLimit(r.sent-before, r.packing-packed, time.Since(began))
 	s.probes++
 	if s.probes < rateProbes {
 		return nil
@@ -80,6 +81,11 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 		r.broken = w.connectStripes(ctx, r, 0)
 	}
 	return r.broken
+}
+
+// coreMayLimit reports whether stripes are worth a trial, given the bytes that a rank has sent in a sum, and its times.
+func coreMayLimit(sent int64, packing, took time.Duration) bool {
+	return float64(sent) > minStripedRate*took.Seconds() || packing.Seconds() > minPackingFraction*took.Seconds()
 }
 
 // startPacked is Ring.StartPacked in stripes. Each of them overlaps its part with that of the previous sum.

@@ -97,6 +97,16 @@ func TestPackedStripesAreTriedOnFastLinks(t *testing.T) {
 	}
 }
 
+func TestPackedStripesAreTriedIfPackingIsTheLimit(t *testing.T) {
+	rs := striped(t, 2, allreduce.HubOptions{})
+	for range 50 { // long enough for a coarse clock
+		sumTerms(t, rs, longPacked, 6, 4)
+	}
+	if r := rs[0]; !r.CoreMayLimit(4) || r.CoreMayLimit(20) {
+		t.Errorf("stripes are tried if a quarter of the time is packing: %t; if a twentieth is: %t", r.CoreMayLimit(4), r.CoreMayLimit(20))
+	}
+}
+
 func TestLossOfAPackedStripe(t *testing.T) {
 	for stripe := range allreduce.Stripes(long) {
 		l := &lines{most: 100}

@@ -90,6 +90,7 @@ type Ring struct {
 	gathering  wave           // of the packed sum that is not complete yet
 	striped    *stripes       // if they have that sum instead
 	packed     []byte         // a message of a packed sum
+	packing    time.Duration  // spent rounding, packing and unpacking
 }
 
 // New makes the ring of one rank. A ring of one needs no link.
