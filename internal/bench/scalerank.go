@@ -86,6 +86,7 @@ func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 	if r.workers > 1 && r.gradients != noGradients {
 		pipeline := overlap.New(ctx, overlap.Timed(ring, r.times, new(atomic.Int32)), r.loop.Learner, r.times, func(err error) error { return err })
 		defer pipeline.Close()
+		pipeline.AllowStages()
 		for r.loop.Join(pipeline, new(verify.Verifier), r.times); !pipeline.Settled(); {
 			if _, err := r.loop.Update(r.localSteps); err != nil {
 				return err

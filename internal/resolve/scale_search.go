@@ -60,6 +60,7 @@ func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adj
 func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
 	link.IgnoreStripes = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStripes
+	link.AsRelease09 = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStages
 	each := cost.Worker{Speed: coreSpeed, Threads: p.scale.Cores, Int8MixedSpeedup: mixedSpeedup, MixedSpeedup: mixedSpeedup}
 	if p.scale.Machines <= 1 { // in a cluster, even one machine fetches the records
 		link = cost.Link{}

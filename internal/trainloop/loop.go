@@ -22,6 +22,7 @@ type Trainer interface {
 	Finite() bool
 	Settle() (nn.Outcome, error)
 	Directions(ranks int) []nn.Directions
+	WatchDirections(computed func(words int))
 	Apply() (nn.Outcome, error)
 }
 
@@ -83,8 +84,10 @@ func Of(t *nn.Trainer, from Source) *Loop {
 func (l *Loop) Join(ring *overlap.Pipeline, v *verify.Verifier, times *timeline.Recorder) {
 	if l.ring, l.verifier, l.times = ring, v, times; ring == nil {
 		l.Learner.ShareWith(nil)
+		l.trainer.WatchDirections(nil)
 		return
 	}
+	l.trainer.WatchDirections(ring.Computed)
 	if l.Learner.ShareWith(v.Sharing(ring.Share)); l.replicas != nil {
 		ring.SumAtOnce()
 	}

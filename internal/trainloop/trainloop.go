@@ -136,8 +136,8 @@ func (l *Loop) recompute(from *Source, steps int) error {
 	return l.gradient(b)
 }
 
-// orthogonalizeAndGather computes this rank's part of Muon's update, and all-gathers the parts. Each reaches all
-// replicas, so they are verified as the lanes are.
+// orthogonalizeAndGather computes this rank's part of Muon's update, while the ring all-gathers what is final. Each
+// part reaches all replicas, so they are verified as the lanes are.
 func (l *Loop) orthogonalizeAndGather(d nn.Directions, own int, verified bool) error {
 	parts := d.Parts()
 	if len(parts) == 1 {
@@ -152,11 +152,11 @@ func (l *Loop) orthogonalizeAndGather(d nn.Directions, own int, verified bool) e
 	if err := l.verifier.Begin(verified, partOf); err != nil {
 		return err
 	}
-	began := l.times.Now()
+	l.ring.BeginGather(parts)
 	if err := d.Compute(own); err != nil {
 		return err
 	}
-	if err := l.ring.Gather(parts, l.times.Now()-began); err != nil {
+	if err := l.ring.Gather(); err != nil {
 		return err
 	}
 	l.verifier.Gathered(parts, own)

@@ -79,6 +79,7 @@ func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	state := t.state(false)
 	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
 	t.opt.Progress, t.opt.Pending = nil, nil
+	t.WatchDirections(nil)
 	t.DivideUpdates(1, nil)
 	t.opt.Eng.Release()
 	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))

@@ -30,6 +30,10 @@ func (t *Trainer) Directions(ranks int) []Directions {
 	return due
 }
 
+// WatchDirections sets a function that [Directions.Compute] calls after each matrix, with the number of words at the start of
+// its part that are final. Those may be sent while it continues. The calls come from any thread, but one at a time.
+func (t *Trainer) WatchDirections(computed func(words int)) { t.opt.Computed = computed }
+
 // DivideUpdates divides the Newton-Schulz iterations of muon among some ranks, which changes no result. Commit then
 // calls exchange, before it changes anything, to fill all parts: usually by computing its own and gathering the
 // others. With a nil exchange, as at first, and with local steps, the trainer computes everything itself.

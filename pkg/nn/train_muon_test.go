@@ -175,6 +175,45 @@ func TestMuonDivided(t *testing.T) {
 	}
 }
 
+// The words that WatchDirections reports do not change afterwards, whichever thread computes a matrix.
+func TestMuonReportsFinalWords(t *testing.T) {
+	n := muonNetwork(2, 96)
+	for _, threads := range []int{1, 3} {
+		eng, err := tensor.New(tensor.Config{Threads: threads})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer eng.Close()
+		tr, err := NewTrainer(eng, mustPlan(t, n.spec, n.in), 2, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tr.Init()
+
+		var sent []int32
+		calls := 0
+		tr.DivideUpdates(1, func(d Directions) error {
+			part := d.Parts()[0]
+			clear(part)
+			sent, calls = nil, 0
+			tr.WatchDirections(func(words int) {
+				sent = append(sent, part[len(sent):words]...)
+				calls++
+			})
+			err := d.Compute(0)
+			if !slices.Equal(sent, part) {
+				t.Errorf("%d threads: the %d reported words differ from the %d final ones", threads, len(sent), len(part))
+			}
+			return err
+		})
+		for s := range 2 {
+			if _, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(n.in, s, 1, 1)}); err != nil || calls < 2 {
+				t.Fatalf("%d threads: %d calls: %v", threads, calls, err)
+			}
+		}
+	}
+}
+
 // The cost model and the estimate of memory know the iterations, the packed updates and the missing second moments.
 // An interruption ends a step with a large matrix.
 func TestMuonCost(t *testing.T) {

@@ -23,6 +23,10 @@ const agreeWords = 6
 // the sum counts those ranks. Release 0.8 only compares these words with each other, and so does not notice it.
 const releaseVote = 1 << 16
 
+// stagesVote is added likewise by each rank of release 0.10 or later, which can gather Muon's updates in stages. The sum of
+// these votes stays below releaseVote, so release 0.9 does not notice it.
+const stagesVote = 1
+
 // agree brings all ranks to the same state: the most advanced one.
 // One sum over the ring, to which each rank contributes only its own words,
 // tells every rank what all have. So all take the same decision without a leader. Ranks
@@ -78,19 +82,22 @@ func (g *generation) share(ctx context.Context, at position, holders, behind []i
 }
 
 // furthest returns the highest position of all ranks, the ranks that have it, and the others. Of
-// those that have it, the one that measured most steps speaks. It also enables what release 0.8 lacks, if no rank runs that.
+// those that have it, the one that measured most steps speaks. It also enables what earlier releases lack, if no rank runs those.
 func (g *generation) furthest(ctx context.Context) (best position, holders, behind []int, err error) {
 	words := make([]int32, agreeWords*len(g.members))
 	if r := g.replica; r.held {
 		copy(words[agreeWords*g.rank:], []int32{1, int32(r.at.Epoch), int32(r.at.Step), int32(r.at.Attempt), int32(r.at.Edition), int32(g.reporter.measured(g.task, r.at))})
 	}
+	own := &words[agreeWords*g.rank+5]
+	measured := *own
 	for rank := range g.members {
-		words[agreeWords*rank+5] += releaseVote
+		words[agreeWords*rank+5] += releaseVote + stagesVote
 	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
 		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
 	}
 	g.withRelease08 = int(words[5]/releaseVote) != len(g.members)
+	g.stages = int((*own-measured)%releaseVote) == len(g.members)
 	if !g.withRelease08 && g.allowStripes != nil {
 		g.allowStripes()
 	}

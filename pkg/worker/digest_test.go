@@ -2,6 +2,7 @@ package worker
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"testing"
 
@@ -99,8 +100,37 @@ func TestDigestInMixedRing(t *testing.T) {
 				_, _, _, err := g.furthest(t.Context())
 				check(err)
 				check(g.compareReplicas(t.Context()))
-				if g.withRelease08 != (old >= 0) || striped != (old < 0) || g.speaks != (old < 0 && rank == 0) {
+				if g.withRelease08 != (old >= 0) || striped != (old < 0) || g.stages != (old < 0) || g.speaks != (old < 0 && rank == 0) {
 					t.Errorf("rank %d with old rank %d: serial digests %t, stripes %t, speaks %t", rank, old, g.withRelease08, striped, g.speaks)
+				}
+			})
+		}
+		ranks.Wait()
+	}
+}
+
+// Each rank in turn plays a worker of release 0.9. It keeps the others from using stages, and does not take them for release 0.8.
+func TestNoStagesWithRelease09(t *testing.T) {
+	members := []*pb.Member{{WorkerId: "w0"}, {WorkerId: "w1"}, {WorkerId: "w2"}}
+	for old := range members {
+		shared := &simRing{broken: make(chan struct{}), members: []string{"w0", "w1", "w2"}}
+		var ranks sync.WaitGroup
+		for rank := range members {
+			process, _ := (&simWorker{}).newProcess()
+			r, _ := rampReplica(digestChunk)
+			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}}
+			ranks.Go(func() {
+				if rank != old {
+					if _, _, _, err := g.furthest(t.Context()); err != nil || g.stages || g.withRelease08 {
+						t.Errorf("rank %d with old rank %d: stages %t, release 0.8 %t: %v", rank, old, g.stages, g.withRelease08, err)
+					}
+					return
+				}
+
+				words := slices.Repeat([]int32{0, 0, 0, 0, 0, releaseVote}, len(members))
+				words[6*rank+5] += reporterPoints
+				if err := g.ring.SumInt32(t.Context(), words); err != nil || int(words[5]/releaseVote) != len(members) {
+					t.Errorf("old rank %d counts %d votes: %v", old, words[5]/releaseVote, err)
 				}
 			})
 		}

@@ -49,6 +49,8 @@ type generation struct {
 	speaks bool
 	// withRelease08 is set if a member runs that release, which lacks replica.digest and packed stripes.
 	withRelease08 bool
+	// stages is set if all members can gather Muon's updates in stages.
+	stages bool
 	// allowStripes is AllowPackedStripes of the ring, or nil if it has no stripes.
 	allowStripes func()
 	// finished is set when this rank has done its part of the whole job.

@@ -122,6 +122,8 @@ func (*toy) Probing() bool { return false }
 
 func (*toy) KeepAwake(bool) {}
 
+func (*toy) WatchDirections(func(int)) {}
+
 func (*toy) Directions(int) []nn.Directions { return nil }
 
 func (t *toy) Settle() (nn.Outcome, error) {

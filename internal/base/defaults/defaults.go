@@ -79,6 +79,9 @@ type Table struct {
 	// PlansStripes lets a plan count the cores that sum quantized gradients on links above 1 Gbit/s.
 	PlansStripes bool
 
+	// PlansStages lets it count them on slower links too, and count the overlap of Muon's all-gather with its iterations.
+	PlansStages bool
+
 	// PlansPowersOfTwo lets a plan for any number of machines try the powers of two below it.
 	PlansPowersOfTwo bool
 
@@ -132,6 +135,10 @@ func (v Version) Table() Table {
 		t.PlansCounters = true
 		t.FinishesHeldRates = true
 		t.SkipsUnreadPositions = true
+	}
+
+	if v.since(Release010) {
+		t.PlansStages = true
 	}
 	return t
 }

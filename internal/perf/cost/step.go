@@ -25,6 +25,8 @@ type Link struct {
 	Latency       time.Duration // one way
 	// IgnoreStripes prices packed gradients as the plans of versions up to 0.8 do: on one core, which is never the limit.
 	IgnoreStripes bool
+	// AsRelease09 prices the ring as the plans of versions up to 0.9 do: without stripes up to 1 Gbit/s, and without stages of an all-gather.
+	AsRelease09 bool
 }
 
 // Step is the mean time of a step, in seconds.
@@ -94,7 +96,17 @@ func (j Job) divided(workers []Worker, link Link) float64 {
 	for _, w := range workers {
 		all, own = max(all, w.seconds(j.Divided, serialFraction, 1)), max(own, w.seconds(max(j.Divided/float64(len(workers)), j.Indivisible), serialFraction, 1))
 	}
-	return min(all, own+float64(j.transfer(len(workers), link, j.GatherBytes)/2))
+	gather := float64(j.transfer(len(workers), link, j.GatherBytes) / 2)
+	atOnce := min(all, own+gather)
+	if link.BitsPerSecond == 0 || link.AsRelease09 || j.Divided == 0 {
+		return atOnce
+	}
+
+	// In stages, the shorter of the two is hidden but for the first matrix or the last stage.
+	stages := float64(GatherStages(j.GatherBytes))
+	gather = float64(stages * j.transfer(len(workers), link, j.GatherBytes/stages) / 2)
+	exposed := min(max(j.Indivisible*float64(len(workers))/j.Divided, 1/stages), 1)
+	return min(atOnce, max(own, gather)+float64(exposed*min(own, gather)))
 }
 
 // Seconds returns the time of the whole job: its steps and its evaluations.

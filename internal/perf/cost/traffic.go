@@ -21,6 +21,12 @@ func BucketSize(elements int) int {
 	return 1 << (bits.Len(uint(min(max(elements/8, 1<<15), 1<<18))) - 1)
 }
 
+// MaxGatherStages is the largest result of GatherStages.
+const MaxGatherStages = 8
+
+// GatherStages returns the number of stages in which ranks may all-gather an update of some bytes. All ranks of a ring must agree on it.
+func GatherStages(bytes float64) int { return int(min(max(bytes/(1<<20), 1), MaxGatherStages)) }
+
 // buckets returns the number of buckets of the gradient. The all-reduce of the last cannot overlap with the backward pass.
 func (j Job) buckets() float64 {
 	elements := cmp.Or(j.Packed, j.Bytes/4, 1)
@@ -34,6 +40,8 @@ const (
 	sumSeconds = 5.5e-9
 	// On links above minStripedRate, package allreduce divides buckets from minStripedLen on into maxStripes, each with a goroutine.
 	minStripedRate, minStripedLen, maxStripes = 1e9, 1 << 17, 4
+	// It does so on slower links too, if packing takes minPackingFraction of the time.
+	minPackingFraction = 0.125
 	// goodput is the fraction of an Ethernet link that TCP can use.
 	goodput = 0.95
 )
@@ -55,7 +63,8 @@ func (j Job) allReduce(n, threads int, link Link) float64 {
 	seconds, messages := float64(j.Packed*packSeconds), 0.0
 	if link.BitsPerSecond > 0 {
 		sending := 8 * j.Bytes / (goodput * link.BitsPerSecond)
-		if link.BitsPerSecond > minStripedRate && !link.IgnoreStripes {
+		packs := seconds > minPackingFraction*(seconds+sending) && !link.AsRelease09
+		if (link.BitsPerSecond > minStripedRate || packs) && !link.IgnoreStripes {
 			seconds = max(seconds/j.stripes(threads)+sending, j.Packed*sumSeconds/j.stripes(threads))
 		} else {
 			seconds += sending

@@ -1,6 +1,9 @@
 package overlap
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,7 +27,12 @@ func TestDivisionEnds(t *testing.T) {
 			if err != nil || (parts == 2) != (i < divisionSteps) || i > 0 && p.Settled() != (parts == 1) {
 				t.Fatalf("step %d: %d parts, settled %v: %v", i, parts, p.Settled(), err)
 			}
-			if parts == 2 && p.Gather(nil, time.Minute) != nil {
+			if parts == 1 {
+				continue
+			}
+			p.BeginGather(make([][]int32, 2))
+			time.Sleep(time.Minute)
+			if p.Gather() != nil {
 				t.Fatal("the all-gather failed")
 			}
 		}
@@ -44,8 +52,75 @@ func TestDivisionPays(t *testing.T) {
 				sum.times[i] += us
 			}
 		}
-		if sum.pays() != want {
+		sum.decide(3)
+		if sum.futile == want || sum.staged {
 			t.Errorf("with an all-gather of %s, dividing pays: %v", gather, !want)
 		}
 	}
+}
+
+// slowPartner is a ring of two, whose all-gather copies the part of rank 0 to rank 1. That takes a microsecond for each word, and a latency.
+type slowPartner struct {
+	idlePartner
+	latency time.Duration
+	err     error
+}
+
+func (r *slowPartner) Gather(_ context.Context, parts [][]int32) error {
+	time.Sleep(r.latency + time.Duration(copy(parts[1], parts[0]))*time.Microsecond)
+	return r.err
+}
+
+// gatherMatrices computes and gathers four matrices of a second each, which take as long to send. It returns the time of all that.
+func gatherMatrices(t *testing.T, p *Pipeline) (time.Duration, error) {
+	const matrix = 1_000_000
+	began, parts := time.Now(), [][]int32{make([]int32, 4*matrix), make([]int32, 4*matrix)}
+	p.Computed(matrix) // as for the part of a neighbor that is verified
+	p.BeginGather(parts)
+	for end := matrix; end <= 4*matrix; end += matrix {
+		time.Sleep(time.Second)
+		for i := end - matrix; i < end; i++ {
+			parts[0][i] = int32(i + 1)
+		}
+		p.Computed(end)
+	}
+	err := p.Gather()
+	if err == nil && !slices.Equal(parts[0], parts[1]) {
+		t.Error("words were sent before they were final, or never")
+	}
+	return time.Since(began), err
+}
+
+func TestStagesAreKeptWhereTheyAreFaster(t *testing.T) {
+	for _, c := range []struct {
+		allowed       bool
+		latency, want time.Duration
+	}{{true, 0, 5 * time.Second}, {false, 0, 8 * time.Second}, {true, time.Second, 9 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			p := New(t.Context(), &slowPartner{latency: c.latency}, &plainLearner{}, timeline.New(), nil)
+			defer p.Close()
+			if c.allowed {
+				p.AllowStages()
+			}
+			for i := range 2*divisionSteps + 2 {
+				if err := step(p); err != nil {
+					t.Fatal(err)
+				}
+				if took, err := gatherMatrices(t, p); err != nil || i >= 2*divisionSteps && (took != c.want || !p.Settled()) {
+					t.Errorf("%+v: step %d takes %s: %v", c, i, took, err)
+				}
+			}
+		})
+	}
+}
+
+func TestFailedStage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(t.Context(), &slowPartner{err: errGone}, &plainLearner{}, timeline.New(), func(err error) error { return err })
+		defer p.Close()
+		p.division.staged = true
+		if _, err := gatherMatrices(t, p); !errors.Is(err, errGone) {
+			t.Errorf("got %v, want the error of the ring", err)
+		}
+	})
 }

@@ -17,7 +17,8 @@
 // the result. Meanwhile the learner catches up on work that it has postponed for this purpose.
 //
 // With the optimizer muon, each rank computes a part of the update, and the ranks gather the parts before they commit.
-// They stop dividing if the first steps show that the all-gather takes longer than it saves.
+// A large update travels in stages, so that the first matrices are gathered while the next ones iterate.
+// The ranks stop dividing if the first steps show that the all-gather takes longer than it saves.
 //
 // Ranks that are near each other share the processors: then the ring would only take time from
 // the backward pass, and each sum waits until the caller needs a result.
@@ -30,6 +31,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -75,14 +77,15 @@ type Pipeline struct {
 	times   *timeline.Recorder
 	failed  func(error) error // wraps errors of the ring
 	buckets []nn.Bucket
-	queue   chan int   // final buckets; len(buckets) stands for the stats, exchange for words
+	queue   chan int   // final buckets and other operations; len(buckets) stands for the stats
 	words   []int32    // the operand of the current exchange
-	summed  chan error // one result per step and per exchange; closed when the goroutine ends
+	summed  chan error // one result per step, exchange and all-gather; closed when the goroutine ends
 	ended   chan struct{}
 	cancel  context.CancelFunc
 
 	trial       *trial
 	division    division
+	gather      gather
 	kind        Kind          // of the current step
 	waited      time.Duration // in the current step
 	parts       []part        // see Grouping
@@ -97,8 +100,12 @@ type Pipeline struct {
 	err  error // of the first operation that failed
 }
 
-// exchange stands for Pipeline.words in the queue.
-const exchange = -1
+// The operations in the queue besides the parts of a step.
+const (
+	exchange  = -1 - iota // sums Pipeline.words
+	stage                 // gathers the next stage of an update
+	lastStage             // likewise, and reports the result
+)
 
 // New starts a pipeline, which the caller must close. times records when it waits for the ring,
 // and failed wraps errors of the ring.
@@ -108,13 +115,14 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 	p := &Pipeline{
 		ring: r, learner: l, times: times, failed: failed, buckets: buckets,
 		// There is room for a whole step, so backward waits for the ring only in an exchange.
-		queue:    make(chan int, len(buckets)+2),
+		queue:    make(chan int, len(buckets)+2+cost.MaxGatherStages),
 		summed:   make(chan error, 1),
 		ended:    make(chan struct{}),
 		cancel:   cancel,
 		trial:    newTrial(Groupings(l), r.Rank(), r.Size()),
 		parts:    partsOf(l),
 		division: division{times: make([]int32, 2*r.Size())},
+		gather:   gather{slices: make([][]int32, r.Size())},
 		near:     r.Near(),
 		ctx:      ctx,
 	}
@@ -184,7 +192,7 @@ func (p *Pipeline) Settled() bool {
 	return p == nil || p.trial.over && (p.division.over || p.division.steps == 0)
 }
 
-// await puts the last operation of a step or an exchange into the queue and waits for it.
+// await puts the last operation of a step, an exchange or an all-gather into the queue and waits for it.
 func (p *Pipeline) await(operation int) error {
 	p.queue <- operation
 	if operation == exchange && !p.near {
@@ -229,14 +237,17 @@ func (p *Pipeline) handle(i int) {
 	if p.err == nil {
 		p.err = p.sum(p.ctx, i)
 	}
-	if i == len(p.buckets) || i == exchange {
+	if i == len(p.buckets) || i == exchange || i == lastStage {
 		p.summed <- p.err
 	}
 }
 
-// sum runs an exchange, or sums the group that ends with part i, if there is one.
+// sum runs an exchange or a stage, or sums the group that ends with part i, if there is one.
 func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	defer panics.Catch(&err)
+	if i == stage || i == lastStage {
+		return p.gatherStage(ctx)
+	}
 	if i == exchange {
 		p.interrupted = p.interrupted || p.summedParts > 0
 		if err := p.ring.SumInt32(ctx, p.words); err != nil {

@@ -3,6 +3,7 @@ package training
 import (
 	"math"
 	"slices"
+	"sync"
 	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
@@ -25,6 +26,10 @@ type Directions struct {
 	own    [][]*direction // by rank, in the same order
 	parts  [][]int32      // of packed, by rank
 	tasks  []*direction   // of the current Compute
+
+	mu      sync.Mutex   // guards what follows, and direction.done
+	pending []*direction // those of the current Compute, from the first that is not done
+	final   int          // the words of those before it
 }
 
 // direction is the update of one parameter.
@@ -32,6 +37,7 @@ type direction struct {
 	param  int
 	work   float64
 	packed []int32 // its part of Directions.packed
+	done   bool
 
 	plan *graph.Plan
 
@@ -105,6 +111,11 @@ func (d *Directions) Compute(rank int) error {
 	eng, some, left := d.opt.Eng, d.own[rank], 0.0
 	shared := sharedCount(some, eng.Threads())
 	d.tasks = d.tasks[:0]
+	d.pending, d.final = some, 0
+	for _, one := range some {
+		one.done = false
+	}
+
 	for i, one := range some {
 		if i >= shared && !d.plan.Large(one.param) {
 			d.tasks, left = append(d.tasks, one), left+one.work
@@ -160,6 +171,21 @@ func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	one.tasks = min(eng.Threads(), one.pieces, len(scratch)/d.plan.PackSize(j))
 	eng.Parallel(one, one.tasks, packWork*len(x))
 	one.x, one.scratch = nil, nil
+	d.finish(one)
+}
+
+// finish reports how many words at the start of the rank's part are final, now that a direction is.
+func (d *Directions) finish(one *direction) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	one.done = true
+	for len(d.pending) > 0 && d.pending[0].done {
+		d.final += len(d.pending[0].packed)
+		d.pending = d.pending[1:]
+	}
+	if d.opt.Computed != nil {
+		d.opt.Computed(d.final)
+	}
 }
 
 // packer holds the arguments of a task of direction.Run, so that they are not allocated.

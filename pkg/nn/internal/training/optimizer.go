@@ -28,6 +28,8 @@ type Optimizer struct {
 	Pending *Gradient
 	// Progress, unless it is nil, is called with 1 before the direction of a large matrix. Its error ends the step.
 	Progress func(done float64) error
+	// Computed, unless it is nil, is called after each direction: see nn.Trainer.WatchDirections.
+	Computed func(words int)
 }
 
 // NewOptimizer allocates the state for the trained parameters of a store.
