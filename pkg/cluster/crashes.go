@@ -96,8 +96,8 @@ func (c *Crashes) describe() string {
 		len(c.Victims), suggest.Shortened(slices.Compact(workers)), c.Reached)
 }
 
-// CrashWarning returns a warning if the job seems to kill its workers, or else "".
-func (j *Job) CrashWarning() string { return cmp.Or(j.streakWarning(), j.guestWarning()) }
+// CrashWarning returns a warning if the job seems to kill its workers or some of them keep dying, or else "".
+func (j *Job) CrashWarning() string { return cmp.Or(j.streakWarning(), j.deathWarning()) }
 
 func (j *Job) streakWarning() string {
 	c := j.Crashes

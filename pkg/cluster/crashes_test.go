@@ -131,23 +131,3 @@ func TestStepKillsWholeRing(t *testing.T) {
 		}
 	}
 }
-
-func TestInvitedWorkerDies(t *testing.T) {
-	for _, end := range []string{"wait 32m; plan; ready w2", "down w1"} { // it survives at last, or the job needs it
-		s := newScript(t)
-		j, deaths := s.play("submit a; up w1; plan; slow w2; up w2"), 0
-		for range 30 { // five minutes
-			if j.Invitation("w2") != nil {
-				deaths++
-				s.up([]string{"up", fmt.Sprint("w2@", deaths)})
-			}
-			j = s.play("wait 0s")
-		}
-		if deaths != 7 || j.Generation != 1 || !strings.Contains(j.CrashWarning(), "(w2)") {
-			t.Errorf("%d deaths, generation %d, warning %q", deaths, j.Generation, j.CrashWarning())
-		}
-		if j = s.play(end); j.Member("w2") == nil || j.CrashWarning() != "" {
-			t.Errorf("after %q: %s, warning %q", end, j.Reason, j.CrashWarning())
-		}
-	}
-}

@@ -79,7 +79,7 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 	}
 	s.unreserve(j.ID, workers)
 	return s.change(j.ID, func(j *Job) error {
-		j.guestsDied(c, o.Died)
+		j.recordDeaths(s, c, o.Died)
 		if j.Invited = append([]Invitation(nil), o.Workers...); len(added) > 0 {
 			j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: "invited to prepare the job: " + strings.Join(added, " ")})
 		}

@@ -120,7 +120,7 @@ type Job struct {
 	Attempts int `json:"attempts,omitempty"`
 	// Crashes is the last streak of deaths among its workers, or nil.
 	Crashes *Crashes `json:"crashes,omitempty"`
-	// GuestDeaths records the workers that have died lately while they were invited, and their backoff.
+	// GuestDeaths records the workers that have died lately, as guests or as members, and their backoff: see deaths.go.
 	GuestDeaths map[string]Suspension `json:"guest_deaths,omitempty"`
 	// Balanced counts the generations in a row that were started to rearrange the same members.
 	Balanced int `json:"balanced,omitempty"`

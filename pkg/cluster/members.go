@@ -50,8 +50,12 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 	if chosen == nil {
 		return nil, p.tooFew(j, len(holder)+len(from))
 	}
+	if roomy := placement.Fit(j.limits(), holder, from, n, j.freeCapacity); roomy != nil && len(roomy) <= n {
+		chosen = roomy
+	}
 	members, others := split(chosen, func(w Worker) bool { return serves(j, w) })
-	o := placement.Offer{Members: p.describe(j, members), Others: p.describe(j, others), Most: len(chosen)}
+	ring := p.describeRing(j, slices.Concat(members, others))
+	o := placement.Offer{Members: ring[:len(members)], Others: ring[len(members):], Most: len(chosen)}
 	if len(members) == 0 && p.allowed(j) > 0 {
 		o.Spare = p.contenders(j)
 	}
@@ -142,7 +146,7 @@ func (p *planner) free(j *Job) (out []Worker) {
 	}
 	slices.SortFunc(out, p.byRank)
 	enough := len(out) + j.maxMembers()
-	if least := j.capacity(p.smallest); least*j.MinWorkers < j.Lanes && least < j.capacity(p.ample) {
+	if least := j.freeCapacity(p.smallest); least*j.MinWorkers < j.Lanes && least < j.capacity(p.ample) {
 		enough = never
 	}
 	for _, rank := range p.owned[""] {
@@ -161,7 +165,12 @@ func (p *planner) usable(j *Job, w Worker) bool {
 	if other := p.claimed[w.ID]; other != nil && other != j && p.owner[w.ID] != j {
 		return false
 	}
-	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.suspended(j, w) && !p.diesAsGuest(j, w))
+	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.lastResort(j, w))
+}
+
+// lastResort reports whether j takes w only if it cannot run otherwise.
+func (p *planner) lastResort(j *Job, w Worker) bool {
+	return p.suspended(j, w) || p.keepsDying(j, w) || j.freeCapacity(w) == 0
 }
 
 // barred reports whether this process of a worker can never train j: it had an error, or has too little memory.

@@ -19,6 +19,16 @@ func (j *Job) capacity(w Worker) int {
 	return placement.Capacity(j.Cost.Memory, j.Lanes, w.Memory, w.Threads)
 }
 
+// freeCapacity is capacity for the memory that other programs leave w. That changes, and the system may find more than
+// it reports, so it only steers the choice of workers and lanes: no job waits for it, and a member may keep its lanes.
+func (j *Job) freeCapacity(w Worker) int {
+	lanes := placement.Capacity(j.Cost.Memory, j.Lanes, w.AvailableMemory, w.Threads)
+	if serves(j, w) {
+		lanes = max(lanes, len(j.Member(w.ID).Lanes))
+	}
+	return min(lanes, j.capacity(w))
+}
+
 func (j *Job) limits() placement.Limits {
 	return placement.Limits{Lanes: j.Lanes, Min: j.MinWorkers, Max: j.maxMembers(), Verifies: j.Verifies}
 }
@@ -67,10 +77,11 @@ func (p *planner) need(j *Job) int {
 // measureMemory sets largest, smallest and ample.
 func (p *planner) measureMemory() {
 	memory := func(rank int) int64 { return cmp.Or(p.ranked[rank].Memory, math.MaxInt64) }
-	p.largest, p.smallest, p.ample = make([]int, len(p.ranked)), Worker{Memory: math.MaxInt64}, Worker{Threads: math.MaxInt32}
+	p.largest, p.smallest, p.ample = make([]int, len(p.ranked)), Worker{Memory: math.MaxInt64, AvailableMemory: math.MaxInt64}, Worker{Threads: math.MaxInt32}
 	for rank, w := range p.ranked {
 		p.largest[rank] = rank
 		p.smallest.Memory, p.smallest.Threads = min(p.smallest.Memory, memory(rank)), max(p.smallest.Threads, w.Threads)
+		p.smallest.AvailableMemory = min(p.smallest.AvailableMemory, cmp.Or(w.AvailableMemory, math.MaxInt64))
 		p.ample.Memory, p.ample.Threads = max(p.ample.Memory, memory(rank)), min(p.ample.Threads, w.Threads)
 	}
 	slices.SortStableFunc(p.largest, func(a, b int) int { return cmp.Compare(memory(b), memory(a)) })

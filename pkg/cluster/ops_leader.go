@@ -26,6 +26,8 @@ type Start struct {
 	// Lost lists members of the last generation whose connection was lost. One that returns
 	// without a restart, again and again, stays out for ever longer pauses.
 	Lost []string `json:"lost,omitempty"`
+	// Died lists members of the last generation whose processes have ended without notice.
+	Died []string `json:"died,omitzero" log:"7"`
 	// Balance means that the last generation was intact, but its lanes had to be rebalanced.
 	Balance bool `json:"balance,omitempty"`
 	// Restore means that no member has a state, so that the first must fetch the copy of the
@@ -60,7 +62,7 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 		}
 		s.unreserve(j.ID, workers)
 		j.uninvite(workers)
-		j.begin(c, o)
+		j.begin(s, c, o)
 		return nil
 	})
 }
@@ -97,10 +99,10 @@ func (o *Start) check(s *State, j *Job) error {
 }
 
 // begin makes o the current generation of the job.
-func (j *Job) begin(c Command, o *Start) {
+func (j *Job) begin(s *State, c Command, o *Start) {
 	j.crashed(c, o.Crashes)
 	j.recordStartFloor()
-	j.forgetGuestDeaths(c.At, o.Members)
+	j.recordMemberDeaths(s, c, o)
 	j.suspend(c, o)
 	j.try(o)
 	j.track(o)

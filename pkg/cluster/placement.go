@@ -75,6 +75,17 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 	return out
 }
 
+// describeRing is describe for workers that are to train j together. If their free memory holds the job, it limits their lanes.
+func (p *planner) describeRing(j *Job, workers []Worker) []placement.Worker {
+	ring := p.describe(j, workers)
+	if placement.RoomOf(workers, j.freeCapacity).Holds(j.limits()) {
+		for i, w := range workers {
+			ring[i].Capacity = j.freeCapacity(w)
+		}
+	}
+	return ring
+}
+
 // contenders returns the free workers that could run j alone, without those that an earlier one matches in every respect.
 func (p *planner) contenders(j *Job) []placement.Worker {
 	if p.machines <= 1 || j.Cost.Forward == 0 || p.need(j) > 1 {
@@ -87,7 +98,7 @@ func (p *planner) contenders(j *Job) []placement.Worker {
 			return o.Threads >= w.Threads && o.Speed >= w.Speed && o.Pace.Job != j.ID &&
 				o.Int8Speedup >= w.Int8Speedup && o.Int8MixedSpeedup >= w.Int8MixedSpeedup && o.MixedSpeedup >= w.MixedSpeedup
 		}
-		if !slices.ContainsFunc(out, matches) && p.usable(j, *w) && j.capacity(*w) >= j.Lanes {
+		if !slices.ContainsFunc(out, matches) && p.usable(j, *w) && j.freeCapacity(*w) >= j.Lanes {
 			out = append(out, *w)
 		}
 	}
@@ -121,7 +132,7 @@ func (p *planner) review(j *Job) {
 	if len(members) > 1 && len(members) == min(j.maxMembers(), p.allowed(j)) {
 		spare = p.contenders(j)
 	}
-	ring := p.describe(j, members)
+	ring := p.describeRing(j, members)
 	measured, exact := p.priced(j).Measure(ring)
 	change := measured.Review(ring, spare)
 	rearranges := change != nil && len(change.Leave) == 0

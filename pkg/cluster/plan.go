@@ -40,6 +40,10 @@ type Worker struct {
 	Memory  int64
 	Speed   float64
 	Threads int
+	// AvailableMemory is the bytes that it uses or could get now, beside other programs; 0 if unknown.
+	AvailableMemory int64
+	// Throttled is the fraction of the time in which a CPU quota stops its threads. Speed includes that.
+	Throttled float64
 	// The speeds of tensor's GemmInt8, GemmInt8Mixed and GemmMixed, divided by Speed; 0 if unknown.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
@@ -238,7 +242,7 @@ type planner struct {
 	giving    map[string]int           // job -> the index of the decision by which it gives workers up
 	leaving   map[string]time.Duration // worker -> how long it may take to finish a step of the job that it leaves
 	decisions []Decision
-	lenient   bool // suspended workers are usable
+	lenient   bool // workers of last resort are usable
 }
 
 func newPlanner(s *State, v View) *planner {

@@ -43,7 +43,7 @@ func newPool(workers []Worker) pool {
 
 // fastestFirst sorts workers by speed, and counts their machines. Those of similar speed are sorted by machine,
 // so that a small job stays on one, and then by id. All workers of a machine get the highest speed that one of
-// them has measured, because they disturb each other's measurements.
+// them has measured, because they disturb each other's measurements. Their CPU quotas still tell them apart.
 func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 	type host struct {
 		first string
@@ -61,11 +61,11 @@ func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 			h = &host{first: w.ID}
 			hosts[machine(w)] = h
 		}
-		h.first, h.speed = min(h.first, w.ID), max(h.speed, w.Speed)
+		h.first, h.speed = min(h.first, w.ID), max(h.speed, w.Speed/(1-w.Throttled))
 		entries[i] = entry{Worker: &workers[i], host: h}
 	}
 	for i, e := range entries {
-		e.Speed = cmp.Or(e.speed, cost.TypicalSpeed)
+		e.Speed = cmp.Or(e.speed, cost.TypicalSpeed) * (1 - e.Throttled)
 		entries[i].total = e.Speed * float64(max(e.Threads, 1))
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(b.total, a.total) })

@@ -132,7 +132,8 @@ func TestReplicasAgree(t *testing.T) {
 		d := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(5000, 0).UTC()}
 		a, b := NewState(), NewState()
 		if seed%2 == 0 {
-			a.logVersion, b.logVersion = callsVersion, callsVersion
+			a.logVersion = []uint32{callsVersion, deathsVersion}[seed/2%2]
+			b.logVersion = a.logVersion
 		}
 		for step := range 200 {
 			d.now = d.now.Add(time.Duration(d.Int64N(int64(time.Second))))

@@ -21,7 +21,7 @@ import (
 //	submit NAME [min=1] [max=8] [prefer=0] [lanes=8] [priority=0] [owner=USER] [verify=1] [labels=A,B] [edition=N] [COST]
 //	                 COST is steps=300, work=GFLOP per step, bytes=MB or kb=KB per all-reduce, lane=MB of memory per lane
 //	limit [USER] [workers=N] [jobs=N] [priority=N] [remove]
-//	up W[@INCARNATION] [at=HOST] [memory=MB] [threads=N] [speed=GFLOPS] [labels=A,B] [edition=N] [JOB=EPOCH/STEP[@GENERATION] …]
+//	up W[@INCARNATION] [at=HOST] [memory=MB] [available=MB] [throttled=PERCENT] [threads=N] [speed=GFLOPS] [labels=A,B] [edition=N] [JOB=EPOCH/STEP[@GENERATION] …]
 //	                 worker is alive and holds these states
 //	slow W…          they answer invitations and suspensions only at "ready W…"; others do so at once
 //	manual JOB       it makes only the progress that the script names; others make their first step at "wait"

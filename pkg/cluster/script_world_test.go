@@ -18,11 +18,12 @@ func (s *script) up(f []string) {
 	id, incarnation, _ := strings.Cut(f[1], "@")
 	w := Worker{ID: id, Address: id + ":1", Incarnation: incarnation + "i", Connected: true, Held: map[string]Cursor{}, Joined: map[string]uint64{}}
 	w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
+	w.AvailableMemory, w.Throttled = int64(option(f, "available", 0))*1e6, float64(option(f, "throttled", 0))/100
 	w.Labels = word(f, "labels")
 	w.Edition = uint32(option(f, "edition", 0))
 	for _, h := range f[2:] {
 		job, at, _ := strings.Cut(h, "=")
-		if job == "memory" || job == "threads" || job == "speed" || job == "labels" || job == "edition" {
+		if slices.Contains([]string{"memory", "available", "throttled", "threads", "speed", "labels", "edition"}, job) {
 			continue
 		}
 		if job == "at" {

@@ -27,10 +27,13 @@ func (p *planner) place(j *Job) {
 		offer, out = p.offer(j, all, 0), nil // better with a suspect than not at all
 	}
 	chosen, why := p.choose(j, offer)
-	if chosen == nil && len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 { // better with those that must stay out than not at all
+	someStayOut := len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 || j.freeCapacity(p.smallest) == 0
+	if chosen == nil && someStayOut { // better with those than not at all
 		p.lenient = true
 		if all := p.candidates(j); len(all) > len(kept) || len(all) >= j.maxMembers() {
-			chosen, _ = p.choose(j, p.permitted(j, all))
+			if last, ready := p.choose(j, p.permitted(j, all)); last != nil {
+				chosen, why = last, ready
+			}
 			out = slices.DeleteFunc(out, func(id string) bool { return slices.ContainsFunc(chosen, func(w Worker) bool { return w.ID == id }) })
 		}
 		p.lenient = false
@@ -111,6 +114,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	}
 	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.editionOf(j), Reason: reason, Suspend: suspend, Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
 	op.Cause = p.logged(Cause{Kind: otherCause})
+	op.Died = p.deadMembers(j)
 	if floor := j.Floor(); floor != nil && floor.durable() && !p.continues(j, chosen) {
 		op.Restore = true
 		op.Reason += "; fetches the copy of the checkpoint at " + floor.Cursor.String()
@@ -124,7 +128,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		}
 	}
 	next := 0
-	for _, ranked := range p.priced(j).Arrange(p.describe(j, chosen)) {
+	for _, ranked := range p.priced(j).Arrange(p.describeRing(j, chosen)) {
 		w, lanes := p.alive[ranked.ID], make([]int, ranked.Lanes)
 		for i := range lanes {
 			lanes[i], next = next, next+1

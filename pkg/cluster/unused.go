@@ -44,10 +44,12 @@ func (p *planner) unused(j *Job) string {
 		return p.priced(j).Declines(placement.Offer{Members: p.describe(j, own), Others: p.describe(j, free), Most: min(j.maxMembers(), p.allowed(j))}, source)
 	case slices.ContainsFunc(p.owned[""], func(rank int) bool { return j.capacity(p.ranked[rank]) == 0 }):
 		return "too little memory for this job"
+	case slices.ContainsFunc(p.owned[""], func(rank int) bool { return j.freeCapacity(p.ranked[rank]) == 0 }):
+		return "other programs leave too little memory for this job"
 	case !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.ranked[rank].Edition >= j.MinEdition }):
 		return fmt.Sprintf("their release does not compute edition %d; upgrade them", j.MinEdition)
 	case !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.welcome(j, p.ranked[rank]) }):
 		return "drained, or without the labels that the job requires"
 	}
-	return "kept out of the job after errors, or for slowing it; see the job's log"
+	return "kept out of the job after errors or deaths, or for slowing it; see the job's log"
 }

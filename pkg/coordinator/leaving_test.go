@@ -23,6 +23,8 @@ func testLeavingWorker(t *testing.T) {
 		for _, w := range r.Workers {
 			if w.Alive {
 				n++
+			} else if !w.Stopped {
+				t.Errorf("%s counts as lost", w.Id)
 			}
 		}
 		return n

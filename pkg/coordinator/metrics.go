@@ -46,7 +46,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_scheduler_stalled", "1 while the scheduling loop of this coordinator stands still.", func() float64 { return metrics.Flag(c.stalled() != nil) }),
 		metrics.DroppedLines(c.log.Core()),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
-		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
+		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or stopped or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
 		ofJob("lockstep_job_progress_ratio", "Fraction of its epochs that a running job has done.", func(j *cluster.Job, p *live) float64 {
 			return (float64(p.cursor.Epoch) + min(float64(p.cursor.Step)/float64(max(j.StepsPerEpoch, 1)), 1)) / float64(max(j.Epochs, 1))
@@ -99,11 +99,13 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	if l == nil || c.stalled() != nil {
 		return
 	}
-	var training, free, lost, faulty, drained int
+	var training, free, lost, stopped, faulty, drained int
 	for _, w := range l.workers() {
 		switch {
 		case w.Drained && !w.Draining:
 			drained++
+		case w.Stopped:
+			stopped++
 		case !w.Alive:
 			lost++
 		case w.Faulty:
@@ -118,6 +120,7 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	add(float64(free), "free")
 	add(float64(drained), "drained")
 	add(float64(lost), "lost")
+	add(float64(stopped), "stopped")
 	add(float64(faulty), "faulty")
 }
 

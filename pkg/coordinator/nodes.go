@@ -148,6 +148,7 @@ func (l *leader) workers() []*pb.Worker {
 			w.Load = s.load
 		} else {
 			w.Revoked = !state.RevokedAt(id).IsZero()
+			w.Stopped = s.leaving
 		}
 	}
 	for _, r := range l.refused.recent(now) {

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -58,14 +59,19 @@ func (l *leader) view(now time.Time) cluster.View {
 
 // workerLocked describes the worker, without its measurements of a job.
 func (s *session) workerLocked() cluster.Worker {
-	return cluster.Worker{
+	w := cluster.Worker{
 		ID: s.hello.WorkerId, Address: s.hello.Address, Origin: s.reach.origin(), Incarnation: s.hello.Incarnation,
 		Connected: s.usableLocked(), Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
 		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed, Labels: s.hello.Labels,
 		Int8Speedup: s.hello.Int8Speedup, Int8MixedSpeedup: s.hello.Int8MixedSpeedup, MixedSpeedup: s.hello.MixedSpeedup,
 		Vacated: s.vacated.key, VacatedGeneration: s.vacated.number,
 		Release: s.release, Edition: s.edition(),
+		AvailableMemory: cmp.Or(s.load.GetAvailableMemoryBytes(), s.hello.AvailableMemoryBytes),
 	}
+	if t := s.hello.Throttled; t > 0 && t < 1 {
+		w.Throttled = t
+	}
+	return w
 }
 
 // edition returns the newest edition that the worker computes.

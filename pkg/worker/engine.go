@@ -26,7 +26,8 @@ func (w *worker) startEngine(cores, cpus int) (err error) {
 	w.memory.engine, c.ISA, c.Threads = w.engine, w.engine.ISA(), machine.Running(w.engine.Threads())
 	if w.speed.Speed = c.Faults.Speed; w.speed.Speed == 0 {
 		w.speed = speed.Measure(w.engine)
-		w.speed.Speed *= machine.QuotaFraction(c.Threads) // the timed products are too short to be throttled
+		w.throttled = 1 - machine.QuotaFraction(c.Threads)
+		w.speed.Speed *= 1 - w.throttled // the timed products are too short to be throttled
 	}
 	return nil
 }

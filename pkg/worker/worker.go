@@ -51,6 +51,7 @@ type worker struct {
 	engine      *tensor.Engine // only the agent may use it
 	dataThreads int            // for decoding and encoding data
 	speed       cost.Worker
+	throttled   float64 // see pb.Hello
 	memory      budget
 	disk        *disk.Disk
 	diskWatch   machine.DiskWatch
@@ -252,7 +253,7 @@ func (w *worker) hello() *pb.Hello {
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Protocol, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
 		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), Remembers: true, EncodingThreads: int32(w.dataThreads),
-		NewestEdition: edition.Newest,
+		NewestEdition: edition.Newest, AvailableMemoryBytes: w.config.Faults.AvailableMemory(), Throttled: w.throttled,
 	}
 }
 
@@ -262,6 +263,7 @@ func (w *worker) heartbeat() func() *pb.Heartbeat {
 	return func() *pb.Heartbeat {
 		beat := &pb.Heartbeat{Load: load.take()}
 		beat.Load.Disk = w.diskSpace()
+		beat.Load.AvailableMemoryBytes = w.config.Faults.AvailableMemory()
 		if ends := w.config.Secure.Ends(); !ends.IsZero() {
 			beat.CertificateEnds = timestamppb.New(ends)
 		}

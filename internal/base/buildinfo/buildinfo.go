@@ -19,7 +19,7 @@ const Protocol = 9
 
 // LogVersion is the newest version of the Raft log that this program reads. Raise it, at most once per release, when
 // operations or their effects change. A cluster writes it once all coordinators read it: see pkg/cluster/logversion.go.
-const LogVersion = 6
+const LogVersion = 7
 
 // BaseLogVersion is the log version of release 0.7, which a cluster writes until it has raised its own.
 const BaseLogVersion = 4

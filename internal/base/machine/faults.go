@@ -19,6 +19,8 @@ type Faults struct {
 	Space func() (free, total int64)
 	// Memory returns the bytes that a worker may use, or 0 for those of the real machine.
 	Memory func() int64
+	// Available returns the part of those that other programs leave it, or 0 if that is unknown.
+	Available func() int64
 	// Speed is the operations per second that a worker reports instead of measuring them, unless it is 0.
 	Speed float64
 }
@@ -37,6 +39,14 @@ func (f Faults) MemoryLimit() int64 {
 		return f.Memory()
 	}
 	return Memory()
+}
+
+// AvailableMemory returns the bytes that this process could hold now, or 0 if unknown.
+func (f Faults) AvailableMemory() int64 {
+	if f.Available != nil {
+		return f.Available()
+	}
+	return Available()
 }
 
 // Write takes the additional time of a write to disk.

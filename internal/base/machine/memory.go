@@ -43,6 +43,34 @@ func memoryBelow(root string, limit int64) int64 {
 	return limit
 }
 
+// Available returns how many bytes this process could hold now: what it holds, and what other programs leave
+// of the machine and of its control groups. File caches count as free. It returns 0 if that is unknown, as outside Linux.
+func Available() int64 { return availableBelow("/") }
+
+// availableBelow reads the files of Linux below root.
+func availableBelow(root string) int64 {
+	info := read(root, "proc/meminfo")
+	total, free := value(info, "MemTotal:")<<10, value(info, "MemAvailable:")<<10
+	if !strings.Contains(info, "MemAvailable:") {
+		return 0
+	}
+
+	for _, dir := range cgroups(root, "memory") {
+		limit := least(number(read(dir, "memory.max")), number(read(dir, "memory.limit_in_bytes")))
+		if limit == 0 || limit >= total {
+			continue
+		}
+		used, prefix := number(read(dir, "memory.current")), ""
+		if used == 0 { // version 1
+			used, prefix = number(read(dir, "memory.usage_in_bytes")), "total_"
+		}
+		stat := read(dir, "memory.stat")
+		cache := value(stat, prefix+"active_file") + value(stat, prefix+"inactive_file")
+		free = min(free, max(limit-used+cache, 0))
+	}
+	return free + value(read(root, "proc/self/status"), "RssAnon:")<<10
+}
+
 // arenaBytes is the unit in which Go reserves address space for its heap.
 const arenaBytes = 64 << 20
 

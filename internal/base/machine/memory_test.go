@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -40,6 +41,28 @@ func TestMemory(t *testing.T) {
 	}
 	if used := Used(); used < 1<<20 || used > Memory() {
 		t.Errorf("this process uses %d bytes", used)
+	}
+}
+
+func TestAvailable(t *testing.T) {
+	const kB, own = 1024, 10 * 1024
+	for name, c := range map[string]struct {
+		files map[string]string
+		want  int64
+	}{
+		"machine":    {map[string]string{}, 600*kB + own},
+		"old kernel": {map[string]string{"proc/meminfo": "MemTotal: 1000 kB\nMemFree: 600 kB\n"}, 0},
+		"full":       {map[string]string{"proc/meminfo": "MemTotal: 1000 kB\nMemAvailable: 0 kB\n"}, own},
+		"parent group": {map[string]string{"proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/b/memory.max": "max", "sys/fs/cgroup/a/memory.max": "9000",
+			"sys/fs/cgroup/a/memory.current": "8000", "sys/fs/cgroup/a/memory.stat": "shmem 5\nactive_file 200\ninactive_file 30\n"}, 1230 + own},
+		"version 1": {map[string]string{"proc/self/cgroup": "4:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9000",
+			"sys/fs/cgroup/memory/memory.usage_in_bytes": "8000", "sys/fs/cgroup/memory/memory.stat": "inactive_file 1\ntotal_inactive_file 30\n"}, 1030 + own},
+	} {
+		files := map[string]string{"proc/meminfo": "MemTotal: 1000 kB\nMemAvailable: 600 kB\n", "proc/self/status": "VmRSS: 30 kB\nRssAnon: 10 kB\n"}
+		maps.Copy(files, c.files)
+		if got := availableBelow(tree(t, files)); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
 	}
 }
 

@@ -76,19 +76,20 @@ type machine struct {
 	out         bool   // it belongs to no cluster: not yet, or no longer
 	now         *process
 
-	speed  float64       // operations per second; see workLayer
-	memory int64         // bytes; 0 means those of the real machine
-	store  int64         // the limit of the blob store; 0 is the default
-	budget int64         // --cache-size of a worker, in bytes; 0 is the default
-	size   int64         // the bytes of a worker's disk; 0 means those of the real one
-	busy   atomic.Int64  // nanoseconds of computing
-	hung   atomic.Bool   // computing stands still, while the rest of the process runs
-	nan    atomic.Uint32 // if not 0, the bits of a result
-	full   atomic.Bool   // the disk has no room
-	frozen atomic.Bool   // writes to the disk hang
-	wrong  atomic.Int64  // if not 0, results are wrong by this much, and by more each time
-	ahead  atomic.Int64  // nanoseconds by which the clock is wrong
-	write  atomic.Int64  // nanoseconds that a write to disk takes
+	speed     float64       // operations per second; see workLayer
+	memory    int64         // bytes; 0 means those of the real machine
+	store     int64         // the limit of the blob store; 0 is the default
+	budget    int64         // --cache-size of a worker, in bytes; 0 is the default
+	size      int64         // the bytes of a worker's disk; 0 means those of the real one
+	available atomic.Int64  // the bytes of memory that other programs leave; 0 means unknown
+	busy      atomic.Int64  // nanoseconds of computing
+	hung      atomic.Bool   // computing stands still, while the rest of the process runs
+	nan       atomic.Uint32 // if not 0, the bits of a result
+	full      atomic.Bool   // the disk has no room
+	frozen    atomic.Bool   // writes to the disk hang
+	wrong     atomic.Int64  // if not 0, results are wrong by this much, and by more each time
+	ahead     atomic.Int64  // nanoseconds by which the clock is wrong
+	write     atomic.Int64  // nanoseconds that a write to disk takes
 }
 
 // process is one run of a coordinator or worker.
@@ -192,7 +193,7 @@ func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
 		ID: m.id, Labels: m.labels, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache, CacheSize: m.budget,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
-		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
+		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Available: m.available.Load, Speed: m.speed},
 	}
 	if c.authority != "" {
 		conf.Secure, conf.Audit = join.Files(join.NodeDir(conf.DataDir), secure.Config{Dialer: p.port}), ""

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,5 +69,44 @@ func TestJobWaitsForMemory(t *testing.T) {
 		r.within(10*time.Second, "w5", func() bool { return slices.Contains(r.members(), "w5") })
 		r.succeeds(time.Minute)
 		r.costs(3, 1)
+	})
+}
+
+// A job avoids a worker while other programs have its memory.
+func TestFreeMemory(t *testing.T) {
+	t.Parallel()
+	occupy := func(m *machine) {
+		if m.id == "w2" {
+			m.available.Store(1)
+		}
+	}
+	longJob{lanes: 2, steps: 30, lane: time.Second}.run(t, site{workers: 2, equip: occupy}, func(r *trial) {
+		r.reaches(5, time.Minute)
+		if !slices.Equal(r.members(), []string{"w1"}) {
+			r.t.Errorf("members %v", r.members())
+		}
+
+		r.machines["w2"].available.Store(1 << 40)
+		r.within(15*time.Second, "w2", func() bool { return len(r.members()) == 2 })
+		r.succeeds(time.Minute)
+	})
+}
+
+// A worker that is killed whenever it has joined costs a job less than a tenth, and a warning names it.
+func TestDyingWorkerCostsLittle(t *testing.T) {
+	t.Parallel()
+	const steps, alone = 200, 400 * time.Second
+	longJob{lanes: 2, steps: steps, lane: time.Second}.run(t, site{workers: 2}, func(r *trial) {
+		deaths, warned := 0, false
+		joined := func() bool { return r.over() || slices.Contains(r.members(), "w2") }
+		for ; r.watch(alone, joined) && !r.over(); deaths++ {
+			warned = warned || strings.Contains(fmt.Sprint(r.job.GetWarnings()), "keep dying (w2)")
+			r.kill(fault{who: "w2"})
+			r.within(time.Minute, "a ring without w2", func() bool { return r.over() || len(r.members()) == 1 })
+			r.restartAll()
+		}
+		if took := time.Since(r.began); took > alone*11/10 || deaths > 6 || !warned {
+			r.t.Errorf("%s with %d deaths, warned: %t", took, deaths, warned)
+		}
 	})
 }

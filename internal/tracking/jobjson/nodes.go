@@ -70,6 +70,8 @@ type Worker struct {
 	Revoked  bool `json:"revoked,omitempty"`
 	// Incompatible says why the leader refuses its version.
 	Incompatible string `json:"incompatible,omitempty"`
+	// Stopped means that it is not alive because it was told to stop.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // Load says what a worker does. Times and rates are means over its last steps.
@@ -101,7 +103,7 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 		v.Workers = append(v.Workers, Worker{
 			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
 			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()), w.GetUnreachable(), diskOf(w.GetLoad().GetDisk()), w.GetLabels(), w.GetDrained(), w.GetDraining(), w.GetRevoked(),
-			w.GetIncompatible(),
+			w.GetIncompatible(), w.GetStopped(),
 		})
 	}
 	return v

@@ -2579,7 +2579,9 @@ type Worker struct {
 	// True if its certificate was revoked.
 	Revoked bool `protobuf:"varint,18,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	// Why the leader refuses its version; empty if it does not. Such a worker is not alive.
-	Incompatible  string `protobuf:"bytes,19,opt,name=incompatible,proto3" json:"incompatible,omitempty"`
+	Incompatible string `protobuf:"bytes,19,opt,name=incompatible,proto3" json:"incompatible,omitempty"`
+	// True if it is not alive because it was told to stop.
+	Stopped       bool `protobuf:"varint,20,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2745,6 +2747,13 @@ func (x *Worker) GetIncompatible() string {
 		return x.Incompatible
 	}
 	return ""
+}
+
+func (x *Worker) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
 }
 
 var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
@@ -2971,7 +2980,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x04disk\x18\b \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
 	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\x12.\n" +
 	"\abacklog\x18\n" +
-	" \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\"\xd6\x04\n" +
+	" \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\"\xf0\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -2992,7 +3001,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\adrained\x18\x10 \x01(\bR\adrained\x12\x1a\n" +
 	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x18\n" +
 	"\arevoked\x18\x12 \x01(\bR\arevoked\x12\"\n" +
-	"\fincompatible\x18\x13 \x01(\tR\fincompatible2\xd2\x04\n" +
+	"\fincompatible\x18\x13 \x01(\tR\fincompatible\x12\x18\n" +
+	"\astopped\x18\x14 \x01(\bR\astopped2\xd2\x04\n" +
 	"\x04Jobs\x12A\n" +
 	"\x06Submit\x12\x1a.lockstep.v1.SubmitRequest\x1a\x1b.lockstep.v1.SubmitResponse\x12;\n" +
 	"\x04List\x12\x18.lockstep.v1.ListRequest\x1a\x19.lockstep.v1.ListResponse\x128\n" +

@@ -184,6 +184,8 @@ type SurveyResponse struct {
 	// are not set then.
 	EarlierJobId  string `protobuf:"bytes,7,opt,name=earlier_job_id,json=earlierJobId,proto3" json:"earlier_job_id,omitempty"`
 	ScaleOverride string `protobuf:"bytes,8,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
+	// The speed of each worker, the fastest first: the operations per second of a core, if the worker had as many as cores says.
+	Speeds        []float64 `protobuf:"fixed64,9,rep,packed,name=speeds,proto3" json:"speeds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -272,6 +274,13 @@ func (x *SurveyResponse) GetScaleOverride() string {
 		return x.ScaleOverride
 	}
 	return ""
+}
+
+func (x *SurveyResponse) GetSpeeds() []float64 {
+	if x != nil {
+		return x.Speeds
+	}
+	return nil
 }
 
 type MeasureLinkRequest struct {
@@ -446,7 +455,7 @@ const file_lockstep_v1_planning_proto_rawDesc = "" +
 	"attach_key\x18\x04 \x01(\tR\tattachKey\x12\x1f\n" +
 	"\vcall_digest\x18\x05 \x01(\tR\n" +
 	"callDigest\x12)\n" +
-	"\x10resume_cancelled\x18\x06 \x01(\bR\x0fresumeCancelled\"\x83\x04\n" +
+	"\x10resume_cancelled\x18\x06 \x01(\bR\x0fresumeCancelled\"\x9b\x04\n" +
 	"\x0eSurveyResponse\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x03(\x03R\vmemoryBytes\x12\x14\n" +
 	"\x05cores\x18\x02 \x01(\x05R\x05cores\x12&\n" +
@@ -455,7 +464,8 @@ const file_lockstep_v1_planning_proto_rawDesc = "" +
 	"\rlatency_nanos\x18\x05 \x01(\x03R\flatencyNanos\x12:\n" +
 	"\x04slow\x18\x06 \x03(\v2&.lockstep.v1.SurveyResponse.SlowWorkerR\x04slow\x12$\n" +
 	"\x0eearlier_job_id\x18\a \x01(\tR\fearlierJobId\x12%\n" +
-	"\x0escale_override\x18\b \x01(\tR\rscaleOverride\x1a2\n" +
+	"\x0escale_override\x18\b \x01(\tR\rscaleOverride\x12\x16\n" +
+	"\x06speeds\x18\t \x03(\x01R\x06speeds\x1a2\n" +
 	"\n" +
 	"SlowWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +

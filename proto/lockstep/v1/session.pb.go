@@ -547,6 +547,10 @@ type Hello struct {
 	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
 	// The newest edition of jobs that it computes; 0 stands for 9.
 	NewestEdition uint32 `protobuf:"varint,21,opt,name=newest_edition,json=newestEdition,proto3" json:"newest_edition,omitempty"`
+	// As in Load, until the first heartbeat.
+	AvailableMemoryBytes int64 `protobuf:"varint,22,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
+	// The fraction of the time in which a CPU quota stops its threads. speed includes that.
+	Throttled     float64 `protobuf:"fixed64,23,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -717,6 +721,20 @@ func (x *Hello) GetRemembers() bool {
 func (x *Hello) GetNewestEdition() uint32 {
 	if x != nil {
 		return x.NewestEdition
+	}
+	return 0
+}
+
+func (x *Hello) GetAvailableMemoryBytes() int64 {
+	if x != nil {
+		return x.AvailableMemoryBytes
+	}
+	return 0
+}
+
+func (x *Hello) GetThrottled() float64 {
+	if x != nil {
+		return x.Throttled
 	}
 	return 0
 }
@@ -2252,7 +2270,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xa0\x05\n" +
+	"generation\"\xf4\x05\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -2274,7 +2292,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\x12'\n" +
 	"\x05memos\x18\x13 \x03(\v2\x11.lockstep.v1.MemoR\x05memos\x12\x1c\n" +
 	"\tremembers\x18\x14 \x01(\bR\tremembers\x12%\n" +
-	"\x0enewest_edition\x18\x15 \x01(\rR\rnewestEdition\"=\n" +
+	"\x0enewest_edition\x18\x15 \x01(\rR\rnewestEdition\x124\n" +
+	"\x16available_memory_bytes\x18\x16 \x01(\x03R\x14availableMemoryBytes\x12\x1c\n" +
+	"\tthrottled\x18\x17 \x01(\x01R\tthrottled\"=\n" +
 	"\x04Memo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +

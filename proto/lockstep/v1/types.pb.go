@@ -691,8 +691,10 @@ type Load struct {
 	// What the worker sends to its right neighbour while gradients go round the ring.
 	RingBytesPerSecond float64 `protobuf:"fixed64,4,opt,name=ring_bytes_per_second,json=ringBytesPerSecond,proto3" json:"ring_bytes_per_second,omitempty"`
 	Disk               *Disk   `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The memory that the process holds or could get now, beside other programs; 0 if unknown.
+	AvailableMemoryBytes int64 `protobuf:"varint,6,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Load) Reset() {
@@ -758,6 +760,13 @@ func (x *Load) GetDisk() *Disk {
 		return x.Disk
 	}
 	return nil
+}
+
+func (x *Load) GetAvailableMemoryBytes() int64 {
+	if x != nil {
+		return x.AvailableMemoryBytes
+	}
+	return 0
 }
 
 // Disk describes the file system of a node's data directory. Both numbers are 0 if they are unknown.
@@ -1227,13 +1236,14 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"worker_ids\x18\x04 \x03(\tR\tworkerIds\x12\x16\n" +
 	"\x06copied\x18\x05 \x01(\bR\x06copied\x12\x16\n" +
-	"\x06stored\x18\x06 \x01(\bR\x06stored\"\xb8\x02\n" +
+	"\x06stored\x18\x06 \x01(\bR\x06stored\"\xee\x02\n" +
 	"\x04Load\x12,\n" +
 	"\x12records_per_second\x18\x01 \x01(\x01R\x10recordsPerSecond\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12E\n" +
 	"\fstep_seconds\x18\x03 \x03(\v2\".lockstep.v1.Load.StepSecondsEntryR\vstepSeconds\x121\n" +
 	"\x15ring_bytes_per_second\x18\x04 \x01(\x01R\x12ringBytesPerSecond\x12%\n" +
-	"\x04disk\x18\x05 \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x1a>\n" +
+	"\x04disk\x18\x05 \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x124\n" +
+	"\x16available_memory_bytes\x18\x06 \x01(\x03R\x14availableMemoryBytes\x1a>\n" +
 	"\x10StepSecondsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"F\n" +

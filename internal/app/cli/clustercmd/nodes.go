@@ -155,6 +155,9 @@ func alive(yes bool) string {
 
 func workerState(w *pb.Worker) string {
 	state := alive(w.GetAlive())
+	if w.GetStopped() {
+		state = "stopped"
+	}
 	switch {
 	case w.GetRevoked():
 		return "revoked"

@@ -69,7 +69,9 @@ func listWorkers(out io.Writer, workers []jobjson.Worker, jobs []*pb.Job) error 
 	rows := [][]string{{"WORKER", "JOB", "LANES", "RECORDS/S", "MEMORY", "RING", "STEP", "DATA", "FORWARD", "BACKWARD", "WAITING", "UPDATE", "OTHER"}}
 	for _, w := range workers {
 		row := []string{w.ID, display.Dash(w.Job), fmt.Sprint(len(w.Lanes))}
-		if !w.Alive {
+		if w.Stopped {
+			row[1] = "(stopped)"
+		} else if !w.Alive {
 			row[1] = "(lost)"
 		} else if w.Faulty {
 			row[1] = "(faulty)"

@@ -12,12 +12,13 @@ const sum = (workers, value) => workers.reduce((all, w) => all + (value(w) ?? 0)
 const rough = (v) => number(Number(v.toPrecision(3)));
 const plural = (n, word) => `${count(n)} ${word}${n === 1 ? '' : 's'}`;
 const usable = (w) => w.alive && !w.faulty;
+const lost = (w) => !usable(w) && !w.stopped;
 const rate = (records) => (records > 0 ? `${records < 100 ? rough(records) : number(Math.round(records))} per s` : '–');
 const time = (seconds) => (seconds < 1 ? `${rough(1000 * seconds)} ms` : duration(seconds));
 
 // health shows the state of a worker or a coordinator.
-export const health = (n) => h('span', { className: `state ${usable(n) && !n.trouble ? 'succeeded' : 'failed'}`, title: n.trouble || n.incompatible || '' },
-  n.revoked ? 'revoked' : n.incompatible ? 'incompatible' : n.faulty ? 'faulty' : n.draining ? 'draining' : n.drained ? 'drained' : n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
+export const health = (n) => h('span', { className: `state ${!lost(n) && !n.trouble ? 'succeeded' : 'failed'}`, title: n.trouble || n.incompatible || '' },
+  n.revoked ? 'revoked' : n.incompatible ? 'incompatible' : n.faulty ? 'faulty' : n.draining ? 'draining' : n.drained ? 'drained' : n.trouble ? 'behind' : n.alive ? 'alive' : n.stopped ? 'stopped' : 'lost');
 
 // diskFree shows the free space on the disk of a worker or a coordinator.
 export const diskFree = (n) => (n.disk ? bytes(n.disk.free_bytes) : '–');
@@ -28,7 +29,7 @@ export function totals(workers, jobs) {
   const busy = alive.filter((w) => w.job);
   const running = jobs.filter((j) => j.state === 'running').length;
   const all = {
-    Workers: count(alive.length), Training: count(busy.length), Free: count(alive.filter((w) => !w.job && !w.drained).length), 'Lost or faulty': count(workers.length - alive.length),
+    Workers: count(alive.length), Training: count(busy.length), Free: count(alive.filter((w) => !w.job && !w.drained).length), 'Lost or faulty': count(workers.filter(lost).length),
     'Threads in use': `${count(sum(busy, (w) => w.threads))} of ${count(sum(alive, (w) => w.threads))}`, Memory: memory(alive),
     'Jobs running': count(running), 'Jobs waiting': count(jobs.length - running),
   };
@@ -68,7 +69,8 @@ function groups(workers) {
     ...jobs.map((job) => ({ key: `job ${job}`, title: h('a', { href: `#/run/${encodeURIComponent(job)}` }, job), members: sorted.filter((w) => usable(w) && w.job === job) })),
     { key: 'free', title: 'free', members: sorted.filter((w) => usable(w) && !w.job && !w.drained) },
     { key: 'drained', title: 'drained', members: sorted.filter((w) => usable(w) && !w.job && w.drained) },
-    { key: 'lost', title: h('span', { className: 'state failed' }, 'lost or faulty'), members: sorted.filter((w) => !usable(w)) },
+    { key: 'stopped', title: 'stopped', members: sorted.filter((w) => w.stopped) },
+    { key: 'lost', title: h('span', { className: 'state failed' }, 'lost or faulty'), members: sorted.filter(lost) },
   ].filter((group) => group.members.length);
 }
 

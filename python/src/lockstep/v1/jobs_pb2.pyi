@@ -451,7 +451,7 @@ class WatchResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., points: _Optional[_Iterable[_Union[_types_pb2.StepPoint, _Mapping]]] = ...) -> None: ...
 
 class Worker(_message.Message):
-    __slots__ = ["address", "alive", "certificate_ends", "drained", "draining", "faulty", "id", "incompatible", "isa", "job_id", "labels", "lanes", "last_seen", "load", "memory_limit_bytes", "revoked", "threads", "unreachable", "version"]
+    __slots__ = ["address", "alive", "certificate_ends", "drained", "draining", "faulty", "id", "incompatible", "isa", "job_id", "labels", "lanes", "last_seen", "load", "memory_limit_bytes", "revoked", "stopped", "threads", "unreachable", "version"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_FIELD_NUMBER: _ClassVar[int]
@@ -468,6 +468,7 @@ class Worker(_message.Message):
     LOAD_FIELD_NUMBER: _ClassVar[int]
     MEMORY_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
     REVOKED_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
     THREADS_FIELD_NUMBER: _ClassVar[int]
     UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -487,7 +488,8 @@ class Worker(_message.Message):
     load: _types_pb2.Load
     memory_limit_bytes: int
     revoked: bool
+    stopped: bool
     threads: int
     unreachable: str
     version: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ..., incompatible: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ..., incompatible: _Optional[str] = ..., stopped: bool = ...) -> None: ...

@@ -132,7 +132,7 @@ class Event(_message.Message):
     def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ..., routine: bool = ...) -> None: ...
 
 class Load(_message.Message):
-    __slots__ = ["disk", "memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
+    __slots__ = ["available_memory_bytes", "disk", "memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
     class StepSecondsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -140,17 +140,19 @@ class Load(_message.Message):
         key: str
         value: float
         def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    AVAILABLE_MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     DISK_FIELD_NUMBER: _ClassVar[int]
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     RECORDS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     RING_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     STEP_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    available_memory_bytes: int
     disk: Disk
     memory_bytes: int
     records_per_second: float
     ring_bytes_per_second: float
     step_seconds: _containers.ScalarMap[str, float]
-    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ..., disk: _Optional[_Union[Disk, _Mapping]] = ...) -> None: ...
+    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ..., disk: _Optional[_Union[Disk, _Mapping]] = ..., available_memory_bytes: _Optional[int] = ...) -> None: ...
 
 class Member(_message.Message):
     __slots__ = ["address", "lanes", "origin", "worker_id"]
