@@ -209,9 +209,10 @@ func (c choice) duration() string {
 }
 
 // loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, which takes some seconds.
+// Its quality is measured only for language models; a plan with it cost a small text classifier 8 points.
 func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 	models := j.Spec.Pretrained
-	if len(models) != 1 || models[0].Mode != pretrained.Full || seconds < minSuggestedSeconds {
+	if len(models) != 1 || models[0].Mode != pretrained.Full || j.Spec.Data.Format != "language" || seconds < minSuggestedSeconds {
 		return nil
 	}
 	d := &draft.Draft{Spec: j.Spec}

@@ -1,6 +1,7 @@
 package resolve_test
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -57,16 +59,23 @@ func TestClusterNotes(t *testing.T) {
 	}
 }
 
-func TestClusterNotesRecommendLoRA(t *testing.T) {
+func TestClusterNotesRecommendLoRAOnlyForLanguageModels(t *testing.T) {
 	root := scaleRoot(t)
 	hubtest.Write(t, root, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" the ", 20)))
+	hubtest.Write(t, root, "text.txt", randommodel.Text(64*256))
+	noError(t, randommodel.Llama{Vocabulary: 512, Width: 64, Inner: 128, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}.Write(filepath.Join(root, "llama")))
+
+	const language = "data: {format: language, train: text.txt, length: 64}\nmodel: llama\n"
 	workers := &survey.Cluster{Memory: make([]int64, 8), Cores: 1, BitsPerSecond: 1e6}
-	for mode, want := range map[string]bool{"full": true, "lora": false} {
-		// The tiny encoder needs a tiny rank for its adapters to be smaller than itself.
-		spec := decode(t, sizedJobs()["texts"]+"epochs: 2000\n", "model.mode="+mode, "model.rank=1", "workers.min=4", eight)
+	for _, c := range []struct {
+		text, mode string
+		want       bool
+	}{{language, "full", true}, {language, "lora", false}, {sizedJobs()["texts"], "full", false}} {
+		// A tiny model needs a tiny rank for its adapters to be smaller than itself.
+		spec := decode(t, c.text+"epochs: 2000\n", "model.mode="+c.mode, "model.rank=1", "workers.min=4", eight)
 		notes := strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
-		if strings.Contains(notes, "model.mode=lora") != want {
-			t.Errorf("mode %s: %s", mode, notes)
+		if strings.Contains(notes, "model.mode=lora") != c.want {
+			t.Errorf("%smode %s: %s", c.text, c.mode, notes)
 		}
 	}
 }

@@ -27,7 +27,7 @@ const (
 func measuredWithMuon(s *job.Spec) bool {
 	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && draft.SuitsMuon(s) &&
 		!s.Has("recipe") && !s.Has("local_steps") &&
-		!slices.ContainsFunc(s.Net.Groups, func(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" })
+		!slices.ContainsFunc(s.Net.Groups, hasOwnRules)
 }
 
 // leavesMuonOpen reports whether a job gets Muon's settings. A named rate was tuned with the other settings as they are.

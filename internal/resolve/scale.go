@@ -14,8 +14,8 @@ import (
 )
 
 // The field scale. The job is resolved as for one machine; scale_search.go compares variants of it with larger
-// batches and less communication, scale_quality.go and scale_muon.go say what they need to learn as well, and
-// this file turns a variant into settings. docs/guides/scaling.md states the rules.
+// batches and less communication, scale_quality.go, scale_muon.go and scale_finetune.go say what they need to learn as
+// well, and this file turns a variant into settings. docs/reference/defaults.md states the rules.
 
 // openSettings returns those of job.AdjustableSettings that a job does not name, or lists in scale.adjust.
 func openSettings(spec *job.Spec) []string {
@@ -76,14 +76,16 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 		stretch, rateGrowth = stretch*(1+float64(float64(v.lanes)/lanesPerStretch)), 1
 	}
 	steps, ok := p.setLength(d, batch, stretch)
-	if growth > 1 || p.records < 1 {
+	if growth > 1 || p.switched {
 		p.setOptimizer(d, rateGrowth, steps)
 	}
 	ok = p.setSchedule(d, growth, batch, steps) && ok && (!v.local || p.setLocalSteps(d, steps, lane))
 	if growth > 1 && d.Defaults().PlansCounters {
-		switched := p.records < 1 // to Muon, which then has only to reach the quality of the job's own optimizer
-		ok = p.setCounters(d, batch, steps) && ok && (switched || steps >= fewestSteps(base, batch))
+		ok = p.setCounters(d, batch, steps) && ok && steps >= p.fewestSteps(batch)
 		ok = ok && p.followsSum(rateGrowth)
+	}
+	if (growth > 1 || p.switched) && d.Defaults().PlansLastEpoch {
+		p.setLastEpoch(d, batch, steps)
 	}
 	if v.gradients != "" {
 		d.Set("gradients", v.gradients)

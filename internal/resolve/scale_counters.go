@@ -39,6 +39,20 @@ func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
 	return !slices.ContainsFunc(net.Groups, countsByItself) && p.renewsStatistics(steps)
 }
 
+// setLastEpoch lets a job with batch_norm train until its raised learning rate has fallen. Before that, a single update can
+// outdate the running statistics, whatever their momentum: an evaluation then says little about the weights, and must not end the job.
+// It still delivers its best epoch. A job whose rate does not fall by itself relies on early_stop, and keeps it.
+func (p *planner) setLastEpoch(d *draft.Draft, batch, steps int) {
+	net := p.base.Spec.Net
+	if net.EarlyStop == nil || len(p.normMomenta()) == 0 || slices.Contains([]string{"", "constant", "plateau"}, net.Schedule.Kind) {
+		return
+	}
+
+	perEpoch := p.stepsPerEpoch(batch)
+	epochs := (steps + perEpoch - 1) / perEpoch
+	d.Replace("early_stop.patience", max(epochs, nn.Args(net.EarlyStop.Fields).Int("patience")))
+}
+
 // countsByItself reports whether a group has a schedule that counts steps or epochs.
 func countsByItself(g nn.Group) bool {
 	kind := g.Schedule.Kind
@@ -48,11 +62,16 @@ func countsByItself(g nn.Group) bool {
 // renewsStatistics reports whether some steps suffice for the running statistics of every batch_norm that is trained.
 // A plan cannot raise their momentum, because pretrained models have no field for it.
 func (p *planner) renewsStatistics(steps int) bool {
+	return !slices.ContainsFunc(p.normMomenta(), func(momentum float64) bool { return float64(steps)*momentum < minNormSpans })
+}
+
+// normMomenta returns the momentum of every batch_norm that is trained.
+func (p *planner) normMomenta() (all []float64) {
 	_, layers := p.base.Plan.Graph()
 	for _, l := range layers {
-		if l.Kind == "batch_norm" && l.Args.Float("lr_factor") != 0 && float64(steps)*l.Args.Float("momentum") < minNormSpans {
-			return false
+		if l.Kind == "batch_norm" && l.Args.Float("lr_factor") != 0 {
+			all = append(all, l.Args.Float("momentum"))
 		}
 	}
-	return true
+	return all
 }

@@ -102,6 +102,28 @@ func TestPlansAdjustCounters(t *testing.T) {
 	}
 }
 
+// While the raised rate is held, running statistics are stale and evaluations erratic. They must not end the job.
+func TestPlansWithBatchNormTrainUntilTheRateFalls(t *testing.T) {
+	t.Parallel()
+	root := scaleRoot(t)
+	const stops = "data.validation: {fraction: 0.1}\nearly_stop: {patience: 1}\n"
+	for sets, want := range map[string]bool{
+		"optimizer={adamw: 0.01}": true,
+		"optimizer={sgd: 0.01}":   true,
+		"schedule=one_cycle":      true,
+		"schedule=constant":       false,
+		"model[1]=relu":           false,
+		"version=0.9":             false,
+	} {
+		j := resolved(t, root, tunedLayers+stops, eight, adjustAll, sets)
+		_, epochs := j.Length()
+		patience := nn.Args(j.Spec.Net.EarlyStop.Fields).Int("patience")
+		if j.Spec.GlobalBatch == 128 || (patience >= epochs) != want {
+			t.Errorf("%s: a patience of %d for %d epochs in batches of %d", sets, patience, epochs, j.Spec.GlobalBatch)
+		}
+	}
+}
+
 func TestPlansUndoTheGrowthOfASummedLoss(t *testing.T) {
 	tier.From(t, tier.CI)
 	t.Parallel()

@@ -1,6 +1,9 @@
 package resolve
 
-import "github.com/lockstep-ml/lockstep/internal/task/draft"
+import (
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
 
 // What plans expect of Muon, and of local steps with it. bench/quality/README.md has the runs that chose these numbers.
 const (
@@ -17,6 +20,10 @@ const (
 
 // withMuon returns a planner for the one-machine job with Muon in place of its optimizer, or false if the job does not allow that.
 func (p *planner) withMuon() (*planner, bool) {
+	if p.fineTunes() {
+		return p.withMuonForTuning()
+	}
+
 	base := p.base.Spec
 	old := base.Net.Optimizer
 	factor, known := map[string]float64{"adam": muonOverAdam, "adamw": muonOverAdam, "sgd": muonOverSGD}[old.Kind]
@@ -26,7 +33,14 @@ func (p *planner) withMuon() (*planner, bool) {
 	if old.Kind == "sgd" && p.sumsLoss() && markOf(base).Version.Table().PlansCounters { // its rate tells nothing about Muon's
 		return nil, false
 	}
-	fields := object{"lr": min(draft.ScaleRate(learningRate(old), factor), maxMuonRate)}
+	fields := fieldsForMuon(old)
+	fields["lr"] = min(draft.ScaleRate(learningRate(old), factor), maxMuonRate)
+	return p.switchToMuon(fields, muonRecords)
+}
+
+// fieldsForMuon returns the fields of another optimizer that carry over.
+func fieldsForMuon(old nn.Node) object {
+	fields := object{}
 	for _, name := range []string{"lazy", "l1", "clip_norm", "clip_value", "max_norm", "ema"} {
 		if value := old.Fields[name]; value != nil {
 			fields[name] = value
@@ -35,8 +49,14 @@ func (p *planner) withMuon() (*planner, bool) {
 	if old.Kind == "adamw" { // the others add their decay to the gradient
 		fields["weight_decay"] = number("optimizer", old, "weight_decay")
 	}
+	return fields
+}
+
+// switchToMuon returns a planner for the job with Muon of some fields, which needs a fraction of the records.
+// It returns false if the network has no matrix for Muon.
+func (p *planner) switchToMuon(fields object, records float64) (*planner, bool) {
 	j, err := p.base.variant(p.base.tunedMuon(fields))
-	return &planner{base: j, scale: p.scale, records: muonRecords}, err == nil && j.Cost().Divided > 0
+	return &planner{base: j, scale: p.scale, records: records, switched: true}, err == nil && j.Cost().Divided > 0
 }
 
 func (p *planner) suitsMuon() bool { return measuredWithMuon(p.base.Spec) }

@@ -121,6 +121,9 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 func (c *choice) batchLimit() string {
 	base, batch := c.base.Spec, c.job.Spec.GlobalBatch
 	steps, _ := c.job.Length()
+	if c.tunesWithMuon && !slices.Contains(c.named, "global_batch") {
+		return fmt.Sprintf("at a batch of %d; fine-tuning with Muon keeps %d steps, and at most %d times the batch", batch, minMuonTuningSteps, maxTuningGrowth)
+	}
 	if fewest := fewestSteps(base, 2*batch); markOf(base).Version.Table().PlansCounters && steps < 2*fewest {
 		return fmt.Sprintf("at a batch of %d, and a larger one would leave fewer than the %d steps that keep the quality of such a model", batch, fewest)
 	}

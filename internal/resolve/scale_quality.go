@@ -14,7 +14,7 @@ import (
 
 // What a variant needs to reach the quality of the one-machine job. bench/results/plans.md and scaling.md have the evidence:
 // train their rows again after a change. Only Muon gets local steps, because Adam and SGD missed that quality with them. Only
-// their rounds get 4 bits, in which the small gradients of a single step underflow.
+// their rounds and full fine-tuning get 4 bits: from scratch, the small gradients of a single step underflow in them.
 const (
 	// A job of S steps needs at least √S times one of these at any batch.
 	criticalScratch, criticalSGD, criticalAdam, criticalMuon, criticalFineTuning = 9, 7, 4, 3, 2
@@ -37,6 +37,10 @@ const (
 // other as in McCandlish et al. (2018): steps = fewest + (those of the small batch - fewest) / growth. The critical
 // batch, at which the records double, grows with the root of the job's length, as in Zhang et al. (2024).
 func (p *planner) stretch(growth float64) float64 {
+	if p.tunesWithMuon() {
+		return 1
+	}
+
 	steps, _ := p.base.Length()
 	critical := float64(criticalScratch)
 	switch {
@@ -58,6 +62,9 @@ func (p *planner) stretch(growth float64) float64 {
 // maxRateGrowth returns the factor of the batch up to which the learning rate follows it. A held rate is higher
 // on average, and a job from scratch is often tuned to nearly the highest rate that is stable.
 func (p *planner) maxRateGrowth() float64 {
+	if p.tunesWithMuon() {
+		return maxTuningGrowth
+	}
 	if (p.suitsLargeBatches() || p.hasMuon()) && !p.fineTunes() {
 		return 4
 	}
@@ -81,7 +88,19 @@ func (p *planner) fineTunes() bool {
 	return slices.ContainsFunc(p.base.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode != pretrained.Frozen })
 }
 
-// fewestSteps returns the steps that a job needs with another batch, however many epochs it gets.
+// fewestSteps returns the steps that a variant needs with a batch. After a switch to Muon, a job from scratch has only
+// to reach the quality of its own optimizer.
+func (p *planner) fewestSteps(batch int) int {
+	switch {
+	case p.tunesWithMuon():
+		return minMuonTuningSteps
+	case p.switched:
+		return 0
+	}
+	return fewestSteps(p.base.Spec, batch)
+}
+
+// fewestSteps returns the steps that a job needs with its own optimizer and another batch, however many epochs it gets.
 func fewestSteps(base *job.Spec, batch int) int {
 	has := func(mode pretrained.Mode) bool {
 		return slices.ContainsFunc(base.Pretrained, func(m job.Pretrained) bool { return m.Mode == mode })

@@ -80,7 +80,7 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	}
 	warmup := number("schedule", schedule, "warmup")
 	switch {
-	case growth == 1 && p.records == 1:
+	case growth == 1 && !p.switched:
 	case !p.open("warmup"):
 		ok = min(warmup/float64(steps), number("schedule", schedule, "max_warmup")) <= max(draft.MaxWarmup, warmup/float64(old))
 	case schedule.Kind == "one_cycle", schedule.Kind == "table" && warmup == 0 && p.base.Plan.RateFactor(0) < 0.5: // it rises by itself

@@ -29,7 +29,9 @@ const (
 type planner struct {
 	base  *Fitted
 	scale job.Scale
-	// records is the fraction of the base's records that reaches the quality; below 1 if the plan has changed the optimizer.
+	// switched means that the plan has given Muon to the base.
+	switched bool
+	// records is the fraction of the base's records that then reaches the quality; otherwise 1.
 	records float64
 }
 
@@ -40,6 +42,8 @@ type choice struct {
 	seconds, speedup float64
 	// muonSpeedup is the speed-up on one machine, if the choice switches to Muon.
 	muonSpeedup float64
+	// tunesWithMuon means that it does so for a pretrained model.
+	tunesWithMuon bool
 	// adjusted is a much faster choice that changes the named settings too; nil if there is none.
 	adjusted *choice
 	named    []string
@@ -83,15 +87,19 @@ func (p *planner) search() choice {
 // best returns the best choice with the job's optimizer or with Muon.
 func (p *planner) best() choice {
 	one := choice{variant: variant{machines: 1}, job: p.base, seconds: p.seconds(p.base.Cost(), 1)}
-	best := p.bestMachines(one)
+	best, by, muonSpeedup := p.bestMachines(one), p, 0.0
 	if muon, ok := p.withMuon(); ok {
 		alone := muon.bestGrowth(variant{machines: 1, lanes: p.base.Spec.Lanes})
 		if c := muon.bestMachines(alone); c.job != nil && c.beats(best) {
-			if best = c; alone.job != nil {
-				best.muonSpeedup = one.seconds / alone.seconds
+			best, by = c, muon
+			if alone.job != nil {
+				muonSpeedup = one.seconds / alone.seconds
 			}
 		}
 	}
+
+	best = by.withMoreLanes(best)
+	best.muonSpeedup, best.tunesWithMuon = muonSpeedup, by.tunesWithMuon()
 	best.base, best.speedup = p.base, one.seconds/best.seconds
 	return best
 }
@@ -155,7 +163,11 @@ func (p *planner) bestTraffic(v variant) (best choice) {
 	}
 	try("", false)
 	if base := p.base.Spec; !base.Has("gradients") && base.Exact {
-		if try("int8", false); p.hasMuon() && p.suitsMuon() && v.lanes == v.machines {
+		try("int8", false)
+		if suitsInt4(base) {
+			try("int4", false)
+		}
+		if p.hasMuon() && p.suitsMuon() && v.lanes == v.machines {
 			try("int4", true)
 		}
 	}
@@ -166,6 +178,9 @@ func (p *planner) bestTraffic(v variant) (best choice) {
 // to each other, and the batch defines some losses, so those keep theirs.
 func (p *planner) bestGrowth(v variant) (best choice) {
 	most := maxGrowth
+	if p.tunesWithMuon() {
+		most = maxTuningGrowth
+	}
 	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || draft.BatchDefinesLoss(p.base.Spec) {
 		most = 1
 	}

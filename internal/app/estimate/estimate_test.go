@@ -35,7 +35,11 @@ func TestLimit(t *testing.T) {
 		{"global_batch", 1, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.Loss.Kind = 20e9, "contrastive" }},
 		{"local_steps", 32, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.GradientBits = 200e6, 8 }},
 		{"local_steps", 1, func(_ *job.Spec, c *cost.Job) { c.Bytes = 20e9 }},
+		{"local_steps", 1, func(s *job.Spec, c *cost.Job) { // the quality of LoRA is measured only for language models
+			c.Bytes, s.Pretrained = 20e9, []job.Pretrained{{Options: pretrained.Options{Mode: pretrained.Full}}}
+		}},
 		{"mode", 1, func(s *job.Spec, c *cost.Job) {
+			s.Data.Format = "language"
 			c.Bytes, s.Pretrained = 20e9, []job.Pretrained{{Options: pretrained.Options{Mode: pretrained.Full}}}
 		}},
 		{"", 0, func(_ *job.Spec, c *cost.Job) { c.Memory.ByLanes = []cost.LaneMemory{{Lanes: 32, Bytes: 1e12}} }},

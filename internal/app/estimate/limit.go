@@ -69,7 +69,7 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 		return "gradients", fmt.Sprintf("%s; %s sends less", size, remedy.Set("gradients", fmt.Sprint("int", narrow)))
 	case sending(0).Wait > max(s.Wait/2, s.Update):
 		return "global_batch", "steps are short compared with the latency of the links; raise global_batch"
-	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Full }):
+	case spec.Data.Format == "language" && slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Full }):
 		return "mode", size + ", and every worker updates all parameters; " + remedy.Set("model.mode", "lora") + " trains far fewer"
 	case s.Update >= s.Wait:
 		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"

@@ -88,6 +88,15 @@ type Table struct {
 	// PlansCounters lets a plan with a larger batch also adjust patience, lr_decay and what depends on a summed loss, and keep enough steps.
 	PlansCounters bool
 
+	// PlansLanes lets a plan give each machine several lanes, so that the others can divide those of a missing one.
+	PlansLanes bool
+
+	// PlansFineTuning lets a plan for full fine-tuning choose int4 gradients, and Muon with a larger batch.
+	PlansFineTuning bool
+
+	// PlansLastEpoch keeps a job with batch_norm from stopping early while its plan has raised the learning rate.
+	PlansLastEpoch bool
+
 	// FinishesHeldRates keeps a default model whose schedule holds its rate from stopping early.
 	FinishesHeldRates bool
 
@@ -139,6 +148,9 @@ func (v Version) Table() Table {
 
 	if v.since(Release010) {
 		t.PlansStages = true
+		t.PlansLanes = true
+		t.PlansFineTuning = true
+		t.PlansLastEpoch = true
 	}
 	return t
 }

@@ -5,10 +5,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -21,19 +23,41 @@ global_batch: 2000
 scale: {machines: 8, network: 1Gbit, latency: 0s, cores: 1}
 `
 
-// TestOneHashWithScale trains a job that is planned for eight machines on one worker, and on three and eight
-// of which one is killed and replaced. Then it verifies the model.
+const tunedJob = `name: scaled
+data: {format: csv, train: texts.csv, target: category, columns: {text: text, category: category}}
+model: bert
+epochs: 26
+global_batch: 32
+scale: {machines: 8, network: 100Mbit, latency: 0s, cores: 1, adjust: [global_batch]}
+`
+
 func TestOneHashWithScale(t *testing.T) {
 	tier.From(t, tier.All)
 	t.Parallel()
 	dir := t.TempDir()
-	file, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "model.safetensors")
 	for name, content := range map[string][]byte{"job.yaml": []byte(scaledJob), "train.csv": labelled(0, 6000, -1), "test.csv": labelled(6000, 6100, -1)} {
 		noError(t, os.WriteFile(filepath.Join(dir, name), content, 0o644))
 	}
+	checkOneHashOfPlan(t, dir, `gradients int8`)
+}
+
+func TestOneHashWithAPlanForFineTuning(t *testing.T) {
+	tier.From(t, tier.CI)
+	t.Parallel()
+	dir := t.TempDir()
+	hubtest.Write(t, dir, "job.yaml", tunedJob)
+	hubtest.Write(t, dir, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" w9", 8)+" "))
+	noError(t, os.CopyFS(filepath.Join(dir, "bert"), os.DirFS(hubtest.Folder(t, "bert"))))
+	checkOneHashOfPlan(t, dir, `optimizer muon, global_batch 512, lanes (16|24|32), .* gradients int4`)
+}
+
+// checkOneHashOfPlan trains the job in a folder on one worker, and on three and eight of which one is killed and
+// replaced. Then it verifies the model. The plan must be for eight machines, and its note must match a pattern.
+func checkOneHashOfPlan(t *testing.T, dir, pattern string) {
+	file, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "model.safetensors")
 	c := newCluster(t, 1, 1)
-	if out, err := c.lockstep("submit", file, "--out", model); err != nil || !strings.Contains(out, "scale: on 8 machines") || strings.Contains(out, "gradients int32") {
-		t.Fatalf("expected a plan for 8 machines with quantized gradients: %v\n%s", err, out)
+	if out, err := c.lockstep("submit", file, "--out", model); err != nil || !regexp.MustCompile(`scale: on 8 machines .*`+pattern).MatchString(out) {
+		t.Fatalf("expected a plan for 8 machines with %s: %v\n%s", pattern, err, out)
 	}
 	want, running := c.finish("scaled-1").GetWeightsSha256(), 1
 	for _, workers := range []int{3, 8} {

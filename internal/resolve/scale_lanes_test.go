@@ -1,0 +1,41 @@
+package resolve_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+func TestPlansExpectAMissingMachine(t *testing.T) {
+	t.Parallel()
+	root := textRoot(t)
+	plan := func(sets ...string) *job.Spec {
+		return resolved(t, root, nextCharacter, append([]string{"scale={machines: 4, cores: 1, network: 10Gbit}", adjustAll}, sets...)...).Spec
+	}
+
+	for _, machines := range []int{4, 8} {
+		s, left := plan(fmt.Sprint("scale.machines=", machines)), machines-1
+		busiest, equal := (s.Lanes+left-1)/left, float64(s.Lanes)/float64(left)
+		if s.Scale.Planned != machines || s.Lanes%machines != 0 || float64(busiest) > 1.35*equal {
+			t.Errorf("without one of %d machines, another computes %d of %d lanes", s.Scale.Planned, busiest, s.Lanes)
+		}
+	}
+
+	for set, want := range map[string]int{"version=0.9": 4, "scale.machines=2": 2, "scale.adjust=[global_batch, lr, warmup, epochs]": 1} {
+		if s := plan(set); s.Lanes != want {
+			t.Errorf("%s: %d lanes, want %d", set, s.Lanes, want)
+		}
+	}
+}
+
+// More quantized lanes send more bits, so a job that waits for its links keeps one lane on each machine.
+func TestPlansWeighTheCostOfLanes(t *testing.T) {
+	t.Parallel()
+	root := tuningRoot(t)
+	for network, want := range map[string]int{"30Mbit": 8, "1Gbit": 32} {
+		if j := resolved(t, root, tuningJob(), slowEight, "scale.network="+network); j.Spec.Scale.Planned != 8 || j.Spec.Lanes != want {
+			t.Errorf("%s: %s, want %d lanes", network, planSummary(j), want)
+		}
+	}
+}
