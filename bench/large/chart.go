@@ -83,22 +83,25 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 	return all, nil
 }
 
-// lastCommit returns the latest commit at which a CPU measured several networks, or else the latest of all: a single
-// network is no overview. Within a day, the first row of the tables decides.
+// lastCommit returns the last build that was measured on more than half as many networks as any other. A few
+// networks that were measured again do not stand for all.
 func lastCommit(files []results) string {
-	var last, lastOfSeveral conditions
+	count, most := map[conditions]int{}, 0
 	for _, recorded := range files {
-		for _, n := range networks() {
-			c := recorded[n.name].Conditions
-			if c.Date > last.Date {
-				last = c
-			}
-			if c.Date > lastOfSeveral.Date && len(recorded.bars(c.Commit).bars) > 1 {
-				lastOfSeveral = c
-			}
+		for _, r := range recorded {
+			c := conditions{Date: r.Conditions.Date, Commit: r.Conditions.Commit}
+			count[c] = max(count[c], len(recorded.bars(c.Commit).bars))
+			most = max(most, count[c])
 		}
 	}
-	return cmp.Or(lastOfSeveral.Commit, last.Commit)
+
+	var last conditions
+	for c, n := range count {
+		if 2*n > most && cmp.Or(cmp.Compare(c.Date, last.Date), cmp.Compare(c.Commit, last.Commit)) > 0 {
+			last = c
+		}
+	}
+	return last.Commit
 }
 
 // bars selects the jobs of a commit that were long enough for a step ratio.

@@ -142,6 +142,10 @@ func describe(f io.ReaderAt, size int64) (blobstore.File, error) { return descri
 
 // describeIn is describe for an open file of a scope, which may know its hash.
 func describeIn(scope *pathscope.Scope, path string, f io.ReaderAt, size int64) (found blobstore.File, err error) {
+	if sum := scope.KnownHash(path); sum != "" {
+		return blobstore.File{SHA256: sum, Size: size}, nil
+	}
+
 	content, sum := scope.Hasher(path)
 	if found.Size, err = io.CopyBuffer(content, io.NewSectionReader(f, 0, size), make([]byte, 128<<10)); err == nil {
 		found.SHA256, err = sum()

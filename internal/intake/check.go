@@ -19,7 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
-	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -31,31 +32,35 @@ import (
 
 // Files describes a pathscope.Scope. The zero value allows no file.
 type Files struct {
-	// Tree is the directory of the files that were sent with the job.
-	Tree string
-	// Checksums spare hashing its large files again.
-	Checksums map[string]pathscope.Checksum
+	// Tree and List are the Dir and List of a blobstore.Tree with the files that were sent with the job. Without a List they are hashed.
+	Tree, List string
 	// Local allows the files of this machine below Roots, or all if there are none, except Private.
 	Local          bool
 	Roots, Private []string
 }
 
-func (f Files) scope() (*pathscope.Scope, error) {
+// scope returns the scope, with the index of digests in a data cache.
+func (f Files) scope(cache string) (*pathscope.Scope, error) {
 	switch {
+	case f.Tree != "" && f.List == "":
+		return pathscope.Below(f.Tree), nil
 	case f.Tree != "":
-		return pathscope.Below(f.Tree).WithChecksums(f.Checksums), nil
-	case f.Local:
-		return pathscope.ForNode(f.Roots, f.Private...)
+		return blobstore.TreeScope(f.Tree, f.List, digest.Index(cache))
+	case !f.Local:
+		return pathscope.None(), nil
 	}
-	return pathscope.None(), nil
+
+	s, err := pathscope.ForNode(f.Roots, f.Private...)
+	if err != nil {
+		return nil, err
+	}
+	return s.WithIndex(digest.Index(cache)), nil
 }
 
 // Checked is the result of Check. It must survive gob encoding.
 type Checked struct {
 	// Submit is the command that queues the job.
 	Submit *cluster.Submit
-	// Shards has the checksums of the shards that were written.
-	Shards []pathscope.Checksum
 }
 
 // Check reads the data of a job, and fits its network to them.
@@ -84,18 +89,17 @@ func checkStep() step[Checked] { return step[Checked]{"check", check} }
 
 func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err error) {
 	reader.Decoding.Cache, reader.Decoding.Threads = r.Cache, r.Threads
-	if reader.Scope, err = r.Files.scope(); err != nil {
+	if reader.Scope, err = r.Files.scope(r.Cache); err != nil {
 		return c, err
 	}
 
-	ctx, written := datacache.WithChecksums(ctx)
+	ctx = digest.With(ctx, r.Cache)
 	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
 		if r.Job.DataRoot == "" {
 			err = fmt.Errorf("%w\nthe request has neither data_root nor upload; set data_root to the directory of the files on the cluster's machines, or upload them", err)
 		}
 		err = Missing(err)
 	}
-	c.Shards = written()
 	return c, err
 }
 

@@ -36,7 +36,7 @@ type uploaded struct {
 
 func describeUpload(ctx context.Context, reader job.Reader, r Request) (_ *pb.DescribeUploadResponse, err error) {
 	reader.Decoding.Cache, reader.Decoding.Threads = r.Cache, r.Threads
-	if reader.Scope, err = r.Files.scope(); err != nil {
+	if reader.Scope, err = r.Files.scope(r.Cache); err != nil {
 		return nil, err
 	}
 	u := &uploaded{Command: commandOf(r.Describe), tree: r.Files.Tree, reader: reader}

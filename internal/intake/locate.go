@@ -56,7 +56,7 @@ func locateTask(reader job.Reader) child.Task[Examined, []byte] {
 // stream returns the examined records from the data files, with the columns that the model reads.
 func (e Examined) stream(reader job.Reader) (_ *dataset.Stream, err error) {
 	reader.Decoding = dataset.Decoding{Cache: e.Cache, Threads: e.Threads}
-	if reader.Scope, err = e.Files.scope(); err != nil {
+	if reader.Scope, err = e.Files.scope(e.Cache); err != nil {
 		return nil, err
 	}
 	spec, err := reader.Decode("job", e.Spec, nil)

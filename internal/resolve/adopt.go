@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -158,7 +159,7 @@ func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretraine
 	}
 	s, err := p.open(ctx, name, "")
 	if err == nil {
-		err = s.hashWeights()
+		err = s.hashWeights(digest.With(ctx, p.Data.Decoding.Cache))
 	}
 	return err == nil && s.sha256 == entry.SHA256, err
 }

@@ -2,12 +2,9 @@ package resolve
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -135,7 +133,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if err := p.FitTargetToHead(e); err != nil {
 		return err
 	}
-	if err = s.hashWeights(); err == nil {
+	if err = s.hashWeights(digest.With(ctx, p.Data.Decoding.Cache)); err == nil {
 		err = s.UntieHead(e.Network)
 	}
 	if err != nil {
@@ -245,7 +243,7 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	}
 	snapshot, err := client.Resolve(ctx, ref)
 	if err == nil {
-		s.name, s.files = snapshot.Ref().String(), snapshot.FS(ctx)
+		s.name, s.files = snapshot.Ref().String(), snapshot.FS(digest.With(ctx, p.Data.Decoding.Cache))
 	}
 	return err
 }
@@ -257,22 +255,32 @@ func (s *source) fetch(kind pretrained.Kind) error {
 }
 
 // hashWeights computes the digest that Folder.Weights returns.
-func (s *source) hashWeights() error {
+func (s *source) hashWeights(ctx context.Context) error {
 	names, err := s.WeightFiles()
 	if err != nil || s.sha256 != "" {
 		return err
 	}
-	hash := sha256.New()
-	for _, name := range names {
+	if folder, ok := s.files.(hub.Folder); ok { // of an upload, perhaps
+		if s.sha256 = folder.KnownHash(names...); s.sha256 != "" {
+			return nil
+		}
+	}
+
+	files := make([]*os.File, len(names))
+	for i, name := range names {
 		f, err := s.files.Open(name)
 		if err != nil {
 			return err
 		}
-		if _, err = io.Copy(hash, f); errors.Join(err, f.Close()) != nil {
-			return fmt.Errorf("%s cannot be read: %w", name, err)
-		}
+		defer f.Close()         // opened for reading only
+		files[i] = f.(*os.File) // as all of package hub are
 	}
-	s.sha256 = hex.EncodeToString(hash.Sum(nil))
+
+	d, err := digest.Of(ctx, files...)
+	if err != nil {
+		return fmt.Errorf("its weights cannot be read: %w", err)
+	}
+	s.sha256 = d.SHA256
 	return nil
 }
 

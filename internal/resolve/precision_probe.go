@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/resolve/mixedprobe"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -35,11 +36,12 @@ func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64,
 
 // probe measures a model, unless the data cache has the result for its weights.
 func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedprobe.Result, err error) {
-	model := mixedprobe.Model{Files: hub.LocateAdapted(r.spec.Start.Scope, r.root, p.Model, p.Base), Config: p.Config}
+	decoding := r.spec.Data.Decoding
+	scope := r.spec.Start.Scope.WithIndex(digest.Index(decoding.Cache))
+	model := mixedprobe.Model{Files: hub.LocateAdapted(scope, r.root, p.Model, p.Base), Config: p.Config}
 	tokens := r.tokenizerOf(p)
 	model.Tokenizer = tokens.Loaded
 
-	decoding := r.spec.Data.Decoding
 	cache := datacache.Dir(decoding.Cache)
 	key := func(sha256 string) string { return datacache.Key("mixed probe", sha256, p.Config, tokens.SHA256) }
 	if cache.Get(key(p.SHA256), &measured) {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -39,15 +39,18 @@ func (c *Client) SendData(ctx context.Context, root string, paths []string, prog
 
 // SendFiles is SendData for a job with pretrained models. models are their files, as prepare.ModelFiles returns them.
 func (c *Client) SendFiles(ctx context.Context, root string, paths []string, models map[string]string, progress Progress) (dataRoot string, err error) {
-	p, err := blobstore.PackPlaced(ctx, root, paths, models, progress.of("reading"))
-	if err != nil {
-		return "", err
+	for reread := false; ; reread = true {
+		p, err := blobstore.PackPlaced(ctx, root, paths, models, progress.of("reading"))
+		if err != nil {
+			return "", err
+		}
+
+		err = c.send(ctx, p, progress)
+		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != codes.Aborted || reread {
+			return p.ID, err
+		}
+		ctx = digest.Reread(ctx) // a file is not what was remembered of it
 	}
-	err = c.send(ctx, p, progress)
-	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == codes.Aborted && len(pathscope.StatedHashes(ctx)) > 0 {
-		return c.SendFiles(pathscope.WithHashes(ctx, nil), root, paths, models, progress) // the leader then says which file differs from the job's
-	}
-	return p.ID, err
 }
 
 // MaySubmit returns an error if the cluster would refuse a job of this user, whatever its data are:

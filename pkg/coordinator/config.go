@@ -57,7 +57,7 @@ type Config struct {
 	// there. The blob store then gets no copy of them.
 	SharedCache bool
 	// BaseInPlace means that the cluster lasts for one command on one machine. The files that models start from
-	// are then read where they are, and the blob store gets no copy.
+	// are then read where they are, and the blob store gets no copy. Recording the examination of a model is left to that command.
 	BaseInPlace bool
 	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
 	// means one in DataDir. Jobs may not name its files.

@@ -83,7 +83,7 @@ func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []
 			return nil, err
 		}
 		defer tree.Close() // it only has links to the files
-		e.Root, e.Files = tree.Root, intake.Files{Tree: tree.Dir()}
+		e.Root, e.Files = tree.Root, intake.Files{Tree: tree.Dir(), List: tree.List}
 	}
 	return c.intake.Locate(ctx, e)
 }

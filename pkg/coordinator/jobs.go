@@ -192,6 +192,9 @@ func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*cluster.Subm
 	ctx, cancel := progress.WithStallTimeout(ctx, s.c.conf.SubmitTimeout)
 	defer cancel()
 	op, err := s.c.prepare(ctx, r)
+	if err == nil && !r.ValidateOnly && s.c.files.DropDamagedShards(ctx, op) {
+		op, err = s.c.prepare(ctx, r)
+	}
 	if l := s.c.leading.Load(); err == nil && l != nil {
 		err = l.fits(op)
 	}

@@ -193,7 +193,7 @@ func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
 
 // describe records the network, the data and the behaviour of a job that has ended.
 func (r *records) describe(ctx context.Context, run *runs.Recorder) error {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || r.c.conf.BaseInPlace { // this node ends with the command, which keeps the run itself
 		return nil
 	}
 	conn, err := r.c.conns.get(r.c.conf.Advertise)

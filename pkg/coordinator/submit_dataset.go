@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -35,6 +37,10 @@ func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, hea
 		}
 	}
 	op, err := c.receiveSent(ctx, pinned, head.Labels, set.Ref)
+	if _, missing := errors.AsType[*intake.MissingData](err); missing { // the check may have dropped a damaged file of the dataset
+		_, _, lost := c.files.LookUp(ctx, set.Ref)
+		err = cmp.Or(lost, err)
+	}
 	if err != nil {
 		return nil, err
 	}

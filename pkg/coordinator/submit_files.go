@@ -71,7 +71,6 @@ func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files inta
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
 		Cluster: c.available(ctx, r, required)})
 	if notes := workers.close(); err == nil {
-		c.files.Blobs.NoteChecksums(checked.Shards)
 		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
 		checked.Submit.Base.InPlace = c.conf.BaseInPlace && files.Local
 	}
@@ -93,9 +92,21 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 
 // receiveSent checks a job on files that were sent. It requires some labels, and may use the named dataset with a DataRef.
 func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*cluster.Submit, error) {
-	if err := c.files.FetchOwn(ctx, r.DataRoot); err != nil {
-		return nil, err
+	for repaired := false; ; repaired = true {
+		if err := c.files.FetchOwn(ctx, r.DataRoot); err != nil {
+			return nil, err
+		}
+
+		// The check verifies only the files that it uses. A damaged one may cause any error.
+		op, err := c.checkSent(ctx, r, required, dataset)
+		if err == nil || repaired || !c.files.Blobs.VerifyList(ctx, r.DataRoot) {
+			return op, err
+		}
 	}
+}
+
+// checkSent is receiveSent for files that are here.
+func (c *Coordinator) checkSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*cluster.Submit, error) {
 	copied, notes, err := c.files.CopiedLabels(ctx, r.DataRoot, dataset)
 	if err != nil {
 		return nil, filestore.Evicted(err)
@@ -110,7 +121,7 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	}
 	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root,
 		OmitClusterNotes: r.OmitClusterNotes, Benchmark: r.Benchmark, Feeds: r.Feeds || r.ValidateOnly},
-		intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums}, labels.Union(required, c.fsm.clone().DataLabels(dataset)))
+		intake.Files{Tree: tree.Dir(), List: tree.List}, labels.Union(required, c.fsm.clone().DataLabels(dataset)))
 	if err == nil {
 		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)
 	} else if !errors.Is(err, child.ErrStart) {

@@ -56,8 +56,11 @@ func (s *uploads) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*p
 
 	r.Upload = nil // it may list millions of files
 	defer s.c.files.Preparing()()
-	found, err := s.c.intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums},
+	found, err := s.c.intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), List: tree.List},
 		Cache: s.c.conf.preparedDir(), Threads: s.c.conf.Threads})
+	if err != nil && s.c.files.Blobs.VerifyList(ctx, id) {
+		return nil, refusal(filestore.ErrDamaged)
+	}
 	if err != nil {
 		return nil, refusal(errors.New(tree.Local(err.Error())))
 	}

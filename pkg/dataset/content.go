@@ -2,17 +2,13 @@ package dataset
 
 import (
 	"context"
-	"io/fs"
-	"os"
+	"errors"
 	"path/filepath"
 	"sync/atomic"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
@@ -20,21 +16,20 @@ import (
 
 // content identifies the data files of a spec, wherever they lie.
 type content struct {
-	key   string // of the names and the bytes of the files
-	files []hashedFile
-	scope *pathscope.Scope
-	began time.Time
+	key     string // of the names and the bytes of the files
+	files   []hashedFile
+	scope   *pathscope.Scope
+	threads int
 }
 
 type hashedFile struct {
 	path string
-	info fs.FileInfo
-	sum  string
+	digest.File
 }
 
-// content hashes the data files, on all cores.
+// content finds or computes the digests of the data files, on all cores.
 func (s *Spec) content(ctx context.Context, root string) (*content, error) {
-	c := &content{scope: s.Scope, began: time.Now()}
+	c := &content{scope: s.Scope, threads: s.Decoding.threads()}
 	e := core.NewEnv(root, s.Scope)
 	var names []string
 	index := map[string]int{} // in c.files, by path
@@ -55,12 +50,12 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 			}
 		}
 	}
-	if err := c.hash(ctx, s.Decoding.threads()); err != nil {
+	if err := c.hash(digest.With(ctx, s.Decoding.Cache)); err != nil {
 		return nil, err
 	}
 	sums := make([]string, len(uses))
 	for i, file := range uses {
-		sums[i] = c.files[file].sum
+		sums[i] = c.files[file].SHA256
 	}
 	c.key = datacache.Key("content", names, sums)
 	return c, nil
@@ -102,60 +97,41 @@ func within(base, path string) string {
 	return filepath.ToSlash(path)
 }
 
-func (c *content) hash(ctx context.Context, threads int) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(threads)
-	const doing = "hashing the data files"
+// each calls do with every file, on all threads.
+func (c *content) each(ctx context.Context, doing string, do func(context.Context, *hashedFile) error) error {
 	progress.Report(ctx, doing, 0, 0)
 	var done atomic.Int64
-	for i := range c.files {
-		g.Go(func() (err error) {
-			if c.files[i], err = c.hashFile(ctx, c.files[i].path); len(c.files) > threads {
-				progress.Report(ctx, doing, done.Add(1), int64(len(c.files)))
-			}
-			return err
-		})
-	}
-	return g.Wait()
+	return digest.Each(ctx, len(c.files), c.threads, func(ctx context.Context, i int) error {
+		if len(c.files) > c.threads {
+			defer func() { progress.Report(ctx, doing, done.Add(1), int64(len(c.files))) }()
+		}
+		return do(ctx, &c.files[i])
+	})
 }
 
-func (c *content) hashFile(ctx context.Context, path string) (h hashedFile, err error) {
-	h.path = path
-	if err := ctx.Err(); err != nil {
-		return h, err
+func (c *content) hash(ctx context.Context) error {
+	return c.each(ctx, "hashing the data files", func(ctx context.Context, f *hashedFile) (err error) {
+		f.File, err = c.scope.DigestOf(ctx, f.path)
+		return err
+	})
+}
+
+// verify returns an error if the files are an upload, and one is damaged.
+func (c *content) verify(ctx context.Context) error {
+	if !c.scope.Sent() {
+		return nil
 	}
-	f, err := c.scope.Open(path)
-	if err != nil {
-		return h, err
-	}
-	defer f.Close() // opened for reading only
-	if h.info, err = f.Stat(); err != nil {
-		return h, err
-	}
-	if h.sum = c.scope.KnownHash(path); h.sum == "" {
-		h.sum, err = parsecache.Hash(ctx, f)
-	}
-	return h, err
+	return c.each(ctx, "verifying the data files", func(ctx context.Context, f *hashedFile) error { return c.scope.Verify(ctx, f.path) })
 }
 
 // unchanged reports whether the files are still those that were hashed, so that what was read from
 // them meanwhile may be stored under the key.
 func (c *content) unchanged(ctx context.Context) bool {
-	if c.scope.Sent() { // the blob store changes only their times
-		return true
-	}
-	for _, f := range c.files {
+	return digest.Each(ctx, len(c.files), c.threads, func(ctx context.Context, i int) error {
 		progress.Advance(ctx)
-		info, err := c.scope.Stat(f.path)
-		if err != nil || !os.SameFile(info, f.info) || info.Size() != f.info.Size() {
-			return false
+		if !c.scope.Unchanged(ctx, c.files[i].path, c.files[i].File) {
+			return errors.New("changed")
 		}
-		if info.ModTime().Equal(f.info.ModTime()) && c.began.Sub(info.ModTime()) > parsecache.TimeResolution {
-			continue
-		}
-		if again, err := c.hashFile(ctx, f.path); err != nil || again.sum != f.sum {
-			return false
-		}
-	}
-	return true
+		return nil
+	}) == nil
 }

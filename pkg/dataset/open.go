@@ -14,7 +14,7 @@ import (
 
 // Open makes the records of a manifest that Build returned readable at random.
 // It is given the same spec; root and the files may be copies. If Decoding.Cache or cacheDir has
-// the manifest's shards, no data file is read. Otherwise they are stored in the first of the two
+// the manifest's shards, no data file is read until a shard is found damaged. Otherwise they are stored in the first of the two
 // that is not "", for later runs. A table that differs from the manifest is an error at once, other data when
 // they are read. The Set must be closed.
 func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheDir string) (*Set, error) {
@@ -25,7 +25,7 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		if !spec.wasRead(datacache.Dir(dir), m) {
 			continue
 		}
-		if set := openCached(ctx, datacache.Dir(dir), m); set != nil {
+		if set := spec.openCached(ctx, datacache.Dir(dir), root, m); set != nil {
 			return set, nil
 		}
 	}
@@ -57,7 +57,7 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 	}
 	if stored {
 		s.noteRead(dir, m)
-		if set := openCached(ctx, dir, m); set != nil {
+		if set := s.openCached(ctx, dir, root, m); set != nil {
 			_ = t.Close() // it is not needed any more
 			return set, nil
 		}
@@ -65,9 +65,19 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 	return tableSet(m, t, err != nil), nil
 }
 
-// openCached returns the set of a manifest if a cache has all its shards intact, and otherwise nil.
-func openCached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Set {
-	shards := recordstore.Cached(ctx, dir, m)
+// openCached returns the set of a manifest if a cache has all its shards, and otherwise nil.
+func (s Spec) openCached(opening context.Context, dir datacache.Dir, root string, m *shard.Manifest) *Set {
+	shards := recordstore.Held(dir, m, func(reading context.Context) (*recordstore.Table, error) {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(opening)) // it reports progress to the caller of Open
+		defer cancel()
+		defer context.AfterFunc(reading, cancel)()
+
+		t, err := withSpill(&s, func() (*core.Table, error) { return s.loadSplit(ctx, root, m) })
+		if err != nil {
+			return nil, core.Public(err)
+		}
+		return t.Table, nil
+	})
 	if shards == nil {
 		return nil
 	}

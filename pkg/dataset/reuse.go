@@ -82,6 +82,10 @@ func remember[T any](ctx context.Context, spec Spec, root, kind string, compute 
 	if result := new(T); dir.Get(key, result) {
 		return result, nil
 	}
+	if err := c.verify(ctx); err != nil {
+		return nil, err
+	}
+
 	result, err := compute()
 	if err == nil && result != nil && c.unchanged(ctx) && dir.MakeRoom(0, nil) == nil {
 		_ = dir.Put(key, result) // a failure only causes a cache miss
@@ -115,11 +119,14 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	var key string
 	if c != nil {
 		key = datacache.Key("fit", c.key, p.spec.settings(), p.tokenizers)
-		switch found, err := p.find(ctx, key); {
+		switch found, err := p.find(key); {
 		case err != nil:
 			return Manifests{}, nil, err
 		case found != nil:
 			return found.Manifests, found.Summary, nil
+		}
+		if err := c.verify(ctx); err != nil {
+			return Manifests{}, nil, err
 		}
 		if open := p.spec.hooks().OpenDecoded; open != nil {
 			paths := []string{p.spec.Train.Path, p.spec.Test.Path, p.spec.Validation.Path} // which identify an image
@@ -145,8 +152,8 @@ func (p *preparation) adaptedKey(key string, preshuffled bool) string {
 	return datacache.Key("prepared", key, sha256.Sum256(text), preshuffled)
 }
 
-// find returns the prepared dataset if the cache has it and all its shards, and otherwise nil.
-func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
+// find returns the prepared dataset if the cache has it and all its shards, and otherwise nil. Those are verified when they are read.
+func (p *preparation) find(key string) (*prepared, error) {
 	dir := p.spec.Decoding.dir()
 	var fitted shard.Manifest
 	if !dir.Get(key, &fitted) {
@@ -167,8 +174,10 @@ func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 	}
 	found = found.withColumns(p.adapted.Fit.Columns)
 	all := []*shard.Manifest{found.Manifests.Train, found.Manifests.Test, found.Manifests.Validation}
-	if dir.Verify(ctx, recordstore.Names(append(all, found.Manifests.Train.All())...)) != nil {
-		return nil, ctx.Err()
+	shards := recordstore.Names(append(all, found.Manifests.Train.All())...)
+	dir.MarkUsed(shards)
+	if !dir.HasShards(shards) {
+		return nil, nil
 	}
 	p.attachTokenizers(all...)
 	core.NotesOf(found.Summary.Train).Sample = found.Sample

@@ -138,7 +138,6 @@ func TestChangesAreNotFoundInTheCache(t *testing.T) {
 		"content":       func(s *sample, _ string) error { return rewrite(filepath.Join(s.root, "t.csv")) },
 		"seed":          func(s *sample, _ string) error { s.spec.Test.Seed++; return nil },
 		"option":        func(s *sample, _ string) error { s.spec.Options.(*CSV).Normalise = "none"; return nil },
-		"damaged shard": func(_ *sample, shard string) error { return rewrite(shard) },
 		"evicted shard": func(_ *sample, shard string) error { return os.Remove(shard) },
 	} {
 		s, cached := samples(t, 300)["table"], Decoding{Cache: t.TempDir()}
@@ -149,6 +148,34 @@ func TestChangesAreNotFoundInTheCache(t *testing.T) {
 		first, second := s.inspect(t.Context(), t, cached), s.inspect(t.Context(), t, cached)
 		if diff := s.inspect(t.Context(), t, Decoding{}).diff(second); diff != "" || !first.parsed() || second.parsed() {
 			t.Errorf("%s: parsed: %v, then %v (-without cache +with cache):\n%s", name, first.parsed(), second.parsed(), diff)
+		}
+	}
+}
+
+// A job finds its dataset without reading a shard. One with a flipped bit is made again when it is read, also in a read-only cache.
+func TestDamagedShardsAreRebuiltWhenRead(t *testing.T) {
+	s, cached := samples(t, 3000)["idx"], Decoding{Cache: t.TempDir()}
+	s.spec.Preshuffle = PreshuffleAlways
+	m := s.inspect(t.Context(), t, cached).Manifests.Train
+	want := all(t, open(t, s.spec, s.root, m, ""))
+
+	for _, mode := range []os.FileMode{0o700, 0o500} {
+		path := cached.dir().ShardPath(m.Shards[1].SHA256)
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		content[len(content)/2] ^= 1
+		if err := errors.Join(os.WriteFile(path, content, 0o600), os.Chmod(cached.Cache, mode)); err != nil {
+			t.Fatal(err)
+		}
+		defer os.Chmod(cached.Cache, 0o700)
+
+		if s.inspect(t.Context(), t, cached).parsed() {
+			t.Error("the files were parsed before a shard was read")
+		}
+		if diff := cmp.Diff(want, all(t, open(t, s.spec, s.root, m, cached.Cache))); diff != "" {
+			t.Errorf("mode %o (-want +got):\n%s", mode, diff)
 		}
 	}
 }

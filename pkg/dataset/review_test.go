@@ -169,3 +169,35 @@ func TestANumberedTargetSuggestsThatThereIsNoHeader(t *testing.T) {
 		}
 	}
 }
+
+// The images are not among the files by which a cache finds the review.
+func TestACachedReviewSeesNewImages(t *testing.T) {
+	root := folder(t, map[string][]byte{"t.csv": []byte(rowsOf("photo,x,y", 60, func(i int) string { return fmt.Sprintf("cat_%03d,%d,%d", i, i%7, i%2) }))})
+	spec := decodeSpec(t, object{"format": "csv", "train": "t.csv", "target": "y"})
+	spec.Decoding.Cache = t.TempDir()
+	warns := func() bool {
+		p, err := Profile(t.Context(), spec, root)
+		if err == nil {
+			err = ReviewColumns(t.Context(), spec, root, p, false)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(fmt.Sprint(p.Warnings), "lack the extension")
+	}
+	if warns() {
+		t.Error("there is a warning without images")
+	}
+
+	_, photo := greyImage(0)
+	images := fstest.MapFS{}
+	for i := range 60 {
+		images[fmt.Sprintf("images/cat_%03d.png", i)] = &fstest.MapFile{Data: photo}
+	}
+	if err := os.CopyFS(root, images); err != nil {
+		t.Fatal(err)
+	}
+	if !warns() {
+		t.Error("the images are not noticed")
+	}
+}

@@ -63,6 +63,9 @@ func NeededByChats(ctx context.Context, spec Spec, root string, maxRules, maxLen
 		needs, err := language.Needed(ctx, o, spec.env(root), splits, limit, load)
 		return &needs, err
 	})
+	if needs == nil { // an upload is damaged
+		return spec.Rules(), o.Tokenizers[0].Length
+	}
 	return needs.Rules, needs.Length
 }
 

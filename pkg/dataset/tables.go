@@ -3,6 +3,7 @@ package dataset
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -83,7 +84,10 @@ func ReviewColumns(ctx context.Context, spec Spec, root string, t *profile.Table
 }
 
 func reviewWith(ctx context.Context, spec Spec, root string, t *profile.Table, texts tables.TextPolicy) error {
-	return review(ctx, spec, t, func(ctx context.Context, o CSV, train core.Split) error {
+	if o, ok := spec.Options.(*CSV); ok {
+		tables.IgnorePaths(o, t)
+	}
+	return review(ctx, spec, root, t, fmt.Sprint("columns ", texts), func(ctx context.Context, o CSV, train core.Split) error {
 		return tables.ReviewColumns(ctx, o, spec.env(root), train, t, texts)
 	})
 }
@@ -92,13 +96,14 @@ func reviewWith(ctx context.Context, spec Spec, root string, t *profile.Table, t
 // beyond the other inputs. Such a column becomes a text in t, or gets a warning there. The test holds a sample of about
 // 5,000 training rows in memory, and learns from no held-out targets. Errors are *Error or Errors.
 func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.Table) error {
-	return review(ctx, spec, t, func(ctx context.Context, o CSV, train core.Split) error {
+	return review(ctx, spec, root, t, "identifiers", func(ctx context.Context, o CSV, train core.Split) error {
 		return tables.Review(ctx, o, spec.env(root), train, t)
 	})
 }
 
-// review calls test with the training split that a table has with the types of t.
-func review(ctx context.Context, spec Spec, t *profile.Table, test func(context.Context, CSV, core.Split) error) error {
+// review calls test with the training split that a table has with the types of t, unless the cache has what
+// this kind of test has made of t.
+func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind string, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
 		return &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected csv", spec.Format)}
@@ -106,11 +111,23 @@ func review(ctx context.Context, spec Spec, t *profile.Table, test func(context.
 	if err := spec.Local(); err != nil {
 		return err
 	}
+	given := spec
 	spec.Options = tables.Typed(*o, t) // the split depends on the type of the target
 	train, _, _ := spec.splits()
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	return core.Public(test(ctx, *o, train))
+
+	tables.WarnOfImageIDs(o, spec.env(root), train, t) // it looks at files that are not in the key
+	profiled, err := json.Marshal(t)
+	if err != nil || slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Type == core.ColImage }) { // nor are the images
+		return core.Public(test(ctx, *o, train))
+	}
+	reviewed, err := remember(ctx, given, root, "review "+kind+string(profiled), func() (*profile.Table, error) { return t, test(ctx, *o, train) })
+	if err == nil {
+		reviewed.Columns = append(t.Columns[:0], reviewed.Columns...) // the caller may point to them
+		*t = *reviewed
+	}
+	return core.Public(err)
 }
 
 // HFFeatures returns the columns of a training table that are class labels or images of a Hugging Face
@@ -139,8 +156,14 @@ func Uninformative(ctx context.Context, spec Spec, root string, columns []string
 	train, _, _ := spec.splits()
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	columns, err := tables.Uninformative(ctx, o, spec.env(root), train, columns)
-	return columns, core.Public(err)
+	found, err := remember(ctx, spec, root, fmt.Sprintf("uninformative %q", columns), func() (*[]string, error) {
+		found, err := tables.Uninformative(ctx, o, spec.env(root), train, columns)
+		return &found, err
+	})
+	if err != nil {
+		return nil, core.Public(err)
+	}
+	return *found, nil
 }
 
 // ProfileSeries reads the times of the training file of a spec of format series, with the rows that

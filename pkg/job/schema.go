@@ -74,7 +74,7 @@ func Schema() []nn.Field {
 		{Name: "workers", Type: nn.TypeMapping, Fields: workersFields(), Default: map[string]any{},
 			Summary: "the number of workers, and their use of memory"},
 		{Name: "checkpoint", Type: nn.TypeMapping, Fields: checkpointFields(), Default: map[string]any{},
-			Summary: "when the training state is saved; it always is at the end of the job"},
+			Summary: "when the training state is saved"},
 	}
 }
 

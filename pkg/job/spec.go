@@ -98,7 +98,7 @@ func (w Workers) Rows(perLane, lanes int) int {
 	return min(perLane*lanes, max(w.Records, perLane))
 }
 
-// Checkpoint configures when the training state is saved. It always is at the end.
+// Checkpoint configures when the training state is saved.
 type Checkpoint struct {
 	// Every is the number of steps from one checkpoint to the next; 0 saves by time.
 	Every int

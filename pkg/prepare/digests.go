@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
@@ -14,6 +15,7 @@ import (
 // "data.train: t.csv". Two machines have the same bytes if their digests agree, whatever their data
 // roots and platforms. Empty folders and what this machine lacks or may not open are left out.
 func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]string, error) {
+	ctx = digest.With(ctx, spec.Data.Decoding.Cache)
 	digests, scope := map[string]string{}, spec.Data.Scope
 	add := func(field, name string, list func() ([]string, error)) error {
 		folder, _ := scope.Glob(root, name)

@@ -28,6 +28,14 @@ func (f *Folder) Streams(n *Network, want []nn.Tensor) (tensors []nn.Tensor, dig
 
 // Outline is Weights without the elements of the tensors, for Plan.Outline. It makes the same checks.
 func (f *Folder) Outline(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
+	names, _ := f.WeightFiles() // reading them reports the error
+	if files, ok := f.files.(hashingFS); ok && len(names) > 0 {
+		if digest = files.KnownHash(names...); digest != "" {
+			tensors, err = f.Shapes(n, want)
+			return tensors, digest, err
+		}
+	}
+
 	return f.weights(n, want, func(r io.Reader, _ int64) ([]safetensors.Tensor, map[string]string, error) {
 		return safetensors.ReadOutline(r)
 	})
@@ -61,6 +69,7 @@ func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) ([]nn.
 // hashingFS is a file system that may have a faster way to the SHA-256 of its files, as an upload does.
 type hashingFS interface {
 	Hasher(names ...string) (content io.Writer, sum func() (string, error))
+	KnownHash(names ...string) string
 }
 
 // hasher returns a writer for the content of some files, and a function that returns its hex SHA-256.

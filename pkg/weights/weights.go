@@ -3,10 +3,7 @@ package weights
 import (
 	"bufio"
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
-	"hash"
 	"io"
 	"os"
 	"path/filepath"
@@ -99,8 +96,11 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	if s.SHA256 == "" { // the report needs one
 		d = max(d, withChecksums)
 	}
-	digest := sha256.New()
-	tensors, metadata, err := read(s, root, digest, d)
+	digest, finish, known := hasherOf(s, root)
+	if known != "" && d == withChecksums {
+		d = headersOnly
+	}
+	tensors, metadata, err := read(s, root, digest, finish, d)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,9 +110,11 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 			return nil, nil, err
 		}
 	}
-	sum := hex.EncodeToString(digest.Sum(nil))
-	if d == headersOnly {
-		sum = s.SHA256
+	sum := cmp.Or(known, s.SHA256)
+	if d != headersOnly {
+		if sum, err = finish(); err != nil {
+			return nil, nil, bad("start.weights", "%v", err)
+		}
 	}
 	if s.SHA256 != "" && sum != s.SHA256 {
 		return nil, nil, bad("start.sha256", "%s has the checksum %s, but the job requires %s"+phrase.RestorePinned+" and submit the job again",
@@ -139,6 +141,17 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 		r.Unmapped = slices.DeleteFunc(input, func(name string) bool { return !slices.Contains(r.Started, name) })
 	}
 	return used, r, nil
+}
+
+// hasherOf returns the result of Scope.Hasher for all that a start section reads, and its hex SHA-256 if that is known.
+func hasherOf(s *job.Start, root string) (content io.Writer, sum func() (string, error), known string) {
+	scope, path := s.Scope, s.Scope.Path(root, s.Weights)
+	if d, _ := delta.Peek(scope, path); d != nil || s.Vocabulary != "" || filepath.Ext(path) != ".safetensors" {
+		scope = nil // the digest covers other files too
+	}
+
+	content, sum = scope.Hasher(path)
+	return content, sum, scope.KnownHash(path)
 }
 
 // Files returns the paths of the files that the start section names: an ONNX file may keep its
@@ -181,8 +194,8 @@ func open(s *job.Start, root string) (*os.File, error) {
 	return f, nil
 }
 
-// read returns the tensors of a file and its metadata. It copies the file to digest.
-func read(s *job.Start, root string, digest hash.Hash, d depth) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
+// read returns the tensors of a file and its metadata. It copies the file to digest, whose result sum returns.
+func read(s *job.Start, root string, digest io.Writer, sum func() (string, error), d depth) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
 	file, err := open(s, root)
 	if err != nil {
 		return nil, nil, err
@@ -208,7 +221,8 @@ func read(s *job.Start, root string, digest hash.Hash, d depth) (tensors []safet
 		tensors, metadata, err = safetensors.ReadOutline(hashed(f))
 	}
 	if err == nil && d != headersOnly {
-		err = f.Verify(hex.EncodeToString(digest.Sum(nil)))
+		model, changed := sum()
+		err = cmp.Or(changed, f.Verify(model))
 	}
 	if err = cmp.Or(err, startmodel.CheckReader(metadata)); err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)

@@ -84,7 +84,7 @@ type assigned struct {
 	reload     bool         // the last generation failed on this worker's disk or data
 	first      atomic.Bool  // this worker has rank 0, which copies the checkpoints
 	mismatch   error        // once set, no state with this key can be trusted
-	delivered  bool         // this worker has stored the model, and has nothing to hand over
+	delivered  bool         // this worker has stored the model beside a last checkpoint, and has nothing to hand over
 	saveFailed bool         // the last checkpoint did; only the saver uses it
 	leaving    bool         // no step follows the next checkpoint
 	task       *task
@@ -241,7 +241,8 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 		return err
 	}
 	err := g.run(hardStop, softStop)
-	if j.delivered = g.finished && g.speaks; g.finished {
+	j.delivered = g.finished && g.speaks && !g.skipsCheckpoint
+	if g.finished {
 		a.stores.Cancel(j.id)
 	}
 	return err

@@ -45,6 +45,8 @@ type Config struct {
 	DataDir string
 	// CheckpointDir, if not empty, holds the checkpoints instead of DataDir. A worker that stops then hands no state over.
 	CheckpointDir string
+	// SaveLast saves the last state of every job, also a large one for which no checkpoint is due.
+	SaveLast bool
 	// ContinueFrom, if not empty, is a checkpoint file from another cluster. The job that it belongs to
 	// continues from it, unless this worker has a checkpoint of its own. Other jobs ignore it.
 	ContinueFrom string

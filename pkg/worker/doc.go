@@ -22,7 +22,7 @@
 //	train   step after step, with an evaluation after each epoch; in polls the ranks agree
 //	        when to save a checkpoint and when to leave
 //	refit   with data.refit: the conclusion from the held-out records, then train anew on all records
-//	finish  last checkpoint, model file and a barrier; one rank stores the model and reports
+//	finish  a checkpoint if one is due, model file and a barrier; one rank stores the model and reports
 //
 // An orderly assignment or release ends it after the step in progress. Any other order, or a lost
 // neighbour, may stop it at any moment. The replica changes only

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/examination"
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -69,7 +70,7 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	if err != nil {
 		return nil, err
 	}
-	release, err := w.memory.examine(ctx, a.GetJobId(), j.Plan.Memory(min(j.Spec.GlobalBatch, 256), 1))
+	release, err := w.memory.examine(ctx, a.GetJobId(), examination.Memory(j))
 	if err != nil {
 		return nil, err
 	}
@@ -93,31 +94,14 @@ func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.J
 	if p, err := file.Provenance(); err == nil && p.HeldOut != nil && p.HeldOut.Answers != nil {
 		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
 	}
-	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true},
-		model.Options{Threads: w.config.Threads, ISA: w.config.ISA})
-	if err != nil {
-		return nil, err
-	}
-	defer m.Close()
-	data, name := j.Train, "training"
-	switch {
-	case j.Refit != nil: // the model has learned the held-out records
-	case j.Test != nil:
-		data, name = j.Test, "test"
-	case j.Validation != nil:
-		data, name = j.Validation, "validation"
-	}
-	records, done, err := w.stream(a, j, data.Manifest)
+
+	split, _ := examination.Split(j)
+	records, done, err := w.stream(a, j, split)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	found, err := m.Examine(ctx, records, data.Manifest.Records, time.Now().Add(budget))
-	if err != nil {
-		return nil, err
-	}
-	found.Data = name
-	return json.Marshal(found)
+	return examination.Run(ctx, j, file, model.Options{Threads: w.config.Threads, ISA: w.config.ISA}, records, budget)
 }
 
 // stream returns the records of a split. Those from shards have no place in a file: the leader adds it.

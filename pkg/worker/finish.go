@@ -46,9 +46,10 @@ func (f finished) then(next func(context.Context) error) finished {
 	}}
 }
 
-// finish saves the last checkpoint and the model, and checks that all ranks have the same. One rank
+// finish saves the last checkpoint if that pays, and the model, and checks that all ranks have the same. One rank
 // then makes the model durable, and reports that the job is done. The checkpoint is hashed and synced meanwhile.
 func (g *generation) finish(ctx, softStop context.Context) error {
+	g.skipsCheckpoint = !g.lastCheckpointPays()
 	begin := g.checkpoint
 	if g.modelGoesFirst() {
 		begin = g.compareReplicas
@@ -61,7 +62,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	}
 	storeOptimizer := g.optimizerStore()
 	c, model, err := g.agreedModel(ctx)
-	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks) {
+	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks && !g.skipsCheckpoint) {
 		err = cmp.Or(err, g.savePostponed(ctx))
 	}
 	if err != nil {
@@ -86,11 +87,20 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	return nil
 }
 
-// modelGoesFirst reports whether the last checkpoint waits for the model's hash, because that is much sooner done. The
-// other ranks then save it while the speaker stores the model, after which nobody needs it. After an error all save it.
+// lastCheckpointPays reports whether the state is saved although only the model is left to make. A job that saves by
+// time risks as much work here as at the end of any epoch, unless its client has yet to collect the optimizer's state.
+func (g *generation) lastCheckpointPays() bool {
+	if !g.savesByTime() || g.savesEveryEpoch() || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
+		return true
+	}
+	return checkpointDue(g.saver.unsaved, 0, g.saver.expectedPause(g.replica), true)
+}
+
+// modelGoesFirst reports whether the last checkpoint waits for the model's hash, because that is much sooner done. Unless it is
+// skipped, the other ranks then save it while the speaker stores the model, after which nobody needs it. After an error all save it.
 func (g *generation) modelGoesFirst() bool {
 	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil // which may take long
-	return len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
+	return g.skipsCheckpoint || len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }
 
 // savePostponed saves the last checkpoint if the model went first.

@@ -13,12 +13,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Only the rank that stores the model at the first attempt goes without the last checkpoint, and only if another has it.
+// Only the rank that stores the model at the first attempt goes without the last checkpoint, and only if another has it. All do
+// if the job saves by time, and no checkpoint is due.
 func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
 	full := errors.New("no room")
 	for name, c := range map[string]struct {
 		save, store error
 		predicts    bool
+		byTime      bool
+		savesLast   bool
 		want        []bool // by rank
 	}{
 		"a ring":                     {want: []bool{false, true, true}},
@@ -26,11 +29,20 @@ func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
 		"a test set follows":         {predicts: true, want: []bool{true, true}},
 		"the model cannot be made":   {save: full, want: []bool{true, true}},
 		"the model cannot be stored": {store: full, want: []bool{true, true}},
+
+		"none is due":                             {byTime: true, predicts: true, want: []bool{false, false}},
+		"none is due, a script waits":             {byTime: true, savesLast: true, want: []bool{true}},
+		"none is due, the model cannot be made":   {byTime: true, save: full, want: []bool{true, true}},
+		"none is due, the model cannot be stored": {byTime: true, store: full, want: []bool{true, false}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			got := lastCheckpoints(newSimulation(t, len(c.want)), func(job *task) {
 				if !c.predicts {
 					job.jobEnd = nil
+				}
+				job.savesLast = c.savesLast
+				if c.byTime {
+					job.checkpointEvery = 0
 				}
 				job.saveModel = func(*replica, *heldout.Result) (finished, error) {
 					return finished{"hash", func(context.Context) error { return c.store }}, c.save
@@ -55,7 +67,7 @@ func lastCheckpoints(s *simulation, change func(*task)) (saved []bool) {
 		}
 		p.after = func(point string) {
 			if point == "connect" {
-				a.job.replica.bytes = 2 * smallState
+				a.job.replica.bytes = 1 << 30
 			}
 		}
 		p.run(ctx, a)

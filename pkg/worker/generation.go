@@ -55,6 +55,9 @@ type generation struct {
 	allowStripes func()
 	// finished is set when this rank has done its part of the whole job.
 	finished bool
+	// skipsCheckpoint is set if the last state is saved only after an error, or when the worker stops.
+	skipsCheckpoint bool
+
 	verifier verifier
 	tuning   tuning
 	poller   *poller

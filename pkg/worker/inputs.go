@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -36,7 +38,11 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 func (w *worker) allFiles(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
 		scope, err := pathscope.ForNode(w.config.DataRoots, append([]string{w.config.DataDir, w.config.ImageCache, w.config.Secure.Key}, w.config.Private...)...)
-		return &files{a.DataRoot, scope, func() error { return nil }}, err
+		if err != nil {
+			return nil, err
+		}
+		index := digest.Index(cmp.Or(w.config.ImageCache, w.disk.DataCache(0)))
+		return &files{a.DataRoot, scope.WithIndex(index), func() error { return nil }}, nil
 	}
 	return w.uploaded(ctx, a, nil)
 }

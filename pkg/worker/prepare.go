@@ -63,7 +63,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	}
 	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan), checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
 	t.edition = j.Spec.Edition
-	t.checkpointEvery = j.Spec.Checkpoint.Every
+	t.checkpointEvery, t.savesLast = j.Spec.Checkpoint.Every, w.config.SaveLast
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
 	t.span.Steps, t.span.Epochs = j.Length()

@@ -99,6 +99,7 @@ type task struct {
 	metrics []string // the names of the metrics, in the order of their values
 
 	localSteps      int     // steps that a lane takes by itself in a round; 0 combines the lanes in every step
+	savesLast       bool    // see Config.SaveLast
 	checkpointEvery int     // steps between checkpoints; 0 means by time
 	checkpointKeep  int     // number of checkpoints to keep
 	verify          float64 // fraction of the steps that a second worker recomputes

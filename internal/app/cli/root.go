@@ -84,7 +84,7 @@ func (p Program) root() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add(groupStart, traincmd.NewDemo(p.reader()), traincmd.NewExample(), traincmd.NewTrain(p.reader()), traincmd.NewCV(p.reader()), traincmd.NewTune(p.reader()), runscmd.NewRuns(), runscmd.NewUI())
+	add(groupStart, traincmd.NewDemo(p.reader()), traincmd.NewExample(), traincmd.NewTrain(p.reader()), traincmd.NewCV(p.reader()), traincmd.NewTune(p.reader()), runscmd.NewRuns(), runscmd.NewUI(p.reader()))
 	add(groupCluster, clustercmd.NewUp(p.reader()), daemon.Join(p.Kinds), clustercmd.NewToken(), clustercmd.NewWhoami(), clustercmd.NewLeave(), clustercmd.NewNodes(), clustercmd.NewWorkers(), clustercmd.NewCluster(), clustercmd.NewCerts())
 	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)))
 	add(groupJobs, traincmd.NewSubmit(p.reader()), clustercmd.NewJobs(), clustercmd.NewSearches(), clustercmd.NewWatch(p.reader()), clustercmd.NewLogs(), clustercmd.NewCancel(), clustercmd.NewResume(), clustercmd.NewDelete(), clustercmd.NewDownload(), clustercmd.NewTrace())

@@ -180,5 +180,5 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	if err := runner.Outcome(j); err != nil || v.Models == "" {
 		return err
 	}
-	return outfile.Download(ctx, c.Client, id, f.File(v.Models, ".safetensors"))
+	return outfile.Download(ctx, outfile.From(c.Client, v.File.Reader.Decoding.Cache, false), id, f.File(v.Models, ".safetensors"))
 }

@@ -139,6 +139,9 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&conf.CheckpointDir, "save-to", "", "directory for checkpoints, instead of --data-dir")
 	f.StringVar(&conf.ContinueFrom, "continue-from", "", "checkpoint file from which its job continues")
 	f.StringArrayVar(&conf.ContinueJobs, "continue-job", nil, "file with an earlier form of the job, to which --continue-from may belong")
-	f.Lookup("save-to").Hidden, f.Lookup("continue-from").Hidden, f.Lookup("continue-job").Hidden = true, true, true // for lockstep train
+	f.BoolVar(&conf.SaveLast, "save-last", false, "always save the last state of a job")
+	for _, forTrain := range []string{"save-to", "continue-from", "continue-job", "save-last"} {
+		f.Lookup(forTrain).Hidden = true
+	}
 	w.common.addFlags(f)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -12,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -19,8 +19,7 @@ import (
 type Expansion struct {
 	Digest   string // of the job as the user wrote it, and of its data files on this machine
 	Override string
-	Earlier  string            // the job from which Override is taken, if any
-	Hashes   map[string]string // of those files, for pathscope.WithHashes
+	Earlier  string // the job from which Override is taken, if any
 }
 
 // expandMachines adds the override that replaces "machines: all", and decodes the job again.
@@ -29,8 +28,7 @@ func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (*job.Spec, [
 		return nil, nil, usererr.Usage(resolve.RefuseAllMachines(spec))
 	}
 
-	hashes := f.hashData(ctx, spec)
-	f.Expansion = Expansion{Digest: f.callDigest(spec, hashes), Hashes: hashes}
+	f.Expansion = Expansion{Digest: f.callDigest(spec, f.hashData(ctx, spec))}
 	override, note, err := f.chooseScale(ctx, spec)
 	if err != nil {
 		return nil, nil, fmt.Errorf("plan for all machines: %w", err)
@@ -58,9 +56,9 @@ func (f *File) chooseScale(ctx context.Context, spec *job.Spec) (override, note 
 	return override, note, nil
 }
 
-// hashData returns the hashes of a job's data files by their paths, or nil unless this machine has them all.
+// hashData returns the hashes of a job's data files, or nil unless this machine has them all.
 // Reading the data reports the errors.
-func (f *File) hashData(ctx context.Context, spec *job.Spec) map[string]string {
+func (f *File) hashData(ctx context.Context, spec *job.Spec) (hashes []string) {
 	root, err := f.Root()
 	if err != nil || f.EarlierScale == nil || spec.Data.Name != "" {
 		return nil
@@ -73,13 +71,19 @@ func (f *File) hashData(ctx context.Context, spec *job.Spec) map[string]string {
 	t := display.NewTransfer(f.Warnings(), "")
 	defer t.End()
 	show := t.Of(len(paths))
-	hashes, _ := blobstore.Hashes(ctx, paths, func(done, all int64) { show("reading", done, all) })
+	files, err := blobstore.HashFiles(digest.With(ctx, spec.Data.Decoding.Cache), paths, func(done, all int64) { show("reading", done, all) })
+	if err != nil {
+		return nil
+	}
+	for _, file := range files {
+		hashes = append(hashes, file.SHA256)
+	}
 	return hashes
 }
 
 // callDigest identifies a written job with its data, apart from its number of workers and its data root.
-func (f *File) callDigest(spec *job.Spec, hashes map[string]string) string {
-	parts := append(slices.Sorted(maps.Values(hashes)), spec.Workers.Labels)
+func (f *File) callDigest(spec *job.Spec, hashes []string) string {
+	parts := append(slices.Sorted(slices.Values(hashes)), spec.Workers.Labels)
 	if unbounded, err := spec.With(job.Setting{Path: "workers"}); err == nil {
 		spec = unbounded
 	}

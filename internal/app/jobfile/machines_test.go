@@ -52,7 +52,7 @@ func TestRefusalComesBeforeTheDataAreHashed(t *testing.T) {
 		Survey:       func(context.Context, *job.Spec) (*survey.Cluster, error) { return nil, io.EOF },
 		EarlierScale: func(context.Context, string) (id, override string, err error) { return "", "", nil },
 	}
-	if _, _, _, err := f.Load(t.Context()); !errors.Is(err, refusal) || len(f.Expansion.Hashes) > 0 {
-		t.Errorf("got %v after hashing %v", err, f.Expansion.Hashes)
+	if _, _, _, err := f.Load(t.Context()); !errors.Is(err, refusal) || f.Expansion.Digest != "" {
+		t.Errorf("got %v after hashing %v", err, f.Expansion.Digest)
 	}
 }

@@ -9,13 +9,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// From returns the Downloader for a value of --without-base.
-func From(c *client.Client, withoutBase bool) Downloader {
+// From returns the Downloader for a value of --without-base. cache is this machine's data cache, or "".
+func From(c *client.Client, cache string, withoutBase bool) Downloader {
 	if withoutBase {
 		return deltas{c}
+	}
+	if cache != "" {
+		return nearby{c, datacache.Dir(cache)}
 	}
 	return c
 }

@@ -3,7 +3,6 @@ package provenance
 import (
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -50,9 +49,8 @@ func hasItsBase(ctx context.Context, s *job.Start, root string) bool {
 	if s.Weights == "" {
 		return s.Vocabulary == ""
 	}
-	path := s.Scope.Path(root, s.Weights)
-	sums, err := blobstore.Hashes(ctx, []string{path}, func(_, _ int64) {})
-	return err == nil && sums[path] == s.SHA256
+	d, err := s.Scope.DigestOf(ctx, s.Scope.Path(root, s.Weights))
+	return err == nil && d.SHA256 == s.SHA256
 }
 
 // ChangedField returns the first field, such as data.test, whose files do not have the recorded records, or "".

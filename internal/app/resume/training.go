@@ -216,8 +216,8 @@ func (t *Training) awaitWorkers(ctx context.Context) error {
 // last cluster has left.
 func (t *Training) collect() error {
 	t.at = checkpoint.Cursor{}
-	for _, path := range append(t.saved(), t.path(checkpointFile)) {
-		state, err := checkpoint.LoadWith(path, checkpoint.Verify)
+	for _, e := range append(t.saved(), checkpoint.Entry{Path: t.path(checkpointFile)}) {
+		state, err := checkpoint.LoadWith(e.Path, checkpoint.Verify)
 		if errors.Is(err, checkpoint.ErrCorrupt) {
 			t.say("warning: skipping " + err.Error())
 			continue
@@ -226,7 +226,7 @@ func (t *Training) collect() error {
 		} else if err != nil {
 			return err
 		}
-		if err := errors.Join(atomicfile.Rename(path, t.path(checkpointFile)), atomicfile.SyncDir(t.dir)); err != nil {
+		if err := errors.Join(atomicfile.Rename(e.Path, t.path(checkpointFile)), atomicfile.SyncDir(t.dir)); err != nil {
 			return err
 		}
 		t.at, t.digest = state.Cursor, state.Job
@@ -238,8 +238,7 @@ func (t *Training) collect() error {
 
 // saved returns the checkpoints of the workers, the newest first. A rollback voids the earlier ones and gives
 // the job a new key, KEY-1, KEY-2 and so on, so only those of the last key count.
-func (t *Training) saved() (paths []string) {
-	var all []checkpoint.Entry
+func (t *Training) saved() (all []checkpoint.Entry) {
 	var last string
 	workers, _ := checkpoint.Jobs(t.Workers()) // what cannot be listed cannot be continued from
 	for _, w := range workers {
@@ -257,8 +256,13 @@ func (t *Training) saved() (paths []string) {
 	slices.SortStableFunc(all, func(a, b checkpoint.Entry) int {
 		return cmp.Or(cmp.Compare(b.Cursor.Epoch, a.Cursor.Epoch), cmp.Compare(b.Cursor.Step, a.Cursor.Step))
 	})
-	for _, e := range all {
-		paths = append(paths, e.Path)
+	return all
+}
+
+// HasSaved reports whether the newest checkpoint of the training or its workers is at a cursor.
+func (t *Training) HasSaved(at checkpoint.Cursor) bool {
+	if saved := t.saved(); len(saved) > 0 {
+		return saved[0].Cursor == at
 	}
-	return paths
+	return t.at == at
 }

@@ -2,14 +2,13 @@ package runlog
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 // Download writes the model of a job to out, and a copy into the run's folder, even if out fails. It
@@ -43,19 +42,13 @@ func (k *Log) downloadCopy(ctx context.Context, c outfile.Downloader, id string)
 }
 
 // HasDigest reports whether path is a regular file with this hex SHA-256 digest, or that model without its base.
-func HasDigest(path, digest string) bool {
+func HasDigest(path, sum string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false
 	}
 	if d, _ := delta.Peek(nil, path); d != nil {
-		return d.Model.SHA256 == digest
+		return d.Model.SHA256 == sum
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	h := sha256.New()
-	_, err = io.Copy(h, f)
-	return err == nil && hex.EncodeToString(h.Sum(nil)) == digest
+	d, err := digest.OfPath(context.Background(), os.Open, path, nil)
+	return err == nil && d.SHA256 == sum
 }

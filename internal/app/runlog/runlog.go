@@ -42,6 +42,8 @@ type Log struct {
 	Recorder *runs.Recorder // nil if nothing is recorded
 	warn     io.Writer
 	warned   bool
+
+	examinesLater bool
 }
 
 // Keep begins to record a training of job name with the settings that --set gave. file is the
@@ -97,7 +99,7 @@ func (k *Log) Update(j *pb.Job, steps []*pb.StepPoint) {
 // Describe records the network and the data of a job and, if it has succeeded, how its model
 // behaves.
 func (k *Log) Describe(ctx context.Context, c *client.Client, id string) {
-	if k.Recorder == nil {
+	if k.Recorder == nil || k.examinesLater {
 		return
 	}
 	if d, err := c.Describe(ctx, id); err == nil { // the run is worth keeping without

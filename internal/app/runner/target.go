@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -198,7 +197,6 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
 
-	ctx = pathscope.WithHashes(ctx, c.on.expansion.Hashes)
 	if err := c.resolveForOlderLeader(ctx, spec, request); err != nil {
 		return nil, err
 	}

@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -46,6 +42,7 @@ const SendAgain = 3
 
 // Submit queues a job, and first sends its data if need be.
 func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, warn io.Writer) (*pb.SubmitResponse, error) {
+	ctx = digest.With(ctx, spec.Data.Decoding.Cache)
 	root := request.GetDataRoot()
 	ask := func() (answer *pb.SubmitResponse, err error) {
 		display.During(warn, "the cluster checks the job and its data", func() { answer, err = submitJob(ctx, c, request, warn) })
@@ -61,7 +58,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	}
 	if u != "always" && spec.Data.Name == "" {
 		var err error
-		ctx = withHashes(ctx, spec, root, warn)
+		hashFiles(ctx, spec, root, warn)
 		display.During(warn, "reading the data", func() { request.FileDigests, err = prepare.Digests(ctx, spec, root) })
 		if err != nil && u != "never" {
 			return nil, usererr.Usage(err)
@@ -93,17 +90,16 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	}
 }
 
-// withHashes hashes the files of a job on all cores, once for both its digests and its upload. Those report the errors.
-func withHashes(ctx context.Context, spec *job.Spec, root string, warn io.Writer) context.Context {
+// hashFiles shows the progress of hashing the files of a job. Its digests and its upload then know them, and report the errors.
+func hashFiles(ctx context.Context, spec *job.Spec, root string, warn io.Writer) {
 	paths, err := jobfile.LocalFiles(ctx, spec, root)
 	if err != nil {
-		return ctx
+		return
 	}
 	t := display.NewTransfer(warn, "")
 	defer t.End()
 	show := t.Of(len(paths))
-	sums, _ := blobstore.Hashes(ctx, paths, func(done, all int64) { show("reading", done, all) })
-	return pathscope.WithHashes(ctx, sums)
+	_, _ = blobstore.HashFiles(ctx, paths, func(done, all int64) { show("reading", done, all) })
 }
 
 // cannotUpload returns an error if this machine lacks files too, after the cluster refused a job
@@ -135,10 +131,8 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 	warnOfWholeLanes(spec, root, max(packed, int64(len(paths))), warn)
 	counted := &pb.SubmitRequest{JobYaml: request.JobYaml, FileName: request.FileName, Overrides: request.Overrides, PackedImages: packed}
 
-	stated := statedHashes(spec, root)
-	maps.Copy(stated, pathscope.StatedHashes(ctx))
 	t := display.NewTransfer(warn, "")
-	sending := blobstore.WithJob(pathscope.WithHashes(ctx, stated), counted, func() int64 {
+	sending := blobstore.WithJob(ctx, counted, func() int64 {
 		t.End() // of the reading
 		return tableBytes(ctx, spec, root, warn)
 	})
@@ -148,23 +142,6 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 		return "", fmt.Errorf("send the data: %w", err)
 	}
 	return id, nil
-}
-
-// statedHashes returns the SHA-256 that a pinned job states for files, by path: those of the hub's models with a single file
-// of weights. A user's own file may have changed since the job was pinned.
-func statedHashes(spec *job.Spec, root string) map[string]string {
-	stated := map[string]string{}
-	for _, p := range spec.Pretrained {
-		files := hub.Locate(spec.Start.Scope, root, p.Model)
-		folder, err := pretrained.Open(files)
-		if err != nil || p.SHA256 == "" || p.Base != "" || !hub.IsRef(p.Model) {
-			continue
-		}
-		if names, err := folder.WeightFiles(); err == nil && len(names) == 1 {
-			stated[filepath.Join(files.Dir, names[0])] = p.SHA256
-		}
-	}
-	return stated
 }
 
 // submitJob submits a job, and shows on out how far the cluster has read its data.

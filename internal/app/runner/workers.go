@@ -59,7 +59,7 @@ func isPretrained(spec *job.Spec, root string) bool {
 	}
 
 	files, err := weights.Files(&spec.Start, root)
-	return err == nil && !sizesWithin(files, maxSizingBytes)
+	return err == nil && !SizesWithin(files, maxSizingBytes)
 }
 
 // smallStep stands for the cost of a job whose data were not read.
@@ -88,10 +88,11 @@ func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 // filesWithin reports whether the files of a job exist, and have at most maxBytes together.
 func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int64) bool {
 	files, err := jobfile.LocalFiles(ctx, spec, root)
-	return err == nil && sizesWithin(files, maxBytes)
+	return err == nil && SizesWithin(files, maxBytes)
 }
 
-func sizesWithin(files []string, maxBytes int64) bool {
+// SizesWithin reports whether some files exist, and have at most maxBytes together.
+func SizesWithin(files []string, maxBytes int64) bool {
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err != nil || info.Size() > maxBytes {

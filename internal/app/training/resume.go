@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -34,6 +35,8 @@ const NoCheckpoints = "none"
 type Resumption struct {
 	Dir   string // --checkpoint-dir
 	Fresh bool
+	// SaveLast is for a script, which cannot use a model that is rescued after an interruption, and repeats its call instead.
+	SaveLast bool
 	// Draining is called when the workers begin to save after an interruption. They are killed if the context that it returns ends.
 	Draining func(context.Context) (context.Context, context.CancelFunc)
 
@@ -150,6 +153,9 @@ func (r *Resumption) configure(c localcluster.Config) localcluster.Config {
 	if r.kept != nil {
 		c.Checkpoints, c.ContinueFrom = r.kept.Workers(), r.kept.Checkpoint()
 	}
+	if r.kept != nil && r.SaveLast {
+		c.WorkerArgs = append(slices.Clip(c.WorkerArgs), "--save-last")
+	}
 	for _, file := range r.earlier {
 		c.WorkerArgs = append(slices.Clip(c.WorkerArgs), "--continue-job", file)
 	}
@@ -191,6 +197,12 @@ func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 		r.from = 0
 		display.Warn(warn, "lockstep: warning: the checkpoint does not fit the job and its data after all, so training has started from the beginning")
 	}
+}
+
+// lacksLastStep reports whether a job has succeeded without a checkpoint of its last step, so that only its model has that work.
+func (r *Resumption) lacksLastStep(j *pb.Job) bool {
+	last := checkpoint.Cursor{Epoch: int(j.GetCursor().GetEpoch()), Step: int(j.GetCursor().GetStep())}
+	return r.kept != nil && !r.SaveLast && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !r.kept.HasSaved(last)
 }
 
 // close deletes the checkpoints of a training whose model is delivered. Otherwise it keeps the newest,

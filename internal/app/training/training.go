@@ -44,6 +44,8 @@ type Training struct {
 	Runs        runlog.Folder
 	Resume      Resumption // needs a temporary cluster of processes
 	Example     bool       // the job file is a temporary copy
+	// ExamineLater leaves the examination of a large job to the web UI. The data must outlast the command.
+	ExamineLater bool
 
 	Notes   io.Writer       // for what the coordinator says of the job
 	Observe runner.Observer // may be nil
@@ -127,7 +129,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	}
 	t.On.Local = t.Resume.configure(t.On.Local)
 	t.On.Local.BaseInPlace = true // the model is downloaded at once
-	j, err := t.train(ctx, spec, request)
+	j, rescued, err := t.train(ctx, spec, request)
 	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
 	if succeeded && t.WithoutBase {
 		outfile.NoteBase(t.Out, t.On.Log)
@@ -135,6 +137,11 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	advice := t.Resume.close(succeeded, t.On.Log)
 	r := t.result(j)
 	switch {
+	case rescued != "" && ctx.Err() != nil && t.Resume.kept != nil:
+		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
+		return r, usererr.Interruption{Cause: fmt.Errorf("the training had ended, and %s\n  the same command would train again from step %d", rescued, r.Steps)}
+	case rescued != "":
+		r, err = nil, usererr.Hint(err, rescued)
 	case !succeeded && ctx.Err() != nil && t.Resume.kept != nil:
 		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
 		return r, usererr.Interruption{Cause: errors.New(cmp.Or(advice, "no step is saved yet, so the same command starts from the beginning"))}
@@ -176,11 +183,15 @@ func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, re
 }
 
 // train runs the job, records the run, and writes the model if the job succeeds.
-func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, err error) {
-	var kept string
+// Otherwise kept says where the model still is, if there is one.
+func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
+	root := request.GetDataRoot() // an upload replaces it
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		k := t.record(spec.Name)
 		if j, err = t.follow(ctx, running, c, spec, request, k); ctx.Err() != nil {
+			if t.Resume.lacksLastStep(j) {
+				kept = rescueModel("", c.Local, j.GetWeightsSha256())
+			}
 			k.Interrupt(ctx, c.Client, j)
 			return ctx.Err()
 		}
@@ -188,11 +199,14 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 			k.End(running, c.Client, j, "")
 			return err
 		}
-		model, err := k.Download(running, outfile.From(c.Client, t.WithoutBase), j.GetId(), t.Out)
+		model, err := k.Download(running, outfile.From(c.Client, t.File.Reader.Decoding.Cache, t.WithoutBase), j.GetId(), t.Out)
 		if err == nil {
 			model = cmp.Or(model, t.Out)
-		} else if ctx.Err() == nil && c.Local != nil {
+		} else if c.Local != nil && (ctx.Err() == nil || t.Resume.lacksLastStep(j)) {
 			kept = rescueModel(model, c.Local, j.GetWeightsSha256())
+		}
+		if err == nil && t.examinesLater(ctx, spec, root, j, model) {
+			k.ExamineLater(root)
 		}
 		k.End(running, c.Client, j, model)
 		if err != nil {
@@ -200,10 +214,7 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 		}
 		return t.deliver(ctx, running, c, j)
 	})
-	if kept != "" {
-		return j, usererr.Hint(err, kept)
-	}
-	return j, err
+	return j, kept, err
 }
 
 // record begins the run of this training, or goes on with it.

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -60,6 +61,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 			"run the script again, and compare both: equal batches and settings give equal weights. A job of lockstep.torch.save keeps its batches, and needs no script"))
 	}
 
+	ctx = digest.Reread(ctx) // a verdict rests on no remembered digest
 	selfTest := selftest.Run()
 	if selfTest != nil {
 		fmt.Fprintln(v.On.Log, "warning:", selfTest)

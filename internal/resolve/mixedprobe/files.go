@@ -3,6 +3,7 @@ package mixedprobe
 import (
 	"cmp"
 	"context"
+	"io"
 	"io/fs"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
@@ -18,9 +19,22 @@ type watchedFiles struct {
 	opened []fs.File
 }
 
+// hashes is a folder that may know the digests of its files.
+type hashes interface {
+	Hasher(names ...string) (content io.Writer, sum func() (string, error))
+	KnownHash(names ...string) string
+}
+
 // streams implements [pretrained.Folder.Streams] for the backbone. They are valid until close.
 func (w *watchedFiles) streams(config pretrained.Config, want []nn.Tensor) ([]nn.Tensor, string, error) {
-	folder, err := pretrained.Open(w)
+	var files fs.FS = w
+	if known, ok := w.folder.(hashes); ok {
+		files = struct {
+			fs.FS
+			hashes
+		}{w, known}
+	}
+	folder, err := pretrained.Open(files)
 	if err != nil {
 		return nil, "", err
 	}

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -32,7 +35,7 @@ func flipByte(t *testing.T, path string, at int64) {
 	}
 }
 
-// A model is uploaded, committed, verified and downloaded with one SHA-256, and one more after a restart.
+// A model is uploaded, committed, verified and downloaded with one SHA-256, and needs no other after a restart.
 func TestLargeFilesAreHashedOnce(t *testing.T) {
 	f, content := output(t, 1)
 	s := newStore(t, 0)
@@ -47,7 +50,7 @@ func TestLargeFilesAreHashedOnce(t *testing.T) {
 		if err := errors.Join(s.FetchFile(t.Context(), f, nil), s.FetchFile(t.Context(), f, nil), readAll(s, f)); err != nil {
 			t.Fatal(err)
 		}
-		if got := s.sums.hashed.Load(); got != f.Size || len(s.sums.arriving) > 0 {
+		if got := s.sums.hashed.Load(); got != map[string]int64{"the receiver": f.Size}[name] || len(s.sums.arriving) > 0 {
 			t.Errorf("%s: hashed %d bytes of %d; %d transfers are left", name, got, f.Size, len(s.sums.arriving))
 		}
 	}
@@ -137,6 +140,78 @@ func TestTreeKnowsTheHashesOfLargeFiles(t *testing.T) {
 		_, _ = io.WriteString(content, c.read)
 		if got, err := sum(); (err != nil) != c.fails || err == nil && got != fileWith([]byte(c.read)).SHA256 {
 			t.Errorf("%d bytes of %s: hash %q, error %v", len(c.read), c.names, got, err)
+		}
+	}
+}
+
+// Another process learns the digests of a tree without reading its files, but opens no damaged one.
+func TestUploadsAreVerifiedWhenTheyAreUsed(t *testing.T) {
+	large := strings.Repeat("x", chunkBytes+1)
+	p, s, ctx := pack(t, map[string]string{"large": large, "small": "y", "intact": "z"}), newStore(t, 0), t.Context()
+	conn := serve(t, s, true)
+	if _, err := send(t, p, conn); err != nil {
+		t.Fatal(err)
+	}
+	for _, content := range []string{large, "y"} {
+		flipByte(t, s.path("files", fileWith([]byte(content)).SHA256), 0)
+	}
+	tree, err := s.Open(ctx, p.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tree.Close()
+	scope, err := TreeScope(tree.Dir(), tree.List, s.index())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, content := range map[string]string{"large": large, "small": "y", "intact": "z"} {
+		path := scope.Path(tree.Root, name)
+		d, err := scope.DigestOf(ctx, path)
+		if err != nil || d.SHA256 != fileWith([]byte(content)).SHA256 {
+			t.Errorf("%s has the digest %v; error %v", name, d, err)
+		}
+		f, err := scope.Open(path)
+		if f.Close(); (err == nil) != (name == "intact") || scope.Unchanged(ctx, path, d) != (name == "intact") {
+			t.Errorf("opening %s gives %v", name, err)
+		}
+	}
+	if !s.VerifyList(ctx, p.ID) || s.Has(p.ID) || s.VerifyList(ctx, p.ID) {
+		t.Error("the store does not drop the damaged files, or reports them twice")
+	}
+}
+
+// The store copies what a process of its machine offers, into a file of its own. Otherwise it is sent.
+func TestOfferedFilesAreNotSent(t *testing.T) {
+	f, content := output(t, 1)
+	r, _ := content()
+	defer r.Close()
+	data, err := io.ReadAll(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := digest.New()
+	_, _ = h.Write(data)
+
+	for name, spoil := range map[string]func(path string){
+		"intact":    func(string) {},
+		"damaged":   func(path string) { flipByte(t, path, f.Size-1) },
+		"truncated": func(path string) { _ = os.Truncate(path, chunkBytes+1) },
+		"deleted":   func(path string) { _ = os.Remove(path) },
+	} {
+		s, path := newStore(t, 0), filepath.Join(t.TempDir(), "model")
+		if err := os.WriteFile(path, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.Cache.Offer(datacache.Offer{Path: path, Sum: h.Sum()})
+		spoil(path)
+
+		sent, err := Output(f, content).Send(t.Context(), serve(t, s, true), func(int64, int64) {})
+		if hashed := s.sums.hashed.Load(); err != nil || sent == (name == "intact") || hashed > 0 != sent {
+			t.Errorf("%s: sent: %t, %d bytes hashed, error %v", name, sent, hashed, err)
+		}
+		if err := errors.Join(os.WriteFile(path, []byte("other"), 0o600), readAll(s, f)); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -24,8 +24,8 @@
 // Package client sends the list as a file. Other clients name the files in an Upload message or in a file (Store.Expand), and the
 // leader makes the list (Store.PutList). Workers send checkpoints and models as single files, without a list.
 //
-// A file is verified and synced before it gets its name, and verified again whenever it is read: a large
-// one against the CRC-32C of the bytes that had the right SHA-256.
+// A file is verified and synced before it gets its name, and verified again whenever it is used: a large
+// one against the CRC-32C of the bytes that had the right SHA-256 (package digest).
 // A damaged file is dropped, and is then fetched like any missing one. A transfer that breaks off continues
 // where it was, also after a restart. The workers of a job pass large files on while they arrive
 // (follow.go). Each asks for the other files in an order of its own, so that workers soon have different ones and

@@ -21,13 +21,19 @@ type storedFile struct {
 // expect prepares the store for files, and returns those that are missing or damaged. It evicts the
 // least recently used files until these fit, but none that are pinned or in use.
 func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
+	if err := s.verify(ctx, files...); err != nil {
+		return nil, err
+	}
+	return s.expectMissing(files)
+}
+
+// expectMissing is expect without reading the files that are here. It is for uploads and shards, which are
+// verified when they are used: a job may find its dataset prepared, or read only some shards.
+func (s *Store) expectMissing(files []File) ([]File, error) {
 	for _, f := range files {
 		if err := f.check(); err != nil {
 			return nil, err
 		}
-	}
-	if err := s.verify(ctx, files...); err != nil {
-		return nil, err
 	}
 	missing := s.Missing(files)
 	if len(missing) == 0 {

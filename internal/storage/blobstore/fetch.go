@@ -33,14 +33,14 @@ type Source struct {
 }
 
 // Fetch gets the list with this id and its files from other machines, as far as they are not
-// here or are damaged. It asks the machines in their order, and gives up when no machine has sent anything
+// here. It reads none of the others. It asks the machines in their order, and gives up when no machine has sent anything
 // for the duration timeout.
 func (s *Store) Fetch(ctx context.Context, id string, from []Source, timeout time.Duration) error {
 	l, err := s.FetchList(ctx, id, from, timeout)
 	if err != nil {
 		return err
 	}
-	return s.fetchOf(ctx, id, l.files(), from, timeout)
+	return inList(id, (&fetcher{store: s, from: from, timeout: timeout, unverified: true}).all(ctx, l.files()))
 }
 
 // FetchList is Fetch for the list alone.
@@ -50,7 +50,7 @@ func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout
 	}
 	list, err := ListFile(id)
 	if err == nil {
-		err = s.fetchOf(ctx, id, []File{list}, from, timeout)
+		err = inList(id, (&fetcher{store: s, from: from, timeout: timeout}).all(ctx, []File{list}))
 	}
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout
 }
 
 // FetchPart is Fetch for the files at or below some paths, which may be relative to the root, or without paths
-// for all. It returns the id of their list. Large files come from upstream: the machines before this one in a
+// for all. It also replaces damaged ones, and returns the id of their list. Large files come from upstream: the machines before this one in a
 // chain that fetches them, the nearest first.
 func (s *Store) FetchPart(ctx context.Context, id string, paths []string, upstream, from []Source, timeout time.Duration) (string, error) {
 	l, err := s.FetchList(ctx, id, from, timeout)
@@ -79,11 +79,6 @@ func (s *Store) FetchPart(ctx context.Context, id string, paths []string, upstre
 	return s.putList(ctx, l)
 }
 
-// fetchOf gets files of the list with this id.
-func (s *Store) fetchOf(ctx context.Context, id string, files []File, from []Source, timeout time.Duration) error {
-	return inList(id, (&fetcher{store: s, from: from, timeout: timeout}).all(ctx, files))
-}
-
 // inList adds the id of a list to an error about its files.
 func inList(id string, err error) error {
 	switch {
@@ -96,7 +91,7 @@ func inList(id string, err error) error {
 	}
 }
 
-// FetchFile is Fetch for a checkpoint, model or shard. It asks each machine once.
+// FetchFile is Fetch for a checkpoint, model or shard, which it also replaces if it is damaged. It asks each machine once.
 func (s *Store) FetchFile(ctx context.Context, f File, from []Source) error {
 	return s.FetchFiles(ctx, []File{f}, from)
 }
@@ -113,6 +108,8 @@ type fetcher struct {
 	from     []Source
 	timeout  time.Duration
 	last     error // the newest error of a machine
+
+	unverified bool // the files that are here are not read
 }
 
 // all gets those of some files that are missing.
@@ -130,7 +127,12 @@ func (f *fetcher) all(ctx context.Context, files []File) error {
 
 // some is all for at most MaxAnnounced files.
 func (f *fetcher) some(ctx context.Context, files []File) error {
-	missing, err := f.store.expect(ctx, files)
+	if !f.unverified {
+		if err := f.store.verify(ctx, files...); err != nil {
+			return err
+		}
+	}
+	missing, err := f.store.expectMissing(files)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func TestReadTogether(t *testing.T) {
 		written <- errors.Join(os.WriteFile(second, []byte("b"), 0), os.WriteFile(first, []byte("aa"), 0))
 	}()
 	read := int64(0)
-	files, err := hashFiles(t.Context(), []string{first, second}, func(done, _ int64) { read = done })
+	files, err := HashFiles(t.Context(), []string{first, second}, func(done, _ int64) { read = done })
 	if err != nil || files[0].Size != 2 || files[1].Size != 1 || read != 3 {
 		t.Errorf("%v, %d bytes, %v", files, read, err)
 	}

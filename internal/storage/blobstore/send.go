@@ -77,7 +77,7 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 	for i, at := range places {
 		paths[i] = files[at]
 	}
-	hashed, err := hashFiles(ctx, paths, progress)
+	hashed, err := HashFiles(ctx, paths, progress)
 	if err != nil {
 		return nil, err
 	}

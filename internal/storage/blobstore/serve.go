@@ -72,12 +72,21 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 		return nil, toStatus(errNoUploads)
 	}
 	files := FilesOf(r.GetFiles())
-	missing, err := s.Store.expect(ctx, files)
+	if r.GetOutput() { // the sender will give up its copy
+		if err := s.Store.verify(ctx, files...); err != nil {
+			return nil, toStatus(err)
+		}
+	}
+	missing, err := s.Store.expectMissing(files)
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	if who := s.sender(ctx); who.Name != "" {
 		return &pb.MissingResponse{Files: s.Store.partsFor(who, files)}, nil
+	}
+
+	if r.GetOutput() {
+		missing = slices.DeleteFunc(missing, s.Store.takeOffer)
 	}
 	return &pb.MissingResponse{Files: s.Store.parts(missing)}, nil
 }

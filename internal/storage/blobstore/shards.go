@@ -51,11 +51,8 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
 }
 
-// adoptAll adds those of some held files of this machine that are missing or damaged. They need disk space only if they must be copied.
+// adoptAll adds those of some held files of this machine that are missing. They need disk space only if they must be copied.
 func (s *Store) adoptAll(ctx context.Context, files []File, path func(name string) string) error {
-	if err := s.verify(ctx, files...); err != nil {
-		return err
-	}
 	missing := s.Missing(files)
 	if err := s.makeRoomForLinks(missing); err != nil {
 		return err

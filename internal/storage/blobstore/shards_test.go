@@ -93,7 +93,7 @@ func TestAStoreOfTheWholeDiskTrimsOnlyOldUnneededFiles(t *testing.T) {
 
 func TestNewShardsAreVerifiedWithoutHashing(t *testing.T) {
 	cache, content := datacache.Dir(t.TempDir()), make([]byte, 100_000)
-	ctx, written := datacache.WithChecksums(t.Context())
+	ctx := t.Context()
 	w := cache.NewShard()
 	_, err := w.Write(content)
 	if err = errors.Join(err, w.Commit(ctx)); err != nil {
@@ -101,7 +101,7 @@ func TestNewShardsAreVerifiedWithoutHashing(t *testing.T) {
 	}
 	put := func() (hashed int64, err error) {
 		s := newStore(t, 0)
-		s.NoteChecksums(written())
+		s.Cache = cache
 		_, _, err = s.PutShards(ctx, []string{w.Name()}, cache.ShardPath)
 		return s.sums.hashed.Load(), err
 	}

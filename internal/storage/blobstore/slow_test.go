@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -79,9 +80,9 @@ func TestLargeFilesAreChecked(t *testing.T) {
 		if _, err := s.expect(t.Context(), p.files[:1]); err != nil {
 			t.Fatal(err)
 		}
-		s.hash = func(ctx context.Context, path string, read func(int)) (string, int64, error) {
+		s.hash = func(ctx context.Context, path string) (digest.Sum, error) {
 			time.Sleep(10 * idleTimeout)
-			return hashFile(ctx, path, read)
+			return hashFile(ctx, path)
 		}
 		raw, err := hex.DecodeString(p.files[0].SHA256)
 		if err != nil {
@@ -104,9 +105,9 @@ func TestLargeFilesAreChecked(t *testing.T) {
 // sendInHalves sends files in two chunks each to a store whose disk takes a pause for each file.
 func sendInHalves(t *testing.T, pause time.Duration, contents ...string) (took time.Duration, err error) {
 	s, sent := newStore(t, 0), &chunks{}
-	s.hash = func(ctx context.Context, path string, read func(int)) (string, int64, error) {
+	s.hash = func(ctx context.Context, path string) (digest.Sum, error) {
 		time.Sleep(pause)
-		return hashFile(ctx, path, read)
+		return hashFile(ctx, path)
 	}
 	for _, content := range contents {
 		sum, size := sha256.Sum256([]byte(content)), int64(len(content))

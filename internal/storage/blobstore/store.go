@@ -15,6 +15,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 var (
@@ -51,7 +53,7 @@ const DefaultLimit = 100 << 30
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
 type Store struct {
-	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next four
+	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next five
 	// fields before the first use.
 	OnDamage func(File)
 	// Reclaim, if not nil, deletes other files of the disk when eviction cannot make room there. It must
@@ -62,12 +64,14 @@ type Store struct {
 	Faults       machine.Faults
 	// Disposable means that others may delete even the trees that are in use, which Deletions then checks.
 	Disposable bool
+	// Cache is the machine's data cache, or by default the store's own directory. It has the index of digests, and the offers of other processes.
+	Cache datacache.Dir
 
 	noUploads bool
 	dir       string
 	limit     int64
 	inUse     func() []string // the ids of further lists to keep, or nil
-	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
+	hash      func(ctx context.Context, path string) (digest.Sum, error)
 	proofs    proofs
 	lists     listCache
 	sums      checksums
@@ -94,7 +98,7 @@ type writer struct {
 // limit bytes; 0 selects DefaultLimit, and a negative limit does too but refuses uploads. inUse returns the
 // ids of lists whose files must be kept; it may be nil.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
-	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
+	s := &Store{Cache: datacache.Dir(dir), dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
 		ledger: ledger{pins: map[string]bool{}}, reserved: map[string]int64{}, held: map[string]int{}, open: map[*Tree]bool{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
 	_, unmade := s.makeFolders()
@@ -106,6 +110,8 @@ func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 }
 
 func (s *Store) path(sub, name string) string { return filepath.Join(s.dir, sub, name) }
+
+func (s *Store) index() digest.Index { return digest.Index(s.Cache) }
 
 // HasFile reports whether a file is here. It does not read it.
 func (s *Store) HasFile(f File) bool {
@@ -196,7 +202,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 	var hashing sync.WaitGroup
 	running := s.sums.receiving(f, have)
 	if running == nil && int64(len(data)) == f.Size {
-		running = &checker{file: f, known: &s.sums, sha: sha256.New()}
+		running = s.sums.checker(f, digest.New())
 	}
 	if running != nil {
 		hashing.Go(func() { running.write(data) })
@@ -244,24 +250,25 @@ func (s *Store) add(f File, have int64, data []byte) error {
 	return nil
 }
 
-// intact reports whether a complete part is the file. It reads the part unless running has seen it arrive.
-func (s *Store) intact(ctx context.Context, f File, running *checker) (bool, error) {
+// sumOfPart describes a complete part. It reads the part unless running has seen it arrive.
+func (s *Store) sumOfPart(ctx context.Context, f File, running *checker) (digest.Sum, error) {
 	if running != nil {
-		return running.matches(), nil
+		return running.hasher.Sum(), nil
 	}
-	sum, size, err := s.hash(ctx, s.path("parts", f.SHA256), func(n int) { s.sums.hashed.Add(int64(n)) })
-	return sum == f.SHA256 && size == f.Size, err
+	sum, err := s.hash(ctx, s.path("parts", f.SHA256))
+	s.sums.hashed.Add(sum.Size)
+	return sum, err
 }
 
 // finish checks a file that has arrived.
 func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 	part := s.path("parts", f.SHA256)
-	intact, err := s.intact(ctx, f, running)
-	if err == nil && !intact {
+	sum, err := s.sumOfPart(ctx, f, running)
+	if err == nil && (File{sum.SHA256, sum.Size}) != f {
 		return errors.Join(ErrDiffers, os.Truncate(part, 0))
 	}
 	if err == nil {
-		err = s.promote(part, f)
+		err = s.promote(part, sum)
 	}
 	if errors.Is(err, fs.ErrNotExist) { // removed to make room for others
 		return errGap
@@ -270,7 +277,8 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 }
 
 // promote makes a verified part a whole file.
-func (s *Store) promote(part string, f File) error {
+func (s *Store) promote(part string, f digest.Sum) error {
+	s.index().Note(f)
 	_ = os.Chtimes(part, time.Time{}, time.Now()) // a file server's clock may differ from that of later uses
 
 	s.mu.Lock()
@@ -292,18 +300,23 @@ func (s *Store) list(id string) (*List, error) {
 		return l, nil
 	}
 
-	text, err := os.ReadFile(s.path("files", f.SHA256))
+	l, err := readList(s.path("files", f.SHA256))
+	if err == nil && s.HasFile(f) { // the id may state another size
+		s.lists.put(f, l)
+	}
+	return l, err
+}
+
+// readList reads a list from a file that has its hash as a name.
+func readList(path string) (*List, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != f.SHA256 {
+	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != filepath.Base(path) {
 		return nil, ErrDiffers
 	}
-	l, err := decodeList(text)
-	if err == nil {
-		s.lists.put(File{f.SHA256, int64(len(text))}, l)
-	}
-	return l, err
+	return decodeList(text)
 }
 
 // files returns every content of a list once.

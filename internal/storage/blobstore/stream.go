@@ -2,13 +2,12 @@ package blobstore
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -53,9 +52,9 @@ func (c Content) Describe() (File, error) {
 
 // Describe returns the hash and length of what write produces.
 func Describe(write func(io.Writer) error) (File, error) {
-	c := &checker{sha: sha256.New()}
-	err := write(c)
-	return File{hex.EncodeToString(c.sha.Sum(nil)), c.size}, err
+	h := digest.New()
+	err := write(h)
+	return File{h.Sum().SHA256, h.Size()}, err
 }
 
 // Output returns an upload with a checkpoint or model.

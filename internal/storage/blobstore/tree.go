@@ -8,11 +8,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
@@ -21,8 +21,8 @@ type Tree struct {
 	// Root is the data root of the job, for Scope.
 	Root  string
 	Scope *pathscope.Scope
-	// Checksums are those that Scope has, for the scope of another process.
-	Checksums map[string]pathscope.Checksum
+	// List is the path of the list of the files, for TreeScope.
+	List string
 
 	store *Store
 	id    string
@@ -30,7 +30,7 @@ type Tree struct {
 	links []string // guarded by Store.mu
 }
 
-// Open makes the files of a list readable. All must be here. The caller must close the tree;
+// Open makes the files of a list readable. All must be here, and Scope takes them for intact. The caller must close the tree;
 // until then the store keeps them.
 func (s *Store) Open(ctx context.Context, id string) (*Tree, error) {
 	s.repair(nil)
@@ -53,8 +53,9 @@ func (t *Tree) link(ctx context.Context) (err error) {
 	if t.dir, err = os.MkdirTemp(t.store.path("trees", ""), "job-*"); err != nil {
 		return err
 	}
-	t.Root, t.Checksums = l.Root, t.checksums(l)
-	t.Scope = pathscope.Below(t.dir).WithChecksums(t.Checksums)
+	list, _ := ListFile(t.id) // it was parsed above
+	t.Root, t.List = l.Root, t.store.path("files", list.SHA256)
+	t.Scope = pathscope.Below(t.dir).WithIndex(t.store.index()).WithUpload(l.sumsBelow(t.dir), true)
 	last, copies := "", map[File]string{}
 	for _, e := range l.Files {
 		if err := ctx.Err(); err != nil {
@@ -100,21 +101,22 @@ func copyFile(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// maxTreeChecksums bounds Tree.Checksums, which another process gets in one message.
-const maxTreeChecksums = 1 << 17
-
-// checksums returns what the store knows of the largest files of a list, each under its first path.
-func (t *Tree) checksums(l *List) map[string]pathscope.Checksum {
-	files := l.files()
-	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(b.Size, a.Size) })
-	all, crcs := map[string]pathscope.Checksum{}, t.store.sums.of(files[:min(len(files), maxTreeChecksums)])
-	for _, e := range l.Files {
-		if crc, ok := crcs[e.File]; ok {
-			all[filepath.Join(t.dir, filepath.FromSlash(e.Path))] = pathscope.Checksum{SHA256: e.SHA256, Size: e.Size, CRC: crc}
-			delete(crcs, e.File)
-		}
+// TreeScope returns the scope of a Tree for another process, given its Dir and List. It verifies the files that are used.
+func TreeScope(dir, list string, index digest.Index) (*pathscope.Scope, error) {
+	l, err := readList(list)
+	if err != nil {
+		return nil, fmt.Errorf("the list of the upload: %w", err)
 	}
-	return all
+	return pathscope.Below(dir).WithIndex(index).WithUpload(l.sumsBelow(dir), false), nil
+}
+
+// sumsBelow returns the hashes and lengths of the files by their paths in a tree.
+func (l *List) sumsBelow(dir string) map[string]digest.Sum {
+	sums := make(map[string]digest.Sum, len(l.Files))
+	for _, e := range l.Files {
+		sums[filepath.Join(dir, filepath.FromSlash(e.Path))] = digest.Sum{SHA256: e.SHA256, Size: e.Size}
+	}
+	return sums
 }
 
 // Dir returns the directory of Scope.

@@ -3,19 +3,16 @@ package blobstore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
-	"runtime"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 // readBytes is the size of a read that stays in the cache while it is hashed.
@@ -52,12 +49,16 @@ func (v *verified) Read(p []byte) (int, error) {
 
 // Verify returns a reader of r that ends with ErrDiffers unless r has the content of the file.
 func (f File) Verify(r io.Reader) io.Reader {
-	return &verified{ReadCloser: io.NopCloser(r), checker: &checker{file: f, sha: sha256.New()}}
+	return &verified{ReadCloser: io.NopCloser(r), checker: &checker{file: f, hasher: digest.New()}}
 }
 
 // Read opens a file of the store. If it is damaged, reading ends with ErrDiffers and the store
 // drops it, so that it is fetched again.
 func (s *Store) Read(f File) (io.ReadCloser, error) {
+	return s.read(f, s.index().Check(f.SHA256, f.Size))
+}
+
+func (s *Store) read(f File, h *digest.Hasher) (io.ReadCloser, error) {
 	if !s.HasFile(f) {
 		return nil, fs.ErrNotExist
 	}
@@ -69,7 +70,7 @@ func (s *Store) Read(f File) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &verified{ReadCloser: file, checker: s.sums.reading(f), damaged: func() {
+	return &verified{ReadCloser: file, checker: s.sums.checker(f, h), damaged: func() {
 		_ = file.Close() // Windows does not remove open files
 		s.discard(f, opened)
 	}}, nil
@@ -95,29 +96,43 @@ func (s *Store) discard(f File, damaged fs.FileInfo) {
 	}
 }
 
+// VerifyList reads the files of a list, and reports whether it has dropped a damaged one.
+func (s *Store) VerifyList(ctx context.Context, id string) (damaged bool) {
+	files, err := s.Files(id)
+	had := len(files) - len(s.Missing(files))
+	return err == nil && s.verify(ctx, files...) == nil && len(files)-len(s.Missing(files)) < had
+}
+
+// HasIntact is HasFile after reading the file.
+func (s *Store) HasIntact(ctx context.Context, f File) bool {
+	return s.verify(ctx, f) == nil && s.HasFile(f)
+}
+
 // verify reads those of the files that are here, and so drops the damaged ones.
 func (s *Store) verify(ctx context.Context, files ...File) error {
-	var g errgroup.Group
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for _, f := range files {
-		g.Go(func() error {
-			r, err := s.Read(f)
-			var buffer []byte
-			if err == nil {
-				defer r.Close()
-				buffer = make([]byte, min(f.Size, readBytes))
-			}
-			for err == nil && ctx.Err() == nil {
-				progress.Advance(ctx)
-				_, err = r.Read(buffer)
-			}
-			if err == io.EOF || errors.Is(err, ErrDiffers) || errors.Is(err, fs.ErrNotExist) {
-				return nil
-			}
-			return cmp.Or(err, ctx.Err())
-		})
+	return digest.Each(ctx, len(files), 0, func(ctx context.Context, i int) error {
+		if !s.HasFile(files[i]) {
+			return nil
+		}
+		return s.verifyBy(ctx, files[i], s.index().Check(files[i].SHA256, files[i].Size))
+	})
+}
+
+func (s *Store) verifyBy(ctx context.Context, f File, h *digest.Hasher) error {
+	r, err := s.read(f, h)
+	var buffer []byte
+	if err == nil {
+		defer r.Close()
+		buffer = make([]byte, min(f.Size, readBytes))
 	}
-	return g.Wait()
+	for err == nil && ctx.Err() == nil {
+		progress.Advance(ctx)
+		_, err = r.Read(buffer)
+	}
+	if err == io.EOF || errors.Is(err, ErrDiffers) || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, ctx.Err())
 }
 
 // Scrub verifies the SHA-256 of every file, to find damage while other machines still have good copies. It
@@ -127,8 +142,7 @@ func (s *Store) Scrub(ctx context.Context) error {
 	err = cmp.Or(err, s.forgetSenders())
 	for _, k := range all {
 		began := time.Now()
-		s.sums.forget(File{k.name, k.size})
-		err = cmp.Or(err, s.verify(ctx, File{k.name, k.size}))
+		err = cmp.Or(err, s.verifyBy(ctx, File{k.name, k.size}, digest.New()))
 		select {
 		case <-time.After(scrubThrottle * time.Since(began)):
 		case <-ctx.Done():

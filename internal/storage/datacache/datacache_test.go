@@ -1,13 +1,14 @@
 package datacache
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -111,7 +112,7 @@ func TestBuildsOfEqualSizeAndTimeDiffer(t *testing.T) {
 
 func TestShardsAreVerified(t *testing.T) {
 	d := Dir(filepath.Join(t.TempDir(), "new"))
-	name, _ := Hash(t.Context(), strings.NewReader("records"))
+	name := fmt.Sprintf("%x", sha256.Sum256([]byte("records")))
 	put := func(content string) error {
 		w := d.NewShard()
 		defer w.Discard()
@@ -121,7 +122,10 @@ func TestShardsAreVerified(t *testing.T) {
 	if err := put("others"); err != nil || d.HasShards([]string{name}) {
 		t.Errorf("other content: error %v, files %v", err, names(t, d))
 	}
-	if err := errors.Join(put("records"), d.Verify(t.Context(), []string{name}), os.WriteFile(d.ShardPath(name), []byte("recordz"), 0o600)); err != nil {
+	if err := put("records"); err != nil || d.DropDamaged(t.Context(), []string{name}) || !d.HasShards([]string{name}) {
+		t.Errorf("intact: error %v, files %v", err, names(t, d))
+	}
+	if err := os.WriteFile(d.ShardPath(name), []byte("recordz"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := d.Open(t.Context(), name); !errors.Is(err, ErrChecksum) || d.HasShards([]string{name}) {

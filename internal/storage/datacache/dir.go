@@ -6,6 +6,9 @@
 //	        the checksum in the manifest
 //	entry   any other result, such as manifests or an inferred table. Its name is a Key
 //	key     a hash of the build and of everything that determines an entry
+//	offer   an entry that says where on this machine a file with some SHA-256 lies
+//
+// The directory also has the machine's digest.Index, which bounds itself.
 //
 // # Sharing
 //

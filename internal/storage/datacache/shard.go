@@ -2,22 +2,12 @@ package datacache
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
-	"hash/crc32"
 	"io"
 	"os"
-	"runtime"
-	"sync"
-	"sync/atomic"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 // Source gets shards by name. It is safe for concurrent use.
@@ -42,14 +32,27 @@ func (d Dir) ShardPath(name string) string { return d.path(name + shardSuffix) }
 
 // Open implements Source. It removes a shard that is damaged.
 func (d Dir) Open(ctx context.Context, name string) (File, error) {
-	f, err := d.open(name + shardSuffix)
+	f, err := d.OpenUnverified(name)
 	if err != nil {
 		return nil, err
 	}
-	sum, err := Hash(ctx, f)
-	if err == nil && sum == name {
+	return d.Verified(ctx, name, f)
+}
+
+// OpenUnverified opens a shard, and marks it as used. Call Verified before it is read.
+func (d Dir) OpenUnverified(name string) (*os.File, error) { return d.open(name + shardSuffix) }
+
+// Verified returns the open file of a shard if that is intact. Otherwise it closes the file, and removes a damaged one.
+func (d Dir) Verified(ctx context.Context, name string, f *os.File) (File, error) {
+	var sum digest.Sum
+	info, err := f.Stat()
+	if err == nil {
+		sum, err = digest.Index(d).Check(name, info.Size()).Read(ctx, io.NewSectionReader(f, 0, info.Size()), info.Size())
+	}
+	if err == nil && sum.SHA256 == name {
 		return f, nil
 	}
+
 	_ = f.Close() // opened for reading only
 	if err == nil {
 		err = errors.Join(fmt.Errorf("%s: %w", f.Name(), ErrChecksum), os.Remove(f.Name()))
@@ -70,29 +73,21 @@ func (d Dir) HasShards(names []string) bool {
 	return d != ""
 }
 
-// Verify reads shards on all cores, and returns an error if one is missing or damaged.
-func (d Dir) Verify(ctx context.Context, names []string) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	var begun atomic.Int64
+// DropDamaged reads shards, and reports whether it has removed a damaged one.
+func (d Dir) DropDamaged(ctx context.Context, names []string) (dropped bool) {
 	for _, name := range names {
-		g.Go(func() error {
-			progress.Report(ctx, "verifying the cached shards", begun.Add(1), int64(len(names)))
-			f, err := d.Open(ctx, name)
-			if err != nil {
-				return err
-			}
-			return f.Close()
-		})
+		f, err := d.Open(ctx, name)
+		if err == nil {
+			_ = f.Close() // opened for reading only
+		}
+		dropped = dropped || errors.Is(err, ErrChecksum)
 	}
-	return g.Wait()
+	return dropped
 }
 
 // ShardWriter hashes a shard while it adds it to a cache. Discard it in the end.
 type ShardWriter struct {
-	hash hash.Hash
-	crc  uint32
-	size int64
+	hash *digest.Hasher
 	file *Temp // nil if it could not be created
 	err  error // why the cache will not get the shard
 }
@@ -100,7 +95,7 @@ type ShardWriter struct {
 // NewShard starts a shard. Call MakeRoom first.
 func (d Dir) NewShard() *ShardWriter {
 	file, err := d.Create()
-	return &ShardWriter{hash: sha256.New(), file: file, err: err}
+	return &ShardWriter{hash: digest.New(), file: file, err: err}
 }
 
 // Write never fails, because the name of a shard is needed even if the cache is full. Commit returns the error.
@@ -108,22 +103,18 @@ func (w *ShardWriter) Write(p []byte) (int, error) {
 	if w.err == nil {
 		_, w.err = w.file.Write(p)
 	}
-	w.crc = crc32.Update(w.crc, crc32.MakeTable(crc32.Castagnoli), p)
-	w.size += int64(len(p))
 	return w.hash.Write(p)
 }
 
 // Name returns the checksum of what was written.
-func (w *ShardWriter) Name() string { return hex.EncodeToString(w.hash.Sum(nil)) }
+func (w *ShardWriter) Name() string { return w.hash.Sum().SHA256 }
 
 // Commit adds the shard. An intact file of its name stays, because a blob store may have a hard link to it.
 func (w *ShardWriter) Commit(ctx context.Context) error {
 	if w.file == nil {
 		return w.err
 	}
-	if note, ok := ctx.Value(checksumsKey{}).(func(pathscope.Checksum)); ok {
-		note(pathscope.Checksum{SHA256: w.Name(), Size: w.size, CRC: w.crc})
-	}
+	digest.Index(w.file.dir).Note(w.hash.Sum())
 
 	if f, err := w.file.dir.Open(ctx, w.Name()); err == nil {
 		return f.Close()
@@ -134,48 +125,9 @@ func (w *ShardWriter) Commit(ctx context.Context) error {
 	return w.file.rename(w.Name() + shardSuffix)
 }
 
-type checksumsKey struct{}
-
-// WithChecksums returns a context that collects the checksums of the shards that are committed in it, so that
-// a blob store need not hash them again.
-func WithChecksums(ctx context.Context) (_ context.Context, collected func() []pathscope.Checksum) {
-	var mu sync.Mutex // guards all
-	var all []pathscope.Checksum
-	ctx = context.WithValue(ctx, checksumsKey{}, func(c pathscope.Checksum) {
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, c)
-	})
-	return ctx, func() []pathscope.Checksum {
-		mu.Lock()
-		defer mu.Unlock()
-		return all
-	}
-}
-
 // Discard removes the file, unless it was committed.
 func (w *ShardWriter) Discard() {
 	if w.file != nil {
 		w.file.Discard()
-	}
-}
-
-// Hash returns the hex SHA-256 of all that r gives. It reports progress, and stops when ctx ends.
-func Hash(ctx context.Context, r io.Reader) (string, error) {
-	size := int64(32 << 10)
-	if limited, ok := r.(*io.LimitedReader); ok {
-		size = min(size, max(limited.N, 1))
-	}
-
-	h, buffer := sha256.New(), make([]byte, size)
-	for {
-		if err := ctx.Err(); err != nil {
-			return "", err
-		}
-		progress.Advance(ctx)
-		n, err := io.CopyBuffer(h, io.LimitReader(r, 4<<20), buffer)
-		if n == 0 || err != nil {
-			return hex.EncodeToString(h.Sum(nil)), err
-		}
 	}
 }

@@ -120,7 +120,7 @@ func (s Snapshot) Fetch(ctx context.Context, name string) (string, error) {
 
 func (s Snapshot) fetch(ctx context.Context, name, path string) error {
 	if isFile(path) {
-		return nil
+		return checkBlob(ctx, path)
 	}
 	meta, err := s.describe(ctx, name)
 	if err != nil {

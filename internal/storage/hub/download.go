@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 var errChecksum = errors.New("the download does not match its checksum; try again, and check HF_ENDPOINT and your proxy")
@@ -92,7 +93,7 @@ func (d *download) complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.verify()
+	return verify(d.file, d.done, d.meta.checksum)
 }
 
 // get requests the missing bytes once.
@@ -150,22 +151,47 @@ func (d *download) receive(body io.Reader, stall *time.Timer) error {
 
 // verify checks the checksum: the SHA-256 of an LFS file, or the id of a git object. That is a SHA-256
 // too if the commit is one.
-func (d *download) verify() error {
+func verify(f io.ReaderAt, size int64, checksum string) error {
 	plain, object := sha256.New(), sha256.New()
-	if len(d.meta.checksum) == 2*sha1.Size {
+	if len(checksum) == 2*sha1.Size {
 		object = sha1.New()
 	}
-	fmt.Fprintf(object, "blob %d\x00", d.done)
+	fmt.Fprintf(object, "blob %d\x00", size)
 	for _, h := range []hash.Hash{plain, object} {
-		if 2*h.Size() != len(d.meta.checksum) {
+		if 2*h.Size() != len(checksum) {
 			continue
 		}
-		if _, err := io.Copy(h, io.NewSectionReader(d.file, 0, d.done)); err != nil {
+		if _, err := io.Copy(h, io.NewSectionReader(f, 0, size)); err != nil {
 			return err
 		}
-		if hex.EncodeToString(h.Sum(nil)) == d.meta.checksum {
+		if hex.EncodeToString(h.Sum(nil)) == checksum {
 			return nil
 		}
 	}
 	return errChecksum
+}
+
+// checkBlob compares a cached file with the name of its blob, if that is a SHA-256, as it is for weights. People edit
+// the small files of a cache on purpose.
+func checkBlob(ctx context.Context, path string) error {
+	blob, _ := filepath.EvalSymlinks(path) // opening the file reports the error
+	checksum := filepath.Base(blob)
+	if len(checksum) != 2*sha256.Size || !hashPattern.MatchString(checksum) {
+		return nil
+	}
+
+	f, err := os.Open(blob)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // opened for reading only
+
+	d, err := digest.Of(ctx, f)
+	if err == nil && d.SHA256 != checksum {
+		err = verify(f, d.Size, checksum)
+	}
+	if errors.Is(err, errChecksum) {
+		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, name a copy of its folder", blob)
+	}
+	return err
 }

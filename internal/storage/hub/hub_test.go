@@ -328,6 +328,26 @@ func TestCorruptDownloadIsNotCached(t *testing.T) {
 	}
 }
 
+func TestDamagedWeightsInTheCacheAreRefused(t *testing.T) {
+	m := newMock(t)
+	c, ref := m.client(t, Config{}), Ref{Repo: "a/b"}
+	check(t, m.fetch(t.Context(), c, ref, weights))
+	check(t, m.fetch(t.Context(), c, ref, weights))
+	if !isFile(m.blob()) {
+		t.Skip("the cache has no symbolic links")
+	}
+
+	damaged := bytes.Clone(m.files[weights])
+	damaged[500] ^= 1
+	check(t, os.WriteFile(m.blob(), damaged, 0o600))
+	if err := m.fetch(t.Context(), c, ref, weights); err == nil || !strings.Contains(err.Error(), filepath.Base(m.blob())) {
+		t.Errorf("got %v, want the file to delete", err)
+	}
+
+	check(t, os.Remove(m.blob()))
+	check(t, m.fetch(t.Context(), c, ref, weights))
+}
+
 func TestConcurrentClientsDownloadOnce(t *testing.T) {
 	m := newMock(t)
 	var wg sync.WaitGroup

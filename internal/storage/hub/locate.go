@@ -57,11 +57,18 @@ func (f Folder) Open(name string) (fs.File, error) {
 
 // Hasher implements [pathscope.Scope.Hasher] for files of the folder.
 func (f Folder) Hasher(names ...string) (content io.Writer, sum func() (string, error)) {
+	return f.scope.Hasher(f.paths(names)...)
+}
+
+// KnownHash implements [pathscope.Scope.KnownHash] for files of the folder.
+func (f Folder) KnownHash(names ...string) string { return f.scope.KnownHash(f.paths(names)...) }
+
+func (f Folder) paths(names []string) []string {
 	paths := make([]string, len(names))
 	for i, name := range names {
 		paths[i] = filepath.Join(f.Dir, name)
 	}
-	return f.scope.Hasher(paths...)
+	return paths
 }
 
 // FS returns the files of the snapshot. Opening one downloads it, unless it is cached.

@@ -30,7 +30,7 @@ func open(t *testing.T, dir datacache.Dir, content string) (context.Context, *Fi
 		end()
 		check(t, f.Close())
 	})
-	return ctx, Of(ctx, dir, f)
+	return ctx, Of(ctx, dir, nil, f)
 }
 
 func write(ctx context.Context, f *File) {
@@ -76,7 +76,7 @@ func TestEntriesAreNamedByContentAndSettings(t *testing.T) {
 func TestADamagedEntryIsAMiss(t *testing.T) {
 	dir := t.TempDir()
 	write(open(t, datacache.Dir(dir), "a,b"))
-	files, _ := filepath.Glob(filepath.Join(dir, "*"))
+	files, _ := filepath.Glob(filepath.Join(dir, "*.entry"))
 	entry, err := os.ReadFile(files[0])
 	check(t, err)
 	for i := range entry {
@@ -99,9 +99,8 @@ func TestAFileThatChangesWhileItIsParsedIsNotCached(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(f.file.Name(), []byte("a,c"), 0o644))
 	check(t, os.Chtimes(f.file.Name(), info.ModTime(), info.ModTime()))
-	f.digest.settled = false // as it is unless this test was held up
 	write(ctx, f)
-	if files, _ := os.ReadDir(string(dir)); len(files) > 0 {
+	if files, _ := filepath.Glob(filepath.Join(string(dir), "*.entry")); len(files) > 0 {
 		t.Errorf("the cache has %v", files)
 	}
 }

@@ -10,12 +10,12 @@ package parsecache
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"sync"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 // Of its first fewFiles files, a session keeps headSize bytes in memory. Of further ones it caches only
@@ -31,16 +31,8 @@ type Session struct {
 	mu       sync.Mutex
 	temp     datacache.Dir       // "" until it is needed
 	heads    map[string][]byte   // by version
-	digests  map[string]digest   // by version
 	verified map[string]verified // by key
 	refused  map[string]bool     // the keys of entries that had no room
-}
-
-// digest is the hash of a version of a file.
-type digest struct {
-	sum string
-	// settled means that the file was so old that writing it again changes its modification time.
-	settled bool
 }
 
 type sessionKey struct{}
@@ -50,8 +42,8 @@ func With(ctx context.Context) (_ context.Context, end func()) {
 	if ctx.Value(sessionKey{}) != nil {
 		return ctx, func() {}
 	}
-	s := &Session{heads: map[string][]byte{}, digests: map[string]digest{}, verified: map[string]verified{}, refused: map[string]bool{}}
-	return context.WithValue(ctx, sessionKey{}, s), func() {
+	s := &Session{heads: map[string][]byte{}, verified: map[string]verified{}, refused: map[string]bool{}}
+	return context.WithValue(digest.With(ctx, ""), sessionKey{}, s), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.temp != "" {
@@ -67,13 +59,14 @@ type File struct {
 
 	session *Session
 	dir     datacache.Dir
+	scope   *pathscope.Scope
 	file    *os.File
 	version string
-	digest  digest // zero without a cache directory
+	digest  digest.File // zero without a cache directory
 }
 
-// Of returns the entries of f in dir. It returns nil if ctx has no session, or f is not to be cached.
-func Of(ctx context.Context, dir datacache.Dir, f *os.File) *File {
+// Of returns the entries in dir of f, which scope has opened. It returns nil if ctx has no session, or f is not to be cached.
+func Of(ctx context.Context, dir datacache.Dir, scope *pathscope.Scope, f *os.File) *File {
 	s, _ := ctx.Value(sessionKey{}).(*Session)
 	if s == nil {
 		return nil
@@ -82,14 +75,14 @@ func Of(ctx context.Context, dir datacache.Dir, f *os.File) *File {
 	if err != nil {
 		return nil
 	}
-	file := &File{Head: s.head(f, version, info.Size()), session: s, dir: dir, file: f, version: version}
+	file := &File{Head: s.head(f, version, info.Size()), session: s, dir: dir, scope: scope, file: f, version: version}
 	if file.Head == nil && info.Size() < minSize {
 		return nil
 	}
-	if dir != "" && s.digestOf(version).sum == "" {
-		_, _ = Hash(ctx, f) // after a failure there is no digest
+	if dir != "" {
+		file.digest, _ = scope.DigestOf(digest.With(ctx, string(dir)), f.Name()) // after a failure there is no digest
 	}
-	if file.digest = s.digestOf(version); file.digest.sum == "" {
+	if file.digest.SHA256 == "" {
 		file.dir = ""
 	}
 	return file
@@ -108,12 +101,6 @@ func (s *Session) head(f *os.File, version string, size int64) []byte {
 	return s.heads[version]
 }
 
-func (s *Session) digestOf(version string) digest {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.digests[version]
-}
-
 func (s *Session) isRefused(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,33 +113,6 @@ func (s *Session) setRefused(key string) {
 	s.refused[key] = true
 }
 
-// Hash returns the datacache.Hash of a file, which the session of ctx remembers, if there is one.
-func Hash(ctx context.Context, f *os.File) (string, error) {
-	version, info, err := versionOf(f)
-	if err != nil {
-		return "", err
-	}
-	s, _ := ctx.Value(sessionKey{}).(*Session)
-	if s != nil && s.digestOf(version).settled {
-		return s.digestOf(version).sum, nil
-	}
-	settled := time.Since(info.ModTime()) > TimeResolution
-	if _, err := f.Seek(0, io.SeekStart); err != nil { // only hashing uses the position: parsers read at offsets
-		return "", err
-	}
-	sum, err := datacache.Hash(ctx, io.LimitReader(f, info.Size()))
-	if s != nil && err == nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.digests[version] = digest{sum, settled}
-	}
-	return sum, err
-}
-
-// TimeResolution is that of the coarsest file systems. A file that was written less than this before
-// it was hashed may change again and keep its modification time.
-const TimeResolution = 2 * time.Second
-
 // versionOf returns a text that changes when f is written.
 func versionOf(f *os.File) (version string, info os.FileInfo, err error) {
 	if info, err = f.Stat(); err != nil {
@@ -164,11 +124,17 @@ func versionOf(f *os.File) (version string, info os.FileInfo, err error) {
 // unchanged reports whether the file is still the one that its keys stand for.
 func (f *File) unchanged(ctx context.Context) bool {
 	version, _, _ := versionOf(f.file)
-	if version != f.version || f.dir == "" || f.digest.settled {
+	if version != f.version || f.dir == "" {
 		return version == f.version
 	}
-	sum, _ := Hash(ctx, f.file)
-	return sum == f.digest.sum
+	return f.isAtItsPath() && f.scope.Unchanged(ctx, f.file.Name(), f.digest)
+}
+
+// isAtItsPath reports whether the open file is the one that was hashed by its path.
+func (f *File) isAtItsPath() bool {
+	opened, _ := f.file.Stat() // SameFile is false after an error
+	named, _ := f.scope.Stat(f.file.Name())
+	return os.SameFile(opened, named)
 }
 
 // Key returns the name of the entry that a parser with these settings makes of the file.
@@ -176,7 +142,7 @@ func (f *File) Key(settings ...any) string {
 	if f.dir == "" {
 		return datacache.Key("parsed", f.version, settings)
 	}
-	return datacache.Key("parsed", f.digest.sum, settings)
+	return datacache.Key("parsed", f.digest.SHA256, settings)
 }
 
 // tempDir returns the session's temporary directory, or "" if it cannot be made.

@@ -9,6 +9,7 @@
 package pathscope
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +17,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 // ErrOutside means that a file is not in a directory that jobs may read here: name another
@@ -29,7 +32,8 @@ type Scope struct {
 	dirs     []string // what may be read lies below these
 	top      string   // the folder that stands for the root directory; "" is that itself
 	private  *private // what may not be read even there; nil for nothing
-	known    map[string]Checksum
+	index    digest.Index
+	upload   upload
 }
 
 // Within returns a scope for the files below some directories. If there are none, it is nil
@@ -56,6 +60,15 @@ func Below(top string) *Scope { return &Scope{dirs: []string{top}, top: top} }
 
 // Open opens the file or folder at a path that Path returned.
 func (s *Scope) Open(path string) (*os.File, error) {
+	if err := s.Verify(context.Background(), path); err != nil {
+		return nil, err
+	}
+	return s.OpenUnverified(path)
+}
+
+// OpenUnverified is Open for data files, of which a job that finds its dataset in a cache reads little or nothing. Call
+// Verify before their records are used.
+func (s *Scope) OpenUnverified(path string) (*os.File, error) {
 	const flags = os.O_RDONLY | syscall.O_NONBLOCK // opening a named pipe would wait for a writer
 	if err := s.checkPrivate(path); err != nil {
 		return nil, err
@@ -73,7 +86,7 @@ func (s *Scope) Open(path string) (*os.File, error) {
 
 // Stat describes the file or folder at a path that Path returned.
 func (s *Scope) Stat(path string) (fs.FileInfo, error) {
-	f, err := s.Open(path)
+	f, err := s.OpenUnverified(path)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +95,7 @@ func (s *Scope) Stat(path string) (fs.FileInfo, error) {
 }
 
 // Folder returns the files below a path that Path returned. They can be read until done is
-// called.
+// called, as by OpenUnverified.
 func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) {
 	if err := s.checkPrivate(path); err != nil {
 		return nil, nil, err

@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
@@ -310,4 +313,38 @@ func TestTrainingDoesNotWaitForDeadWorkers(t *testing.T) {
 	c := d.train("--workers", "2", "--set", "workers.min=2", "--set", "epochs=100000").saving().children("w2", syscall.SIGKILL)
 	(&cluster{t: t}).until("the restart", func() bool { return strings.Contains(readFile(t, c.log), "restarting w2") })
 	c.children("w2", syscall.SIGKILL).ends(1, "only 1 of 2 run", "is saved")
+}
+
+// Only a small state has a checkpoint of its last step. A large one is not lost either.
+func TestInterruptedWhileTheModelIsWritten(t *testing.T) {
+	d := newDesk(t)
+	for _, c := range []struct{ width, says string }{{"200", `step 2 of 2 is saved`}, {"2000", `the training had ended, and the model is still in (\S+);`}} {
+		args := []string{"--set=checkpoint.every=0", "--set=epochs=1", "--set=steps=2", "--set=model=[dense: 200, dense: " + c.width + ", dense: " + c.width + ", dense: 1]"}
+		pipe := d.path("pipe" + c.width)
+		noError(t, syscall.Mkfifo(pipe, 0o600))
+		writing := d.train(append(args, "--out", pipe)...)
+		reader, err := os.Open(pipe)
+		noError(t, err)
+		_, err = reader.Read(make([]byte, 1))
+		noError(t, err)
+
+		writing.signal(syscall.SIGINT)
+		go io.Copy(io.Discard, iotest.OneByteReader(reader)) // too slowly to finish
+		out := writing.ends(130, c.says)
+		noError(t, reader.Close())
+		if kept := regexp.MustCompile(c.says).FindStringSubmatch(out); len(kept) > 1 {
+			d.train(append(args, "--out", "whole.safetensors")...).ends(0)
+			if readFile(t, kept[1]) != readFile(t, d.path("whole.safetensors")) {
+				t.Errorf("%s is not the model", kept[1])
+			}
+		}
+	}
+}
+
+func TestModelIsWrittenToAPipe(t *testing.T) {
+	d := newDesk(t)
+	noError(t, syscall.Mkfifo(d.path("pipe"), 0o600))
+	writing := d.train("--set=epochs=1", "--set=steps=2", "--out=pipe")
+	sum := sha256.Sum256([]byte(readFile(t, d.path("pipe"))))
+	writing.ends(0, fmt.Sprintf("weights sha256:%x", sum))
 }

@@ -163,6 +163,9 @@ func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
 	return errors.Join(errs...)
 }
 
+// ExamineLater records where the data are for an examination that the run lacks.
+func (rec *Recorder) ExamineLater(dataRoot string) { rec.run.DataRoot = dataRoot }
+
 // SetJobFile writes the job file now, so that updates need not carry it.
 func (rec *Recorder) SetJobFile(text []byte) error {
 	rec.texts[jobFile] = nil // so that an update without one changes nothing

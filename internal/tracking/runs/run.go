@@ -29,7 +29,10 @@ type Run struct {
 	// Trial is nil unless the run belongs to a hyperparameter search.
 	Trial *Trial `json:"trial,omitempty"`
 	// Model is the model file; empty if there is none.
-	Model     string          `json:"model,omitempty"`
+	Model string `json:"model,omitempty"`
+	// DataRoot is set if the model was not examined when its training ended. The web UI then examines it on the data there.
+	DataRoot string `json:"data_root,omitempty"`
+
 	Machine   Machine         `json:"machine"`
 	Events    []jobjson.Event `json:"events,omitempty"`
 	UpdatedAt time.Time       `json:"updated_at"`

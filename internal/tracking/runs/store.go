@@ -148,6 +148,11 @@ func (s Store) Description(id string) (about, examination json.RawMessage) {
 	return read(aboutFile), read(examFile)
 }
 
+// SetExamination adds the examination of its model to a run that has ended.
+func (s Store) SetExamination(id string, text []byte) error {
+	return replace(s.file(id, examFile), text)
+}
+
 // Has reports whether a run of this name was recorded to the end of its job.
 func (s Store) Has(id string) bool {
 	r, err := s.read(id)

@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -66,17 +65,30 @@ func (s *server) run(w http.ResponseWriter, r *http.Request) {
 }
 
 // model answers with the network and the data of a run, and with the examination of its model.
-// Each is null if there is none.
+// Each is null if there is none. pending says that a request with the parameter examine would make the examination.
 func (s *server) model(w http.ResponseWriter, r *http.Request) {
 	about, examination := s.conf.Runs.Description(r.PathValue("id"))
-	if s.conf.Visible != nil {
-		owner := ""
-		if run, err := s.conf.Runs.Open(r.PathValue("id")); err == nil && run.ID == r.PathValue("id") {
-			owner = run.Summary().Owner
+	found, owner := map[string]any{"about": about}, ""
+	if run, err := s.conf.Runs.Open(r.PathValue("id")); err == nil && run.ID == r.PathValue("id") {
+		owner = run.Summary().Owner
+		switch {
+		case examination != nil || run.DataRoot == "":
+		case s.conf.Examine == nil:
+			found["problem"] = "that would take memory from the training; open this run with `lockstep ui`"
+		case !r.URL.Query().Has("examine"):
+			found["pending"] = true
+		default:
+			if examination, err = s.conf.Examine(r.Context(), run); err != nil {
+				found["problem"] = err.Error()
+			}
 		}
+	}
+
+	if s.conf.Visible != nil {
 		examination = s.conf.Visible(r.Context(), owner, examination)
 	}
-	answer(w, map[string]json.RawMessage{"about": about, "examination": examination})
+	found["examination"] = examination
+	answer(w, found)
 }
 
 // maxCompared bounds the runs of one comparison.

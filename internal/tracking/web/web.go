@@ -48,6 +48,8 @@ type Config struct {
 	Progress func(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error)
 	// Visible returns what the visitor may see of the examination of an owner's model; nil shows all.
 	Visible func(ctx context.Context, owner string, examination []byte) []byte
+	// Examine makes the examination of a run that has a DataRoot; nil if nobody does.
+	Examine func(context.Context, *runs.Run) ([]byte, error)
 }
 
 // Cluster serves the requests of the web UI that need a cluster. Errors are texts for the user.

@@ -152,7 +152,7 @@ func NewDownload() *cobra.Command {
 				return err
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := outfile.Download(ctx, outfile.From(c, withoutBase), args[0], path); err != nil {
+				if err := outfile.Download(ctx, outfile.From(c, "", withoutBase), args[0], path); err != nil {
 					return err
 				}
 				if withoutBase {

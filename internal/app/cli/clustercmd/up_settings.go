@@ -36,7 +36,7 @@ func inapplicable(listens bool) map[string]string {
 	why := map[string]string{
 		"data-dir": "the data directories are below --dir", "peers": "further coordinators run up with --listen and --join",
 		"forget-others": "run `lockstep coordinator --forget-others` with the coordinator's directory as --data-dir",
-		"until-eof":     "up stops with Ctrl-C or SIGTERM", "save-to": forTrain, "continue-from": forTrain, "continue-job": forTrain, "base-in-place": forTrain,
+		"until-eof":     "up stops with Ctrl-C or SIGTERM", "save-to": forTrain, "save-last": forTrain, "continue-from": forTrain, "continue-job": forTrain, "base-in-place": forTrain,
 		"tls-ca": ownTLS, "tls-cert": ownTLS, "tls-key": ownTLS,
 	}
 	if listens {

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // uiPort is the port of the web UI on this machine. Trainings use it too, so that an open browser
@@ -28,7 +29,7 @@ import (
 const uiPort = 7480
 
 // NewUI returns the command ui.
-func NewUI() *cobra.Command {
+func NewUI(r job.Reader) *cobra.Command {
 	var k keptRuns
 	var cluster connect.Session
 	port := uiPort
@@ -47,7 +48,7 @@ does not need.`,
 		Example: "  lockstep ui\n  lockstep ui -c joined\n  lockstep ui -c 10.0.0.1:7400 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			handler, err := k.handler(cluster)
+			handler, err := k.handler(cluster, r)
 			if err != nil {
 				return err
 			}
@@ -73,7 +74,7 @@ does not need.`,
 }
 
 // handler returns the web UI of the recorded runs or, if coordinators are given, of a cluster.
-func (k *keptRuns) handler(cluster connect.Session) (http.Handler, error) {
+func (k *keptRuns) handler(cluster connect.Session, r job.Reader) (http.Handler, error) {
 	if len(cluster.Coordinators) > 0 {
 		cluster, err := cluster.Resolve()
 		if err != nil {
@@ -90,7 +91,7 @@ func (k *keptRuns) handler(cluster connect.Session) (http.Handler, error) {
 		return web.Proxy(cluster.Coordinators, conf(), through), nil
 	}
 	s, err := k.store()
-	return web.Handler(web.Config{Runs: s}), err
+	return web.Handler(web.Config{Runs: s, Examine: runlog.Examiner(s, r)}), err
 }
 
 // privateUI returns the guard of a web UI on this machine, which shows this user's data or acts with their certificate.

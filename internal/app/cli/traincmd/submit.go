@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -59,6 +60,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				on.Attach = runner.AttachUnfinished
 			}
 
+			cmd.SetContext(digest.With(cmd.Context(), r.Decoding.Cache))
 			outputs := []outfile.Output{{Flag: "--out", Path: model, Successor: true}}
 			if err := outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, nil, "")); err != nil {
 				return err
@@ -92,7 +94,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 
 				if model != "" {
 					c.HoldResult(answer.GetJobId())
-					if err := outfile.Download(ctx, c.Client, answer.GetJobId(), model); err != nil {
+					if err := outfile.Download(ctx, outfile.From(c.Client, r.Decoding.Cache, false), answer.GetJobId(), model); err != nil {
 						return err
 					}
 				}

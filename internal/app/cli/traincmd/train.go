@@ -32,6 +32,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -129,6 +130,9 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if t.asJSON {
 		t.Notes = stderr
 	}
+	t.ExamineLater = !t.parent.attached // the data of a script may be temporary files
+	t.Resume.SaveLast = t.parent.attached
+	ctx = digest.With(ctx, t.File.Reader.Decoding.Cache)
 	spec, request, err := t.Read(ctx)
 	if err != nil {
 		return err
@@ -192,12 +196,20 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 
 // printResult completes the result of a job that has succeeded from its model, and prints it. scored may be nil.
 func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scored *model.HeldOut, spec *job.Spec, root string, stdout io.Writer) error {
-	recorded := t.provenance()
+	var recorded model.Provenance
+	out, err := os.Stat(t.Out)
+	readable := err != nil || out.Mode().IsRegular() // reading a pipe would wait forever
+	if readable {
+		recorded = t.provenance()
+	} else {
+		display.Warn(t.On.Log, "lockstep: warning: "+t.Out+" cannot be read back, so thresholds, errors by series and metrics of retrieval are not shown; name a regular file for them")
+	}
+
 	r.BatchesSHA256 = recorded.BatchesSHA256
 	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	if !t.On.Remote { // Python shows neither, and its machine may be too small for the model
+	if readable && !t.On.Remote { // Python shows neither, and its machine may be too small for the model
 		r.Series = t.measureSeries(ctx, spec, root)
 		r.Retrieval = t.measureRetrieval(ctx, spec, root)
 	}
@@ -250,7 +262,7 @@ func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root
 // provenance returns what the trained model records, without its long lists. It is zero if the file cannot be read.
 func (t *trainCommand) provenance() (p model.Provenance) {
 	f, err := os.Open(t.Out)
-	if err != nil { // it may be a pipe
+	if err != nil { // it may be in S3
 		return p
 	}
 	defer f.Close() // read only: nothing can be lost

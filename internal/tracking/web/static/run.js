@@ -31,13 +31,23 @@ export class RunPage {
   async describe(when) {
     if (this.described === when) return;
     this.described = when; // at once, because the next update may come before the answer
+    const url = `api/runs/${encodeURIComponent(this.id)}/model`;
     let found = {};
     try {
-      found = await ask(`api/runs/${encodeURIComponent(this.id)}/model`);
+      found = await ask(url);
     } finally {
       if (!found.about && this.described === when) this.described = undefined;
     }
-    if (found.about && this.described === when) this.model.replaceChildren(...examination(found.examination), ...about(found.about));
+    this.showModel(found, when);
+    if (found.pending) {
+      ask(`${url}?examine`).catch((e) => ({ about: found.about, problem: e.message })).then((later) => this.showModel(later, when));
+    }
+  }
+
+  showModel(found, when) {
+    if (!found.about || this.described !== when) return;
+    const note = found.pending ? 'Examining the model…' : found.problem && `The model cannot be examined: ${found.problem}`;
+    this.model.replaceChildren(...(note ? [h('p', { className: 'empty' }, note)] : examination(found.examination)), ...about(found.about));
   }
 
   async update() {

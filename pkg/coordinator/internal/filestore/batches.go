@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -55,8 +55,8 @@ func (s *Store) putSent(ctx context.Context, f blobstore.File, content io.Reader
 		return err
 	}
 
-	hash, err := datacache.Hash(ctx, rest)
-	if err == nil && hash != f.SHA256 {
+	sum, err := digest.New().Read(ctx, rest, rest.N)
+	if err == nil && sum.SHA256 != f.SHA256 {
 		return blobstore.ErrDiffers
 	}
 	return err

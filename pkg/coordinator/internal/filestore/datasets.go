@@ -85,9 +85,14 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 
 // fetchContents gets the caller's upload for a dataset, and returns what it has.
 func (s *Store) fetchContents(ctx context.Context, name, root string) (*blobstore.Contents, error) {
-	if err := s.FetchOwn(ctx, root); err != nil {
+	err := s.FetchOwn(ctx, root)
+	if err == nil && s.Blobs.VerifyList(ctx, root) { // the caller may delete its files after this
+		err = s.FetchOwn(ctx, root)
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	has, err := s.Blobs.Contents(name, root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, Evicted(err)

@@ -163,7 +163,7 @@ func (s *Store) replicateList(ctx context.Context, id string) error {
 	return s.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: id})
 }
 
-// replicate returns once a quorum of the group has verified and synced the files. The others copy
+// replicate returns once a quorum of the group has the files, verified on arrival and synced. The others copy
 // them later. The code of the error is DataLoss if a quorum found them nowhere.
 func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
 	var calls sync.WaitGroup
@@ -210,7 +210,7 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
 	if id == s.conf.ID {
-		if r.DataRoot != "" && !blobstore.IsID(r.DataRoot) && s.Blobs.Has(r.DataRoot) { // shards, which StoreShards has just verified
+		if r.DataRoot != "" && !blobstore.IsID(r.DataRoot) && s.Blobs.Has(r.DataRoot) { // shards, which StoreShards has just stored
 			return nil
 		}
 		_, err := (&storage{Store: s}).Replicate(ctx, r)

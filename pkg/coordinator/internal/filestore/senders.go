@@ -43,6 +43,9 @@ func (s *Store) sender(ctx context.Context) blobstore.Sender {
 // errNotSent makes clients send the files, as if nobody had.
 var errNotSent = intake.Missing(errors.New("the upload has files that you have not sent; send them, or use a named dataset"))
 
+// ErrDamaged makes clients send the files of an upload that the store has dropped.
+var ErrDamaged = intake.Missing(errors.New("files of the upload were damaged on the coordinator's disk; send them again"))
+
 // Evicted turns the error of an upload that a full store has evicted since its arrival into one that makes clients
 // send the files again. It returns other errors as they are.
 func Evicted(err error) error {

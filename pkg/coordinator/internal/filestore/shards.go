@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"os"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
@@ -76,6 +79,30 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	}
 	op.Notes = append(op.Notes, "warning: the coordinators cannot store the dataset's shards, so each worker reads all data files: "+why)
 	return s.reserve(ctx, op, "")
+}
+
+// DropDamagedShards verifies the cached shards that StoreShards would add, and reports whether the job must be checked again
+// to replace one. Stored shards are verified when they are served, and workers make damaged ones again from the upload.
+// Without an upload they may lack the files, so those shards are verified now.
+func (s *Store) DropDamagedShards(ctx context.Context, op *cluster.Submit) bool {
+	if s.conf.SharedCache {
+		return false
+	}
+
+	cache := datacache.Dir(s.conf.Prepared)
+	isStored := func(name string) bool {
+		info, err := os.Stat(cache.ShardPath(name))
+		if err != nil {
+			return false
+		}
+
+		f := blobstore.File{SHA256: name, Size: info.Size()}
+		if blobstore.IsID(op.DataRoot) {
+			return s.Blobs.HasFile(f)
+		}
+		return s.Blobs.HasIntact(ctx, f)
+	}
+	return cache.DropDamaged(ctx, slices.DeleteFunc(shardNames(op), isStored))
 }
 
 // withCheckpoints returns a copy of a command that also needs room for a checkpoint and for the one that replaces it.

@@ -30,6 +30,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -119,6 +120,7 @@ func Open(conf Config) (_ *Store, err error) {
 	}
 	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n), mirror: d.mirror, reserving: make(chan struct{}, 1)}
 	n.Blobs.Faults, n.Blobs.Reclaim = conf.Faults, s.clearPrepared
+	n.Blobs.Cache = datacache.Dir(conf.Prepared)
 	if conf.Limit <= 0 {
 		n.Blobs.UseWholeDisk()
 	}

@@ -148,7 +148,7 @@ func (d *data) inspect() {
 	}
 }
 
-// recheck makes all uploads count as missing until run has verified them again.
+// recheck makes all uploads count as missing until run has looked for their files again.
 func (d *data) recheck() {
 	d.copies.forget(blobstore.IsID)
 	d.damaged.Store(true)
@@ -180,7 +180,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		wait = 0
 	}
 	err := d.copies.attempt(ctx, n.root, func(ctx context.Context) error {
-		if n.shards && d.Blobs.Has(n.root) { // Fetch would read all; they are verified whenever they are served
+		if n.shards && d.Blobs.Has(n.root) {
 			return nil
 		}
 		if last.pause == 0 { // the search for lost data must not keep it from running

@@ -47,7 +47,7 @@ type File struct {
 func (e Dir) Open(field, name string) (*File, error) {
 	full := e.Resolve(name)
 	s := &File{Field: field, Name: name}
-	f, err := e.Scope.Open(full)
+	f, err := e.Scope.OpenUnverified(full)
 	if err != nil {
 		return nil, s.cannotOpen(full, err)
 	}

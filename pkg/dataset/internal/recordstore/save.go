@@ -70,9 +70,8 @@ func (t *Table) Save(ctx context.Context, m *shard.Manifest, to Target) (stored 
 	return int(added.Load()) == len(m.Shards), err
 }
 
-// check compares the table with the checksum of shard n.
-func (t *Table) check(m *shard.Manifest, n int) error {
-	w := datacache.Dir("").NewShard()
+// check compares the table with the checksum of shard n, which it writes to w.
+func (t *Table) check(w *datacache.ShardWriter, m *shard.Manifest, n int) error {
 	if err := t.inStoredOrder(m)(w, n); err != nil {
 		return err
 	}

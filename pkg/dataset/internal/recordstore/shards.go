@@ -43,15 +43,14 @@ func eachShard(ctx context.Context, m *shard.Manifest, threads int, f func(ctx c
 	return g.Wait()
 }
 
-// openShard returns the table of stored shard n. If it is resident, it is copied to memory and its
-// file is closed.
-func openShard(ctx context.Context, from datacache.Source, m *shard.Manifest, n int, resident bool) (*Table, error) {
+// isResident reports whether the shards of a split are kept in memory.
+func isResident(m *shard.Manifest) bool { return m.Records*m.RecordBytes() <= MemoryLimit }
+
+// shardTable returns the table of stored shard n, and takes over its file. If it is resident, it is copied to memory and
+// the file is closed.
+func shardTable(f datacache.File, m *shard.Manifest, n int, resident bool) (*Table, error) {
 	s := m.Shards[n]
-	f, err := from.Open(ctx, s.SHA256)
-	if err != nil {
-		return nil, fmt.Errorf("shard %d of the %s set: %w", n, m.Split, err)
-	}
-	t := &Table{First: s.First, Records: s.Records, shard: f}
+	t := &Table{First: s.First, Records: s.Records, shard: f, stored: true}
 	var offset int64
 	next := func(stride, count int64) (Column, error) {
 		c := Column{Name: fmt.Sprintf("shard %d of the %s set", n, m.Split), Stride: stride, File: f, Offset: offset}
@@ -108,8 +107,8 @@ type Shards struct {
 	open  func(ctx context.Context, n int) (*Table, error)
 	from  datacache.Source // nil if there is nothing to fetch
 	keep  bool             // a shard stays open when no cursor holds it
-	whole bool             // open returns the table of all records, in the order of the files
 	slots []slot
+	close func() error // of what open holds; may be nil
 }
 
 // slot is the state of one shard.
@@ -121,14 +120,12 @@ type slot struct {
 
 // Shards returns the shards of m as parts of the table. With check, each is compared with m when it is first read.
 func (t *Table) Shards(m *shard.Manifest, check bool) *Shards {
-	s := newShards(m, func(_ context.Context, n int) (*Table, error) {
+	return newShards(m, func(_ context.Context, n int) (*Table, error) {
 		if check {
-			return t, t.check(m, n)
+			return t, t.check(datacache.Dir("").NewShard(), m, n)
 		}
 		return t, nil
 	})
-	s.whole = true
-	return s
 }
 
 // newShards returns the shards of tables that open gives. It is called once for each shard.
@@ -142,8 +139,14 @@ func newShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table,
 
 // Stored returns the shards that a source has. Those of a split within MemoryLimit stay in memory.
 func Stored(m *shard.Manifest, from datacache.Source) *Shards {
-	resident := m.Records*m.RecordBytes() <= MemoryLimit
-	s := newShards(m, func(ctx context.Context, n int) (*Table, error) { return openShard(ctx, from, m, n, resident) })
+	resident := isResident(m)
+	s := newShards(m, func(ctx context.Context, n int) (*Table, error) {
+		f, err := from.Open(ctx, m.Shards[n].SHA256)
+		if err != nil {
+			return nil, fmt.Errorf("shard %d of the %s set: %w", n, m.Split, err)
+		}
+		return shardTable(f, m, n, resident)
+	})
 	s.from, s.keep = from, resident
 	return s
 }
@@ -216,6 +219,9 @@ func (s *Shards) Close() error {
 		errs = append(errs, slot.close())
 		<-slot.lock
 	}
+	if s.close != nil {
+		errs = append(errs, s.close())
+	}
 	return errors.Join(errs...)
 }
 
@@ -244,7 +250,7 @@ func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) 
 		c.held[n] = t
 		c.count++
 	}
-	if c.shards.whole {
+	if !c.held[n].stored {
 		return c.held[n], m.FileIndex(record), nil
 	}
 	return c.held[n], record - c.held[n].First, nil

@@ -24,7 +24,8 @@ type Table struct {
 	Watch    func(column int, records []byte)
 	watching sync.Mutex // held while Watch runs
 
-	shard io.Closer // the one file of all columns of a stored shard, or nil
+	stored bool      // it is a stored shard, and not all records in the order of the files
+	shard  io.Closer // the one file of all columns of a stored shard, or nil
 }
 
 // Column is one column of all records: record i at stride*i, in memory or in a

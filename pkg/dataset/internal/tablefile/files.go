@@ -190,7 +190,7 @@ func (f *files) openSource(into *file, part datafile.TableFile, notes *[]Note) e
 	}
 	err = into.Close()
 	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, fitted: f.Training, later: f.next > 0, skips: f.Skips, notes: notes}
-	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); into.cache != nil {
+	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, f.dir.Scope, src.OS); into.cache != nil {
 		src.Prefix = into.cache.Head
 	}
 	if len(f.list) > 1 {

@@ -25,13 +25,13 @@ const (
 
 // ReviewColumns tests the columns of t against its targets, in one pass over the training rows. It finds identifiers that
 // predict a target, inputs that give one away, and inputs that a network would only memorize.
+// Call IgnorePaths and WarnOfImageIDs first.
 func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, texts TextPolicy) error {
-	if !slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
+	if !hasTarget(t) {
 		return nil
 	}
-	ignorePaths(&given, t)
 	s := csvSource{WithDefaults(Typed(given, t)), e, train}
-	candidates := s.candidates(&given, t)
+	candidates := candidatesOf(&given, t)
 	for _, c := range candidates {
 		c.paths = hasPaths(c.Column)
 	}
@@ -100,14 +100,22 @@ func hasPaths(c profile.Column) bool {
 	return paths > 0 && 10*paths >= 9*len(c.Examples)
 }
 
-// ignorePaths ignores the paths that inference took for texts. Their folders often name the class, unlike those of new files.
-func ignorePaths(given *CSV, t *profile.Table) {
+// IgnorePaths ignores the paths that inference took for texts. Their folders often name the class, unlike those of new files.
+func IgnorePaths(given *CSV, t *profile.Table) {
+	if !hasTarget(t) {
+		return
+	}
+
 	for at := range t.Columns {
 		c := &t.Columns[at]
 		if c.Type == core.ColText && isInferredInput(given, c.Name) && hasPaths(*c) {
 			c.Type, c.Reason = core.ColIgnore, "identifier: paths of files"
 		}
 	}
+}
+
+func hasTarget(t *profile.Table) bool {
+	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" })
 }
 
 // isInferredInput reports whether the job leaves it open whether and how a column is read.

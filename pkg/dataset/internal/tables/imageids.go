@@ -13,10 +13,10 @@ import (
 // probedColumns bounds the lookups of files for a wide table.
 const probedColumns = 8
 
-// warnOfImageIDs warns of identifiers that are the names of image files without their extension.
-func (s csvSource) warnOfImageIDs(t *profile.Table, candidates []*candidate) {
-	candidates = slices.DeleteFunc(candidates, func(c *candidate) bool { return c.Name == "" })
-	r := newImageReader(s.env, s.Split)
+// WarnOfImageIDs warns of identifiers that are the names of image files without their extension. A review then skips them.
+func WarnOfImageIDs(given *CSV, e *core.Env, train core.Split, t *profile.Table) {
+	candidates := slices.DeleteFunc(candidatesOf(given, t), func(c *candidate) bool { return c.Name == "" })
+	r := newImageReader(e, train)
 	if r == nil || len(candidates) == 0 || slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Type == core.ColImage }) {
 		return
 	}

@@ -48,9 +48,10 @@ func Typed(o CSV, t *profile.Table) *CSV {
 }
 
 // Review tests the columns of t whose values hardly repeat, and gives those that predict a target the type text or a warning.
+// Call WarnOfImageIDs first.
 func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table) error {
 	s := csvSource{WithDefaults(Typed(given, t)), e, train}
-	candidates, err := s.preview(ctx, t, s.candidates(&given, t))
+	candidates, err := s.preview(ctx, t, candidatesOf(&given, t))
 	if err != nil || len(candidates) == 0 {
 		return err
 	}
@@ -123,16 +124,10 @@ func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, 
 	return err
 }
 
-// candidates is candidatesOf without the names of images, which get a warning instead.
-func (s csvSource) candidates(given *CSV, t *profile.Table) []*candidate {
-	s.warnOfImageIDs(t, candidatesOf(given, t))
-	return candidatesOf(given, t)
-}
-
 // candidatesOf returns the inferred columns that are ignored although they vary, and the categories in
 // which most values occur once. A column that has a warning is not lost in silence.
 func candidatesOf(given *CSV, t *profile.Table) (all []*candidate) {
-	if len(given.Inputs) > 0 || !slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
+	if len(given.Inputs) > 0 || !hasTarget(t) {
 		return nil
 	}
 	for at, c := range t.Columns {

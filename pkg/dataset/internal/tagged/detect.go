@@ -19,7 +19,7 @@ const detectedRows = 200
 func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env, s core.Split) *Tagged {
 	if src, err := e.Open(s.Path, s.Files.Path); err == nil {
 		defer src.Close()
-		if cached := parsecache.Of(ctx, "", src.OS); cached != nil {
+		if cached := parsecache.Of(ctx, "", e.Scope, src.OS); cached != nil {
 			src.Prefix = cached.Head
 		}
 

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -125,9 +125,11 @@ func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Re
 func (c coordinators) have(ctx context.Context, d doubtful) (err error) {
 	f := blobstore.File{SHA256: d.file.SHA256, Size: d.file.Bytes}
 	if f.SHA256 == "" {
-		if f.SHA256, err = hashFile(ctx, d.file.Path); err != nil {
+		hashed, err := digest.OfPath(ctx, atomicfile.Open, d.file.Path, nil)
+		if err != nil {
 			return err
 		}
+		f.SHA256 = hashed.SHA256
 	}
 	request := &pb.CommitRequest{JobId: d.job, File: f.Part()}
 	if !d.model {
@@ -146,13 +148,4 @@ func (c coordinators) have(ctx context.Context, d doubtful) (err error) {
 		return nil
 	}
 	return cmp.Or(err, answer)
-}
-
-func hashFile(ctx context.Context, path string) (string, error) {
-	f, err := atomicfile.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close() // opened for reading only
-	return datacache.Hash(ctx, f)
 }

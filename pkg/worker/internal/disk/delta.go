@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -18,6 +19,7 @@ import (
 type splitModel struct {
 	*delta.Parts
 	delta   blobstore.File
+	sum     digest.Sum // of delta
 	sources delta.Sources
 	// baseChanged means that a file of the base could not be read again, so the whole model must be stored.
 	baseChanged bool
@@ -31,7 +33,10 @@ func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, te
 	s := &splitModel{sources: sources}
 	var err error
 	if s.Parts, err = sources.Split(model, tensors, metadata); s.Parts != nil {
-		s.delta, err = blobstore.Describe(s.Write)
+		h := digest.New()
+		err = s.Write(h)
+		s.sum = h.Sum()
+		s.delta = blobstore.File{SHA256: s.sum.SHA256, Size: s.sum.Size}
 	}
 	if err != nil {
 		d.conf.Log.Warn("the model cannot share its base", zap.String("job", job), zap.Error(err))

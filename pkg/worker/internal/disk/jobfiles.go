@@ -25,7 +25,7 @@ import (
 //	model or newest checkpoint of a job in use              pinned
 //	model of an earlier release, with its last checkpoint   pinned until the coordinators confirm that they have it
 //	model that the cluster has forgotten                    likewise
-//	model and last checkpoint of a job that has not ended   pinned: the coordinators may have no room for them
+//	model and newest checkpoint of an unfinished job        pinned: the coordinators may have no room for them
 //	other newest checkpoint                                 unique until the coordinators confirm that they do not need it
 //	checkpoint of a job that has succeeded                  deleted
 //	any other                                               spare

@@ -23,6 +23,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -64,18 +66,21 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	write := func(to io.Writer) error { return safetensors.Write(to, tensors, metadata) }
 	var f blobstore.File
 	var split *splitModel
+	whole := digest.New()
 	var hashing sync.WaitGroup
 	defer hashing.Wait() // after a panic
 	hashing.Go(func() {
 		defer panics.Catch(&err)
-		if f, err = blobstore.Describe(write); err == nil {
+		if err = write(whole); err == nil {
+			f = blobstore.File{SHA256: whole.Sum().SHA256, Size: whole.Size()}
 			split = d.split(id, sources, f, tensors, metadata)
 		}
 	})
 	size, writeCopy := BytesOf(tensors), write
+	var written *splitModel                        // nil if the copy is whole
 	if len(sources.Files) > 0 && d.bucket == nil { // the copies in S3 are self-contained
 		if hashing.Wait(); split != nil {
-			size, writeCopy = split.delta.Size, split.Write
+			size, writeCopy, written = split.delta.Size, split.Write, split
 		}
 	}
 	kept := d.keepModel(id, path, size, writeCopy)
@@ -83,6 +88,7 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	var entry checkpoint.Entry
 	if kept {
 		entry = checkpoint.Entry{Path: path, SHA256: f.SHA256, Bytes: f.Size}
+		d.offer(path, whole.Sum(), written)
 	}
 	toS3 := sync.OnceFunc(func() { d.Copies.Add(modelSeries(id), Upload{Entry: entry, modelOf: id, Keep: 1}) })
 	return f.SHA256, func(ctx context.Context) error {
@@ -92,6 +98,24 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 		return d.coordinators.store(ctx, id, nil, f, blobstore.Generated(write))
 	}, err
 }
+
+// offer lets the other processes of this machine copy a model from its file. split is nil unless that is a delta, to which
+// the reader of the whole model adds the base.
+func (d *Disk) offer(path string, model digest.Sum, split *splitModel) {
+	cache := datacache.Dir(d.conf.ImageCache)
+	path, err := filepath.Abs(path)
+	if err != nil || model.Size < minOffered {
+		return
+	}
+
+	cache.Offer(datacache.Offer{Path: path, Sum: model})
+	if split != nil {
+		cache.Offer(datacache.Offer{Path: path, Sum: split.sum})
+	}
+}
+
+// minOffered is the size in bytes below which a model is sent in milliseconds.
+const minOffered = 1 << 20
 
 // SaveOptimizer returns a function that makes the optimizer's last state durable. The tensors must not change while
 // that is in use.

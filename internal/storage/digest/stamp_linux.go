@@ -1,0 +1,43 @@
+package digest
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// identify returns the device and inode of a file, and its change time.
+func identify(info fs.FileInfo) (id string, changed time.Time) {
+	s := info.Sys().(*syscall.Stat_t)
+	return fmt.Sprint(s.Dev, s.Ino), time.Unix(s.Ctim.Unix())
+}
+
+const zfsMagic = 0x2fc12fc1
+
+// keepsChangeTimes reports whether the file system is known to give a file a new change time with every write.
+func keepsChangeTimes(f *os.File) bool {
+	var system unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &system) != nil {
+		return false
+	}
+
+	switch uint32(system.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic:
+		return true
+	}
+	return false
+}
+
+// isOpenForWriting asks for a read lease, which is refused while a program has the file open or mapped for writing.
+// Only the file's owner and root get an answer.
+func isOpenForWriting(f *os.File) (open, known bool) {
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
+	if err == nil {
+		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // closing the file ends it too
+	}
+	return err == unix.EAGAIN, err == nil || err == unix.EAGAIN
+}
