@@ -110,29 +110,70 @@ func TestImagesOfSwappedFoldersAreNotConfused(t *testing.T) {
 	}
 }
 
-func TestImageCacheMisses(t *testing.T) {
-	damage := func(suffix string, change func([]byte) []byte) func(map[string]any, string, string) error {
-		return func(_ map[string]any, _, cache string) error {
-			files, _ := filepath.Glob(filepath.Join(cache, "*"+suffix))
-			for _, file := range files {
-				b, err := os.ReadFile(file)
-				if err := errors.Join(err, os.WriteFile(file, change(b), 0o600)); err != nil {
-					return err
-				}
+// damage returns a function that changes the files of a cache whose names have a suffix.
+func damage(suffix string, change func([]byte) []byte) func(map[string]any, string, string) error {
+	return func(_ map[string]any, _, cache string) error {
+		files, _ := filepath.Glob(filepath.Join(cache, "*"+suffix))
+		for _, file := range files {
+			b, err := os.ReadFile(file)
+			if err := errors.Join(err, os.WriteFile(file, change(b), 0o600)); err != nil {
+				return err
 			}
-			return nil
 		}
+		return nil
 	}
-	flip := func(b []byte) []byte { b[2] ^= 1; return b }
+}
+
+func flip(b []byte) []byte { b[2] ^= 1; return b }
+
+// Cached pixels are verified when they are used: by the same job, or by one with another split.
+func TestDamagedImagesAreDecodedAgain(t *testing.T) {
+	for name, change := range map[string]func([]byte) []byte{"flipped": flip, "short": func(b []byte) []byte { return b[1:] }} {
+		t.Run(name, func(t *testing.T) {
+			section, root, cache := numberedSection(".", 0.1), numberedImages(t), t.TempDir()
+			spec := decodeSpec(t, section)
+			built, err := BuildAll(t.Context(), spec, root)
+			if err != nil {
+				t.Fatal(err)
+			}
+			want := all(t, open(t, spec, root, built.Train, ""))
+
+			inspectCached(t, section, root, cache)
+			if err := damage(".shard", change)(section, root, cache); err != nil {
+				t.Fatal(err)
+			}
+			for _, wantDecoded := range []bool{true, false} {
+				ctx, decoded := countDecoded(t)
+				set, err := Open(ctx, spec, root, built.Train, cache)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if diff := cmp.Diff(want, all(t, set)); diff != "" || (*decoded > 0) != wantDecoded {
+					t.Errorf("decoded %d images, want any: %v (-want +got):\n%s", *decoded, wantDecoded, diff)
+				}
+				set.Close()
+			}
+
+			if err := damage(".shard", change)(section, root, cache); err != nil {
+				t.Fatal(err)
+			}
+			section["test"] = map[string]any{"fraction": 0.25}
+			if n := inspectCached(t, section, root, cache); n != 40 {
+				t.Errorf("another split decodes %d images, want 40", n)
+			}
+		})
+	}
+}
+
+func TestImageCacheMisses(t *testing.T) {
 	option := func(name string, value any) func(map[string]any, string, string) error {
 		return func(section map[string]any, _, _ string) error { section[name] = value; return nil }
 	}
 	for name, change := range tier.SampleKeys(t, tier.CI, 4, map[string]func(section map[string]any, root, cache string) error{
 		"size": option("size", 2), "grey": option("grey", true), "stretch": option("stretch", true), "background": option("background", "black"),
 		"interpolation": option("interpolation", "bicubic"), "crop_pct": option("crop_pct", 0.5), "decoder": option("decoder", 1),
-		"damaged pixels": damage(".shard", flip), "damaged entry": damage(".entry", flip),
-		"short pixels": damage(".shard", func(b []byte) []byte { return b[1:] }),
-		"empty entry":  damage(".entry", func([]byte) []byte { return nil }),
+		"damaged entry": damage(".entry", flip),
+		"empty entry":   damage(".entry", func([]byte) []byte { return nil }),
 		"other content": func(_ map[string]any, root, _ string) error {
 			return os.WriteFile(filepath.Join(root, "all/0/00.png"), pngOf(t, 2, 2, plain(color.NRGBA{99, 0, 0, 255})), 0o600)
 		},
