@@ -35,6 +35,8 @@ type uploadJob struct {
 // WithJob returns a context in which an upload must leave room for the shards of a job.
 // tableBytes estimates those of its table. That takes a pass over the table, so it is called only if room is scarce,
 // or if the upload has MaxAnnounced files or more.
+//
+// The coordinator does not read the files that it has. So the caller must send again if the job is refused for missing data.
 func WithJob(ctx context.Context, r *pb.SubmitRequest, tableBytes func() int64) context.Context {
 	return context.WithValue(ctx, jobKey{}, uploadJob{r, sync.OnceValue(tableBytes)})
 }

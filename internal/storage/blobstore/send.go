@@ -147,7 +147,8 @@ func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
 	defer quiet.Stop()
-	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: Parts(files), Output: p.output})
+	_, resends := ctx.Value(jobKey{}).(uploadJob)
+	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: Parts(files), Output: p.output, Resends: resends})
 	if err != nil {
 		return false, 0, cause(ctx, err)
 	}

@@ -72,7 +72,7 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 		return nil, toStatus(errNoUploads)
 	}
 	files := FilesOf(r.GetFiles())
-	if r.GetOutput() { // the sender will give up its copy
+	if !r.GetResends() { // the sender's copy may be gone when these are used
 		if err := s.Store.verify(ctx, files...); err != nil {
 			return nil, toStatus(err)
 		}

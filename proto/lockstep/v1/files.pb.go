@@ -162,7 +162,10 @@ type MissingRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Files []*FilePart            `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
 	// True for checkpoints and models, which a coordinator accepts even if it refuses uploads.
-	Output        bool `protobuf:"varint,2,opt,name=output,proto3" json:"output,omitempty"`
+	Output bool `protobuf:"varint,2,opt,name=output,proto3" json:"output,omitempty"`
+	// True if the caller sends the upload again after a refusal with DataMissing. The coordinator then verifies
+	// the files that it has when it uses them, and not now.
+	Resends       bool `protobuf:"varint,3,opt,name=resends,proto3" json:"resends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +210,13 @@ func (x *MissingRequest) GetFiles() []*FilePart {
 func (x *MissingRequest) GetOutput() bool {
 	if x != nil {
 		return x.Output
+	}
+	return false
+}
+
+func (x *MissingRequest) GetResends() bool {
+	if x != nil {
+		return x.Resends
 	}
 	return false
 }
@@ -597,10 +607,11 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"U\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"o\n" +
 	"\x0eMissingRequest\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\x12\x16\n" +
-	"\x06output\x18\x02 \x01(\bR\x06output\">\n" +
+	"\x06output\x18\x02 \x01(\bR\x06output\x12\x18\n" +
+	"\aresends\x18\x03 \x01(\bR\aresends\">\n" +
 	"\x0fMissingResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x0e\n" +
 	"\fSendResponse\")\n" +

@@ -76,7 +76,7 @@ class Upload:
                 announced = 0
                 for first in range(0, len(files), _MAX_ANNOUNCED):
                     parts = [files_pb2.FilePart(sha256=h, size=size) for h, size in files[first : first + _MAX_ANNOUNCED]]
-                    missing = endpoint.unary("Files/Missing", files_pb2.MissingRequest(files=parts), files_pb2.MissingResponse).files
+                    missing = endpoint.unary("Files/Missing", files_pb2.MissingRequest(files=parts, resends=True), files_pb2.MissingResponse).files
                     announced += sum(part.size for part in parts)
                     have = announced - sum(part.size - part.have for part in missing)
                     shown.update(have - shown.n)

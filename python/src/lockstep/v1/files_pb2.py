@@ -13,7 +13,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17lockstep/v1/files.proto\x12\x0blockstep.v1\"6\n\x08\x46ilePart\x12\x0e\n\x06sha256\x18\x01 \x01(\x0c\x12\x0c\n\x04size\x18\x02 \x01(\x03\x12\x0c\n\x04have\x18\x03 \x01(\x03\"G\n\tFileChunk\x12\x0e\n\x06sha256\x18\x01 \x01(\x0c\x12\x0c\n\x04size\x18\x02 \x01(\x03\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x0c\n\x04\x64\x61ta\x18\x04 \x01(\x0c\"F\n\x0eMissingRequest\x12$\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x15.lockstep.v1.FilePart\x12\x0e\n\x06output\x18\x02 \x01(\x08\"7\n\x0fMissingResponse\x12$\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x15.lockstep.v1.FilePart\"\x0e\n\x0cSendResponse\"\"\n\x11\x43heckRoomResponse\x12\r\n\x05\x61mple\x18\x01 \x01(\x08\"D\n\x0c\x46\x65tchRequest\x12$\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x15.lockstep.v1.FilePart\x12\x0e\n\x06\x66ollow\x18\x02 \x01(\x08\"c\n\x06Upload\x12&\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x17.lockstep.v1.UploadFile\x12\x0c\n\x04root\x18\x02 \x01(\t\x12#\n\x04list\x18\x03 \x01(\x0b\x32\x15.lockstep.v1.FilePart\"L\n\nUploadFile\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\x12\x0c\n\x04size\x18\x03 \x01(\x03\x12\x12\n\ncategories\x18\x04 \x03(\t\"\x1c\n\x0b\x44\x61taMissing\x12\r\n\x05paths\x18\x01 \x03(\t2\xc8\x01\n\x05\x46iles\x12\x44\n\x07Missing\x12\x1b.lockstep.v1.MissingRequest\x1a\x1c.lockstep.v1.MissingResponse\x12;\n\x04Send\x12\x16.lockstep.v1.FileChunk\x1a\x19.lockstep.v1.SendResponse(\x01\x12<\n\x05\x46\x65tch\x12\x19.lockstep.v1.FetchRequest\x1a\x16.lockstep.v1.FileChunk0\x01\x42>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17lockstep/v1/files.proto\x12\x0blockstep.v1\"6\n\x08\x46ilePart\x12\x0e\n\x06sha256\x18\x01 \x01(\x0c\x12\x0c\n\x04size\x18\x02 \x01(\x03\x12\x0c\n\x04have\x18\x03 \x01(\x03\"G\n\tFileChunk\x12\x0e\n\x06sha256\x18\x01 \x01(\x0c\x12\x0c\n\x04size\x18\x02 \x01(\x03\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x0c\n\x04\x64\x61ta\x18\x04 \x01(\x0c\"W\n\x0eMissingRequest\x12$\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x15.lockstep.v1.FilePart\x12\x0e\n\x06output\x18\x02 \x01(\x08\x12\x0f\n\x07resends\x18\x03 \x01(\x08\"7\n\x0fMissingResponse\x12$\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x15.lockstep.v1.FilePart\"\x0e\n\x0cSendResponse\"\"\n\x11\x43heckRoomResponse\x12\r\n\x05\x61mple\x18\x01 \x01(\x08\"D\n\x0c\x46\x65tchRequest\x12$\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x15.lockstep.v1.FilePart\x12\x0e\n\x06\x66ollow\x18\x02 \x01(\x08\"c\n\x06Upload\x12&\n\x05\x66iles\x18\x01 \x03(\x0b\x32\x17.lockstep.v1.UploadFile\x12\x0c\n\x04root\x18\x02 \x01(\t\x12#\n\x04list\x18\x03 \x01(\x0b\x32\x15.lockstep.v1.FilePart\"L\n\nUploadFile\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\x12\x0c\n\x04size\x18\x03 \x01(\x03\x12\x12\n\ncategories\x18\x04 \x03(\t\"\x1c\n\x0b\x44\x61taMissing\x12\r\n\x05paths\x18\x01 \x03(\t2\xc8\x01\n\x05\x46iles\x12\x44\n\x07Missing\x12\x1b.lockstep.v1.MissingRequest\x1a\x1c.lockstep.v1.MissingResponse\x12;\n\x04Send\x12\x16.lockstep.v1.FileChunk\x1a\x19.lockstep.v1.SendResponse(\x01\x12<\n\x05\x46\x65tch\x12\x19.lockstep.v1.FetchRequest\x1a\x16.lockstep.v1.FileChunk0\x01\x42>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'lockstep.v1.files_pb2', globals())
@@ -26,21 +26,21 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _FILECHUNK._serialized_start=96
   _FILECHUNK._serialized_end=167
   _MISSINGREQUEST._serialized_start=169
-  _MISSINGREQUEST._serialized_end=239
-  _MISSINGRESPONSE._serialized_start=241
-  _MISSINGRESPONSE._serialized_end=296
-  _SENDRESPONSE._serialized_start=298
-  _SENDRESPONSE._serialized_end=312
-  _CHECKROOMRESPONSE._serialized_start=314
-  _CHECKROOMRESPONSE._serialized_end=348
-  _FETCHREQUEST._serialized_start=350
-  _FETCHREQUEST._serialized_end=418
-  _UPLOAD._serialized_start=420
-  _UPLOAD._serialized_end=519
-  _UPLOADFILE._serialized_start=521
-  _UPLOADFILE._serialized_end=597
-  _DATAMISSING._serialized_start=599
-  _DATAMISSING._serialized_end=627
-  _FILES._serialized_start=630
-  _FILES._serialized_end=830
+  _MISSINGREQUEST._serialized_end=256
+  _MISSINGRESPONSE._serialized_start=258
+  _MISSINGRESPONSE._serialized_end=313
+  _SENDRESPONSE._serialized_start=315
+  _SENDRESPONSE._serialized_end=329
+  _CHECKROOMRESPONSE._serialized_start=331
+  _CHECKROOMRESPONSE._serialized_end=365
+  _FETCHREQUEST._serialized_start=367
+  _FETCHREQUEST._serialized_end=435
+  _UPLOAD._serialized_start=437
+  _UPLOAD._serialized_end=536
+  _UPLOADFILE._serialized_start=538
+  _UPLOADFILE._serialized_end=614
+  _DATAMISSING._serialized_start=616
+  _DATAMISSING._serialized_end=644
+  _FILES._serialized_start=647
+  _FILES._serialized_end=847
 # @@protoc_insertion_point(module_scope)

@@ -48,12 +48,14 @@ class FilePart(_message.Message):
     def __init__(self, sha256: _Optional[bytes] = ..., size: _Optional[int] = ..., have: _Optional[int] = ...) -> None: ...
 
 class MissingRequest(_message.Message):
-    __slots__ = ["files", "output"]
+    __slots__ = ["files", "output", "resends"]
     FILES_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_FIELD_NUMBER: _ClassVar[int]
+    RESENDS_FIELD_NUMBER: _ClassVar[int]
     files: _containers.RepeatedCompositeFieldContainer[FilePart]
     output: bool
-    def __init__(self, files: _Optional[_Iterable[_Union[FilePart, _Mapping]]] = ..., output: bool = ...) -> None: ...
+    resends: bool
+    def __init__(self, files: _Optional[_Iterable[_Union[FilePart, _Mapping]]] = ..., output: bool = ..., resends: bool = ...) -> None: ...
 
 class MissingResponse(_message.Message):
     __slots__ = ["files"]
