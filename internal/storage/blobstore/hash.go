@@ -2,7 +2,6 @@ package blobstore
 
 import (
 	"context"
-	"errors"
 	"os"
 	"sync"
 
@@ -12,33 +11,40 @@ import (
 // HashFiles returns the hash and length of some files of this machine, as digest.Of knows or computes them, on all cores.
 // progress is as in Pack. The receiver of an upload hashes what arrives, so a wrong hash ends Send with the status Aborted.
 func HashFiles(ctx context.Context, paths []string, progress func(done, all int64)) ([]File, error) {
-	sizes, all := make([]int64, len(paths)), int64(0)
-	for i, path := range paths {
-		info, err := os.Stat(path)
-		if err = errors.Join(err, context.Cause(ctx)); err != nil {
-			return nil, err
+	files, known := make([]File, len(paths)), make([]bool, len(paths))
+	err := digest.Each(ctx, len(paths), 0, func(ctx context.Context, i int) error {
+		info, err := os.Stat(paths[i])
+		if err != nil {
+			return err
 		}
-		sizes[i] = info.Size()
-		all += info.Size()
+		d, ok := digest.Known(ctx, paths[i], info)
+		files[i], known[i] = File{d.SHA256, info.Size()}, ok
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 
-	var mu sync.Mutex // guards done and all, and keeps the calls of progress in order
+	all := int64(0)
+	for i, f := range files {
+		if !known[i] {
+			all += f.Size
+		}
+	}
+
+	var mu sync.Mutex // guards done, and keeps the calls of progress in order
 	done := int64(0)
-	files := make([]File, len(paths))
-	err := digest.Each(ctx, len(paths), 0, func(ctx context.Context, i int) error {
-		unread := sizes[i]
+	err = digest.Each(ctx, len(paths), 0, func(ctx context.Context, i int) error {
+		if known[i] {
+			return nil
+		}
 		d, err := digest.OfPath(ctx, os.Open, paths[i], func(n int) {
 			mu.Lock()
 			defer mu.Unlock()
-			unread -= int64(n)
 			done += int64(n)
 			progress(done, max(done, all)) // a file may grow meanwhile
 		})
 		files[i] = File{d.SHA256, d.Size}
-
-		mu.Lock()
-		defer mu.Unlock()
-		all -= max(unread, 0)
 		return err
 	})
 	return files, err

@@ -66,6 +66,15 @@ func (s subject) command() context.Context { return With(s.Context(), s.index) }
 // expect checks the digest that an operation gets, and whether it reads the file for it.
 func (s subject) expect(ctx context.Context, content string, reads bool) File {
 	s.Helper()
+	info, err := os.Stat(s.path)
+	check(s.T, err)
+	check(s.T, Each(ctx, 1, 1, func(ctx context.Context, _ int) error {
+		if d, known := Known(ctx, s.path, info); known == reads || known && d.SHA256 != hexOf(content) {
+			return fmt.Errorf("without opening the file, got %+v, known: %t; want the digest of %q, known: %t", d, known, content, !reads)
+		}
+		return nil
+	}))
+
 	read := 0
 	d, err := OfPath(ctx, os.Open, s.path, func(n int) { read += n })
 	if err != nil || d.SHA256 != hexOf(content) || read > 0 != reads {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"io/fs"
 	"os"
 	"sync"
 	"time"
@@ -19,6 +20,7 @@ type File struct {
 // operation is what a context remembers.
 type operation struct {
 	index  Index
+	opened *os.File  // the index, within Each; otherwise nil
 	seen   *sync.Map // from stamp to File
 	reread bool      // the index is only written
 }
@@ -34,7 +36,9 @@ func operationOf(ctx context.Context) operation {
 // directory dir, unless that is "". If ctx is of an operation already, that goes on.
 func With(ctx context.Context, dir string) context.Context {
 	o := operationOf(ctx)
-	o.index = cmp.Or(Index(dir), o.index)
+	if dir != "" && Index(dir) != o.index {
+		o.index, o.opened = Index(dir), nil
+	}
 	o.seen = cmp.Or(o.seen, new(sync.Map))
 	return context.WithValue(ctx, operationKey{}, o)
 }
@@ -86,8 +90,26 @@ func (o operation) lookUp(s stamp) (File, bool) {
 		return File{}, false
 	}
 
-	sum, ok := o.index.get(s.files, s.version)
-	return File{sum, s, always}, ok
+	d, found := File{stamp: s, trust: always}, false
+	if o.opened != nil {
+		d.Sum, found = getFrom(o.opened, s.files, s.version)
+	} else {
+		d.Sum, found = o.index.get(s.files, s.version)
+	}
+	if found {
+		o.seen.Store(s, d)
+	}
+	return d, found
+}
+
+// Known returns the digest of the file at a path if Of would not read it. It spares opening the file, and its caller has info from os.Stat.
+func Known(ctx context.Context, path string, info fs.FileInfo) (File, bool) {
+	if !info.Mode().IsRegular() {
+		return File{}, false
+	}
+	var s stamp
+	s.add(path, info)
+	return operationOf(ctx).lookUp(s)
 }
 
 // contentOf reads files from their beginning.

@@ -65,7 +65,10 @@ func (x Index) get(subject, version string) (Sum, bool) {
 		return Sum{}, false
 	}
 	defer f.Close() // opened for reading only
+	return getFrom(f, subject, version)
+}
 
+func getFrom(f *os.File, subject, version string) (Sum, bool) {
 	_, record := find(f, subject)
 	fields := record[idBytes:]
 	sum := Sum{

@@ -10,8 +10,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Each calls do with the numbers below n, on some threads or with 0 on all cores, until one call fails.
+// Each calls do with the numbers below n, on some threads or with 0 on all cores, until one call fails. The index stays open meanwhile.
 func Each(ctx context.Context, n, threads int, do func(ctx context.Context, i int) error) error {
+	if o := operationOf(ctx); o.index != "" {
+		if o.opened, _ = os.Open(o.index.path()); o.opened != nil { // otherwise each lookup tries again
+			defer o.opened.Close() // opened for reading only
+			ctx = context.WithValue(ctx, operationKey{}, o)
+		}
+	}
+
 	g, running := errgroup.WithContext(ctx)
 	var next atomic.Int64
 	for range min(cmp.Or(threads, runtime.GOMAXPROCS(0)), n) {

@@ -30,10 +30,10 @@ type stamp struct {
 }
 
 // add appends a file.
-func (s *stamp) add(f *os.File, info fs.FileInfo) {
+func (s *stamp) add(path string, info fs.FileInfo) {
 	id, changed := identify(info)
 	if id == "" {
-		id = f.Name()
+		id = path
 	}
 
 	s.files += id + "\x00"
@@ -48,7 +48,7 @@ func stampOf(files []*os.File) (s stamp) {
 		if err != nil || !info.Mode().IsRegular() {
 			return stamp{}
 		}
-		s.add(f, info)
+		s.add(f.Name(), info)
 	}
 	return s
 }

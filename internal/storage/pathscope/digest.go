@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"sync"
 
@@ -82,6 +83,13 @@ func errChanged(path string) error {
 func (s *Scope) DigestOf(ctx context.Context, path string) (digest.File, error) {
 	if sum, ok := s.uploaded(path); ok {
 		return digest.File{Sum: sum}, nil
+	}
+	if (s == nil || s.anywhere) && s.checkPrivate(path) == nil {
+		if info, err := os.Stat(path); err == nil {
+			if d, ok := digest.Known(ctx, path, info); ok {
+				return d, nil
+			}
+		}
 	}
 	return digest.OfPath(ctx, s.OpenUnverified, path, nil)
 }

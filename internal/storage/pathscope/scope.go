@@ -73,7 +73,7 @@ func (s *Scope) OpenUnverified(path string) (*os.File, error) {
 	if err := s.checkPrivate(path); err != nil {
 		return nil, err
 	}
-	if s == nil || s.anywhere {
+	if _, listed := s.uploaded(path); listed || s == nil || s.anywhere { // an upload has no links
 		return os.OpenFile(path, flags, 0)
 	}
 	root, name, err := s.enter(path)
