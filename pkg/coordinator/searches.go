@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -46,6 +47,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 		return nil, s.c.toStatus(err)
 	}
 	for _, root := range op.Uploads {
+		if s.c.files.Blobs.VerifyList(ctx, root) { // later trials may parse it, when the client is gone
+			return nil, refusal(filestore.ErrDamaged)
+		}
 		if err := s.c.files.ReplicateUpload(ctx, root); err != nil {
 			return nil, err
 		}

@@ -181,6 +181,10 @@ func TestSecondSubmissionReadsNoTable(t *testing.T) {
 		do   func()
 	}{
 		{"shards that the store shares with the cache", func() { flip(t, store+"/prepared/*.shard", middle) }},
+		{"an upload that must be parsed again", func() {
+			flip(t, store+"/sent/files/*", digit)
+			noError(t, os.RemoveAll(store+"/prepared"))
+		}},
 		{"shards that only the cache has", func() {
 			submit()
 			flip(t, store+"/prepared/*.shard", middle)
@@ -189,11 +193,7 @@ func TestSecondSubmissionReadsNoTable(t *testing.T) {
 				_ = os.Remove(store + "/sent/files/" + strings.TrimSuffix(filepath.Base(shard), ".shard")) // it may have been dropped
 			}
 		}},
-		{"an upload that must be parsed again", func() {
-			flip(t, store+"/sent/files/*", digit)
-			noError(t, os.RemoveAll(store+"/prepared"))
-		}},
-	}[:tier.Below(tier.All, 1, 3)] {
+	}[:tier.Below(tier.All, 2, 3)] {
 		damage.do()
 		if again, _ := submit(); !bytes.Equal(again, first) {
 			t.Errorf("damage to %s gave another model", damage.name)
@@ -253,6 +253,14 @@ func TestTheLeaderVerifiesOnlyCopies(t *testing.T) {
 	u.run(add...)
 	if readFile(t, stored) != table {
 		t.Error("data add has left the damaged copy")
+	}
+
+	noError(t, os.WriteFile(u.path("search.yaml"), []byte("search: {trials: 2, halving: false, fields: {seed: [1, 2]}}\n"), 0o600))
+	u.run("submit", "job.yaml", "-c", c.addresses[0], "--upload=always", "--out=out.safetensors") // prepares the dataset
+	flip(t, stored, digit)
+	u.run("tune", "job.yaml", "--search=search.yaml", "-c", c.addresses[0], "--upload=always")
+	if readFile(t, stored) != table {
+		t.Error("a search has left the damaged copy, which its trials may need")
 	}
 
 	flip(t, stored, digit)

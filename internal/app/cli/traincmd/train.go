@@ -201,7 +201,7 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	readable := err != nil || out.Mode().IsRegular() // reading a pipe would wait forever
 	if readable {
 		recorded = t.provenance()
-	} else {
+	} else if t.Out != os.DevNull {
 		display.Warn(t.On.Log, "lockstep: warning: "+t.Out+" cannot be read back, so thresholds, errors by series and metrics of retrieval are not shown; name a regular file for them")
 	}
 
