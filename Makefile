@@ -163,7 +163,7 @@ bench-datasets: # measure what 1 and 10 GB of JPEGs, and 30 and 300 million toke
 	dist/datasets --header=false --million-tokens 30
 	dist/datasets --header=false --million-tokens 300
 
-.PHONY: bench-duration bench-plans bench-quality bench-scaling quality-tables
+.PHONY: bench-duration bench-plans bench-quality bench-scaling
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
@@ -177,12 +177,9 @@ bench-quality: # train the plans of the field scale that have no result yet, for
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small -seeds 3) train
 
-bench-scaling: # time those plans on 1 to 16 emulated machines, beside DDP (root; Debian: iproute2, libtcmalloc-minimal4; PYTHON has torch, transformers and peft)
+bench-scaling: # simulate fine-tuning on eight machines, with its measured start and delivery (root; Debian: iproute2); DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),long) -python "$${PYTHON:-python3}" time
-
-quality-tables: # write the tables of both; DATA names a folder of datasets
-	go run ./bench/quality -data "$(DATA)" report
+	for command in check ends simulate report; do go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),large) $$command || exit; done
 
 .PHONY: test-slurm
 test-slurm: # train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)

@@ -26,8 +26,6 @@ type bed struct {
 	users  int
 	dir    string
 	quota  float64 // cores of each machine
-	// wan connects the machines instead if their links are slow. Nothing is throttled or dilated then: see rounds.go.
-	wan *netns.WAN
 }
 
 // newBed returns a test bed for some workers, not yet slowed. users are further machines. The caller must close it.
@@ -53,12 +51,7 @@ func newBed(workers, users int) (b *bed, err error) {
 
 func (b *bed) workers() int { return len(b.net.Hosts) - 1 - b.users }
 
-func (b *bed) address(host int) string {
-	if b.wan != nil {
-		return netns.WANAddress(host)
-	}
-	return b.net.Hosts[host].Address
-}
+func (b *bed) address(host int) string { return b.net.Hosts[host].Address }
 
 func (b *bed) path(name string) string { return filepath.Join(b.dir, name) }
 
@@ -71,9 +64,7 @@ func (b *bed) slowLinks(cores int) error { return b.net.Limit(linkRate / b.dilat
 // throttle gives every machine its quota.
 func (b *bed) throttle() (err error) {
 	for _, g := range b.groups {
-		if b.wan == nil {
-			err = errors.Join(err, g.Throttle(b.quota))
-		}
+		err = errors.Join(err, g.Throttle(b.quota))
 	}
 	return err
 }
@@ -82,9 +73,6 @@ func (b *bed) throttle() (err error) {
 func (b *bed) close() (err error) {
 	for _, g := range b.groups {
 		err = errors.Join(err, g.Close())
-	}
-	if b.wan != nil {
-		err = errors.Join(err, b.wan.Close())
 	}
 	return errors.Join(err, b.net.Close(), os.RemoveAll(b.dir))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -44,10 +45,11 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 // recorded selects the rules of the recorded trainings.
 const recorded = "edition=9 version=0.8"
 
-// largeSize has jobs that are only timed.
-func largeSize() size {
-	return size{name: "large", cores: 8, workers: []int{planned}, set: "version=0.9", tasks: []task{
+// largeSize has jobs that are not trained here. They are planned by the rules of a version, for machines with some cores.
+func largeSize(version string, cores int) size {
+	return size{name: "large", cores: cores, workers: []int{planned}, set: "version=" + version, tasks: []task{
 		{"distilbert", "DistilBERT", "splits/wordnet", "bench/quality/distilbert.yaml", "", true},
+		{"minilm", "MiniLM-L6", "splits/clinc", "bench/quality/minilm.yaml", "", true},
 		{"resnet18", "ResNet-18", "splits/cifar-small", "bench/quality/resnet18.yaml", "", true},
 	}}
 }
@@ -78,7 +80,7 @@ func sizes() []size {
 
 // target describes the cluster for a plan, and whether the plan may choose Muon.
 type target struct {
-	machines int
+	machines int // 0 for the job without a plan
 	// muon lets the plan change the optimizer. It may always adjust all else that the job names.
 	muon bool
 	// slow stands for the links between sites, instead of those of a local network.
@@ -102,11 +104,19 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	link, adjust := to.link(s), slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool { return name == "optimizer" && !to.muon })
 	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
 		to.machines, bitrate.Rate(link.BitsPerSecond), link.Latency, s.cores, strings.Join(adjust, ", "))
+	if to.machines == 0 {
+		scale = "scale=null"
+	}
 	float32Only := s.name == "small" || s.name == "full"
 	if float32Only {
 		set = append(set, "precision=float32")
 	}
-	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set, strings.Fields(s.set)))
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return nil, err
+	}
+	reader := job.Reader{Decoding: dataset.Decoding{Cache: filepath.Join(cache, "lockstep-bench", "data")}}
+	spec, err := reader.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set, strings.Fields(s.set)))
 	if err != nil {
 		return nil, err
 	}
@@ -142,13 +152,13 @@ func settings(j *prepare.Job) string {
 
 // cluster describes the machines that a plan uses, and their links if those are slow.
 func cluster(j *prepare.Job) string {
-	if s := j.Spec.Scale; onSlowLinks(j) {
+	if s := j.Spec.Scale; s != nil && s.BitsPerSecond < linkRate {
 		return fmt.Sprintf("%d of %d at %s, %s", s.Planned, s.Machines, bitrate.Rate(s.BitsPerSecond), s.Latency)
 	}
-	return fmt.Sprint(j.Spec.Scale.Planned)
+	return fmt.Sprint(machinesOf(j))
 }
 
-func onSlowLinks(j *prepare.Job) bool { return j.Spec.Scale.BitsPerSecond < linkRate }
+func machinesOf(j *prepare.Job) int { return max(j.Cost().Plan.Machines, 1) }
 
 func epochsOf(j *prepare.Job) float64 {
 	steps, _ := j.Length()

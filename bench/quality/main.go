@@ -3,10 +3,12 @@
 // Command quality measures how much sooner a cluster reaches the quality of the one-machine job, for jobs with
 // the field scale. README.md has the method. Run it in the root of the repository:
 //
-//	quality train       trains the plans whose quality is not known yet
-//	quality time        times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
-//	quality report      writes the tables from those results
-//	quality throughput  prints the table of the large jobs, which are only timed
+//	quality train     trains the plans whose quality is not known yet, and prints it
+//	quality simulate  simulates the jobs and their plans
+//	quality check     compares the simulation with two real workers; needs root
+//	quality ends      times the start and the delivery on the test bed; needs root
+//	quality compare   times steps on the test bed, beside DistributedDataParallel; needs root
+//	quality report    prints the table of the simulated jobs
 package main
 
 import (
@@ -21,15 +23,18 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 )
 
 // options are the flags.
 type options struct {
 	data, program, python string
 	kept, timings         string
-	page                  string
+	simulations, version  string
 	size, jobs            string
-	seeds, threads        int
+	seeds, threads, cores int
+	batch                 int
 
 	programs string
 	workers  string
@@ -43,27 +48,34 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.program, "lockstep", "dist/lockstep", "the program")
 	flag.StringVar(&o.kept, "results", "bench/results/quality.jsonl", "file in which the results of trainings are kept")
 	flag.StringVar(&o.timings, "timings", "bench/results/scaling.jsonl", "file in which the timings are kept")
-	flag.StringVar(&o.size, "size", "long", "train and time: small, full or long, for jobs of about 1, 10 or 60 CPU minutes; or large")
+	flag.StringVar(&o.size, "size", "long", "small, full or long, for jobs of about 1, 10 or 60 CPU minutes; or large")
 	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
 	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
-	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft")
-	flag.StringVar(&o.programs, "programs", "", "time: only lockstep, or only ddp")
-	flag.Float64Var(&o.seconds, "seconds", 50, "time: about the CPU seconds of the steps of a cell")
-	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "time: a cell fails after this long")
-	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing; the runs of one commit give medians")
-	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
-	flag.StringVar(&o.workers, "workers", "", "time: only these numbers of workers, such as 1,8")
+	flag.StringVar(&o.simulations, "simulations", "bench/results/simulation.jsonl", "file in which the simulations are kept")
+	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large jobs")
+	flag.IntVar(&o.cores, "cores", 8, "the cores of the machines of the large jobs")
+	flag.IntVar(&o.batch, "batch", 64, "check: the global batch")
+	flag.StringVar(&o.python, "python", "python3", "compare: a Python with torch, transformers and peft")
+	flag.StringVar(&o.programs, "programs", "", "compare: only lockstep, or only ddp")
+	flag.Float64Var(&o.seconds, "seconds", 50, "compare and check: about the CPU seconds of the steps of a cell")
+	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "a cell on the test bed fails after this long")
+	flag.BoolVar(&o.again, "again", false, "compare and ends: also measure the cells that have a timing; the runs of one commit give medians")
+	flag.StringVar(&o.workers, "workers", "", "compare and ends: only these numbers of workers, such as 1,8")
 }
 
 func main() {
 	var o options
 	o.addFlags()
 	flag.Parse()
-	commands := map[string]func(context.Context) error{"train": o.train, "time": o.time, "report": o.report, "throughput": o.throughput}
+	each := func(measure func(*matrix, context.Context, plans)) func(context.Context) error {
+		return func(ctx context.Context) error { return o.measureAll(ctx, measure) }
+	}
+	commands := map[string]func(context.Context) error{"train": o.train, "report": o.report,
+		"simulate": each((*matrix).simulate), "check": each((*matrix).check), "ends": each((*matrix).ends), "compare": each((*matrix).compare)}
 	command, ok := commands[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | time | report | throughput")
+		log.Fatal("usage: quality [flags] train | simulate | check | ends | compare | report")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)
@@ -80,7 +92,7 @@ func selected(list, name string) bool {
 }
 
 func (o options) chosenSize() (size, error) {
-	for _, s := range append(sizes(), largeSize()) {
+	for _, s := range append(sizes(), largeSize(o.version, o.cores)) {
 		if s.name == o.size {
 			return s, nil
 		}
@@ -108,5 +120,6 @@ func (o options) train(ctx context.Context) error {
 			}
 		}
 	}
+	kept.printQuality(all)
 	return nil
 }

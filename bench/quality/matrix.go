@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
-	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -32,12 +31,9 @@ type plans struct {
 	// If that plan switches to Muon, muon is the plan for one machine, and own that for 8 with the job's optimizer.
 	// Only small jobs have own.
 	muon, own *prepare.Job
-	// slow is the plan for 8 machines on slow links. Long jobs have one, and small jobs if it has local steps.
+	// slow is the plan for 8 machines on slow links. Small jobs have one if it has local steps.
 	slow *prepare.Job
 }
-
-// baseline returns the best one-machine job with the optimizer of the plan.
-func (p plans) baseline() *prepare.Job { return cmp.Or(p.muon, p.one) }
 
 func (p plans) all() []*prepare.Job {
 	return slices.DeleteFunc([]*prepare.Job{p.one, p.own, p.muon, p.eight, p.slow}, func(j *prepare.Job) bool { return j == nil })
@@ -64,7 +60,11 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 		}
 		return j
 	}
-	if p.one, p.eight = plan(target{machines: 1}), plan(target{machines: planned, muon: true}); err == nil && p.eight.Spec.Lanes < p.lanes {
+	alone := target{machines: 1}
+	if p.size.name == "large" { // these jobs name no optimizer, so a plan would choose one
+		alone = target{}
+	}
+	if p.one, p.eight = plan(alone), plan(target{machines: planned, muon: true}); err == nil && p.eight.Spec.Lanes < p.lanes {
 		p.eight, err = withLanes(ctx, p.eight, p.lanes)
 	}
 	if err != nil {
@@ -75,8 +75,10 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 			p.own = plan(target{machines: planned})
 		}
 	}
-	if slow := plan(target{planned, true, true}); err == nil && (p.size.name == "long" || p.size.name == "small" && slow.Plan.LocalSteps() > 0) {
-		p.slow = slow
+	if p.size.name == "small" {
+		if slow := plan(target{planned, true, true}); err == nil && slow.Plan.LocalSteps() > 0 {
+			p.slow = slow
+		}
 	}
 	if slices.ContainsFunc(p.all(), func(j *prepare.Job) bool { return j.Spec.Net.Mixed != p.one.Spec.Net.Mixed }) {
 		return errors.New("the plans differ in precision")
@@ -96,15 +98,13 @@ func withLanes(ctx context.Context, j *prepare.Job, lanes int) (*prepare.Job, er
 // matrix measures the cells of the benchmark.
 type matrix struct {
 	options
-	kept     *timings
-	commit   string
-	samples  map[string]*sample // by job
-	measured []cell
-	errs     []error
+	kept   *timings
+	commit string
+	errs   []error
 }
 
-// time measures what has no timing yet, the most important cells first. It goes on after a cell has failed.
-func (o options) time(ctx context.Context) error {
+// measureAll calls measure for the tasks that the flags select. It goes on after a cell has failed.
+func (o options) measureAll(ctx context.Context, measure func(*matrix, context.Context, plans)) error {
 	s, err := o.chosenSize()
 	kept, other := readTimings(o.timings)
 	if err = errors.Join(err, other); err != nil {
@@ -114,30 +114,48 @@ func (o options) time(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m := &matrix{options: o, kept: kept, commit: table.Revision(), samples: map[string]*sample{}}
+	m := &matrix{options: o, kept: kept, commit: table.Revision()}
 	for _, p := range all {
-		m.measure(ctx, p, p.one, cell{Program: lockstep, Workers: 1})
-		for _, j := range []*prepare.Job{p.muon, p.slow} {
-			if j != nil {
-				m.measure(ctx, p, j, cell{Program: lockstep, Workers: j.Spec.Scale.Planned})
-			}
-		}
-	}
-	for _, workers := range s.workers {
-		for _, p := range all {
-			m.measure(ctx, p, p.eight, cell{Program: lockstep, Workers: workers})
-		}
-		for _, p := range all {
-			for _, hook := range m.hooksFor(p, workers) {
-				m.measure(ctx, p, p.eight, cell{Program: ddp, Workers: workers, Hook: hook})
-			}
-		}
+		measure(m, ctx, p)
 	}
 	return errors.Join(append(m.errs, ctx.Err())...)
 }
 
+// compare times the steps of a plan beside those of DistributedDataParallel.
+func (m *matrix) compare(ctx context.Context, p plans) {
+	s, err := newSample(ctx, p.eight, p.cores, sampleSteps(p.eight, m.seconds))
+	if err != nil {
+		m.errs = append(m.errs, err)
+		return
+	}
+	for _, workers := range p.workers {
+		m.measure(ctx, p, s, cell{Job: jobKey(p.eight), Program: lockstep, Workers: workers})
+		for _, hook := range m.hooksFor(p, workers) {
+			m.measure(ctx, p, s, cell{Job: jobKey(p.eight), Program: ddp, Workers: workers, Hook: hook})
+		}
+	}
+}
+
+// ends times the start and the delivery of the job on one machine, and of its plan on eight. One step of a small batch lies between them.
+func (m *matrix) ends(ctx context.Context, p plans) {
+	for i, j := range []*prepare.Job{p.one, p.eight} {
+		workers := []int{1, planned}[i]
+		if !selected(m.workers, fmt.Sprint(workers)) {
+			continue
+		}
+		lanes := max(j.Spec.Lanes, workers)
+		s, err := newSample(ctx, j, 1, 1, job.Setting{Path: "lanes", Value: lanes}, job.Setting{Path: "global_batch", Value: lanes})
+		if m.errs = append(m.errs, err); err == nil {
+			m.measure(ctx, p, s, cell{Job: p.key(), Program: ends, Workers: workers})
+		}
+	}
+}
+
+// key names a task among those of all sizes.
+func (p plans) key() string { return p.size.name + " " + p.task.name }
+
 func (m *matrix) hooksFor(p plans, ranks int) []string {
-	switch best, _ := m.kept.best(p.eight, ddp, planned); ranks {
+	switch best, _ := m.kept.best(jobKey(p.eight), ddp, planned); ranks {
 	case 1:
 		return []string{"none"}
 	case planned:
@@ -148,69 +166,38 @@ func (m *matrix) hooksFor(p plans, ranks int) []string {
 }
 
 // measure adds the timing of a cell to the file, or its failure to errs.
-func (m *matrix) measure(ctx context.Context, p plans, j *prepare.Job, c cell) {
-	c.Job = jobKey(j)
-	done := slices.Contains(m.measured, c) || !m.again && slices.ContainsFunc(m.kept.all, func(t timing) bool { return t.cell == c })
+func (m *matrix) measure(ctx context.Context, p plans, s *sample, c cell) {
+	done := !m.again && slices.ContainsFunc(m.kept.all, func(t timing) bool { return t.cell == c })
 	if done || ctx.Err() != nil || !selected(m.programs, c.Program) || !selected(m.workers, fmt.Sprint(c.Workers)) {
 		return
 	}
-	m.measured = append(m.measured, c)
-	t := timing{cell: c, About: p.title + ", " + settings(j), Steps: sampleSteps(j, m.seconds), CPU: cpuName(), Commit: m.commit}
+	t, err := m.run(ctx, p, s, c)
+	if err == nil {
+		err = m.kept.add(t)
+	}
+	m.errs = append(m.errs, err)
+}
+
+// run measures a cell on the test bed.
+func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, error) {
+	t := timing{cell: c, About: p.title + ", " + settings(s.short), Steps: len(s.work), CPU: cpuName(), Commit: m.commit}
 	name, began := fmt.Sprintf("%s: %s on %d", t.About, strings.TrimSpace(c.Program+" "+c.Hook), c.Workers), time.Now()
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
-	t, err := m.run(ctx, p, j, t)
-	if err == nil {
-		log.Printf("%s: %.4g records/s; took %.0f s", name, float64(j.Spec.GlobalBatch)/t.Step, time.Since(began).Seconds())
-		err = m.kept.add(t)
-	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", name, errors.Join(err, ctx.Err()))
-		log.Print(err)
-		m.errs = append(m.errs, err)
-	}
-}
-
-// run measures the cell of t once.
-func (m *matrix) run(ctx context.Context, p plans, j *prepare.Job, t timing) (_ timing, err error) {
-	if t.Workers > j.Spec.Lanes {
-		return t, fmt.Errorf("the plan has only %d lanes", j.Spec.Lanes)
-	}
-	s := m.samples[t.Job]
-	if s == nil {
-		if s, err = newSample(ctx, j, p.cores, t.Steps); err != nil {
-			return t, err
+	err := onBed(ctx, c.Workers, func(ctx context.Context, b *bed) error {
+		if c.Program == whole {
+			b.quota = 1
 		}
-		m.samples[t.Job] = s
-	}
-	if t.Program == lockstep {
-		if t.ThreadLoss, t.Alone, err = s.threadLoss(ctx, t.Workers); err != nil {
-			return t, err
+		if t.Quota = b.quota; c.Program == ddp {
+			return s.timeDDP(ctx, b, m.python, &t)
 		}
-	}
-	err = m.fill(ctx, s, &t)
-	return t, err
-}
-
-// fill measures the cell of t on the test bed.
-func (m *matrix) fill(ctx context.Context, s *sample, t *timing) error {
-	j := s.full
-	return onBed(ctx, t.Workers, func(ctx context.Context, b *bed) error {
-		if onSlowLinks(j) {
-			if err := b.useWAN(j.Spec.Scale); err != nil {
-				return err
-			}
-		}
-		if t.Quota = b.quota; t.Program == ddp {
-			return s.timeDDP(ctx, b, m.python, t)
-		}
-		if err := s.timeLockstep(ctx, b, m.program, t); err != nil || t.Workers == 1 || b.wan != nil {
-			return err
-		}
-		perByte, err := bench.RingSecondsPerByte(ctx, b.dir, j.Spec.Net.GradientBits)
-		t.RingCPU = perByte * t.Bytes
-		return err
+		return s.timeLockstep(ctx, b, m.program, &t)
 	})
+	if err != nil {
+		return t, fmt.Errorf("%s: %w", name, errors.Join(err, ctx.Err()))
+	}
+	log.Printf("%s: step %.3g s, start %.3g s, delivery %.3g s; took %.0f s", name, t.Step, t.Start, t.Delivery, time.Since(began).Seconds())
+	return t, nil
 }
 
 // cpuName describes the host.

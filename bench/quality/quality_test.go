@@ -5,19 +5,12 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"math"
+	"io"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
-)
 
-func near(t *testing.T, what string, got, want float64) {
-	t.Helper()
-	if math.Abs(got-want) > 1e-9*want {
-		t.Errorf("%s is %v, want %v", what, got, want)
-	}
-}
+	"github.com/lockstep-ml/lockstep/internal/bench"
+)
 
 func TestTrace(t *testing.T) {
 	var spans []span
@@ -48,20 +41,9 @@ func TestTrace(t *testing.T) {
 	text, _ := json.Marshal(map[string]any{"traceEvents": spans})
 	got, err := readTrace(text)
 	if err != nil || got.workers != 2 || got.oldest != 0 || got.firstEvaluation != 5 || got.lastEvaluation != 7 ||
-		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3, ring: 7}) || len(got.waits[2]) != 2 || slices.Min(got.waits[2]) != 2 {
+		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3}) {
 		t.Errorf("%+v, %v", got, err)
 	}
-}
-
-func TestSerialCodeIsAdded(t *testing.T) {
-	many := timing{cell: cell{Workers: 8}, Step: 1, Waiting: 0.2, Ring: 0.4, RingCPU: 0.16, Bytes: 45e6, ThreadLoss: 1.25, Start: 3, WarmUp: 2, Evaluation: 4, Delivery: 1}
-	near(t, "the step", many.step(8), 0.8*1.25+0.2+0.5*0.16*7/8)
-	near(t, "the job", many.seconds(100, 0.01, 8), 3+2+100*1.27+(1+2)*1+4*1.25+1)
-	near(t, "the utilization", many.utilization(), 0.9)
-	many.RingCPU = 1
-	near(t, "the step with a slow ring thread", many.step(8), 1.2+0.6)
-	one := timing{cell: cell{Workers: 1}, Step: 1, ThreadLoss: 1.25}
-	near(t, "the job on one worker", one.seconds(100, 0.01, 8), 101*1.25)
 }
 
 func TestTimingsAreKeptAndHashesCompared(t *testing.T) {
@@ -96,23 +78,20 @@ func TestRunsOfTheLastCommitGiveMedians(t *testing.T) {
 	}
 }
 
-func TestTables(t *testing.T) {
-	measured := func(workers, batch int, step, total float64) row {
-		return row{timing: timing{cell: cell{Workers: workers}, Step: step, ThreadLoss: 1, Ring: 0.1, Bytes: 10e6, Start: 2, Delivery: 1, runs: 3},
-			plan: "plan", quality: "good", seeds: 1, batch: batch, total: total, estimated: prediction{step: 1.1 * step, total: 0.9 * total}}
-	}
-	s := series{title: "Q&A", cores: 8, rows: []row{measured(1, 32, 0.1, 100), measured(1, 256, 0.64, 130), measured(8, 256, 0.1, 20)}}
-	s.rows[2].peer = timing{cell: cell{Hook: "fp16"}, Step: 0.25, Version: "2"}
+func TestGainsIncludeStartAndDelivery(t *testing.T) {
+	c := comparison{subject: subject{Task: "q", Cores: 8, Version: "0.9"}, Title: "Q&A", Rows: []simulated{
+		{"plain", 1, bench.Simulation{Step: 1, Seconds: 97}},
+		{"plan", 4, bench.Simulation{Step: 2, Waiting: 0.5, Bytes: 3e6, Seconds: 20}},
+	}}
+	var kept timings
 	var page bytes.Buffer
-	writeTables(&page, []series{s})
-	for _, want := range []string{
-		"| Q&A | 1 | plan | good | 1 | 2 | 1 | **100** | **1.00** | 90 | 0.90 |",
-		"|  | 8 | plan | good | 1 | 2 | 1 | **20** | **5.00** | 18 | 0.90 |",
-		"|  | 8 | 3 | 100 | 1.00 | 100 | 2560 | **6.40** | 0 % | 10 | 80 % | 0 % | 110 | 1.10 |", // over the plan on one worker, which is faster
-		"| Q&A | 8 | 2560 | 1020 | fp16 | **2.50** |",
-	} {
-		if !strings.Contains(page.String(), want+"\n") {
-			t.Errorf("no row %s in%s", want, &page)
-		}
+	kept.put(timing{cell: cell{Job: "q", Program: ends, Workers: 1}, Start: 2, Delivery: 1})
+	if c.write(io.Discard, &kept) == nil {
+		t.Error("a plan has a gain without its start and delivery")
+	}
+	kept.put(timing{cell: cell{Job: "q", Program: ends, Workers: 8}, Start: 4, Delivery: 1})
+	const want = "| Q&A | 8 | 0.9 | 1 | plain | 1.00 | 0 % | 0 | 97 | 3.0 | **1.00** |\n| Q&A | 8 | 0.9 | 4 | plan | 2.00 | 25 % | 3 | 20 | 5.0 | **4.00** |\n"
+	if err := c.write(&page, &kept); err != nil || page.String() != want {
+		t.Errorf("got\n%s%v", &page, err)
 	}
 }

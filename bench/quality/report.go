@@ -3,76 +3,15 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
-	"strings"
 
-	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
-
-const heading = `# More machines: time to quality and throughput
-
-Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl) and the timings in [scaling.jsonl](scaling.jsonl).
-
-The machines have 8 cores and links of 1 Gbit/s. **They are emulated on one host, by time dilation**: real workers with TLS run a few steps, each on a
-fraction of a core and on a link that is slower by the same factor. The quality is that of the whole job. See [the method and its limits](../quality/README.md).
-Every gain is over the best one-machine job with the same optimizer and precision. The long jobs are sized for an hour on one core, and the others take about ten minutes.
-The plans are those of version 0.8.
-
-`
-
-// row is a plan on some workers, measured and estimated.
-type row struct {
-	timing
-	plan      string
-	batch     int
-	total     float64 // seconds from submitting to success
-	job       *prepare.Job
-	estimated prediction
-	peer      timing // zero if there is none
-	quality   string
-	seeds     int
-}
-
-// series has the rows of a task: its baseline, and then the plan by its workers.
-type series struct {
-	title string
-	cores int
-	rows  []row
-	slow  []row // the plan for slow links, if there is one
-	own   []row // the one-machine job with its own optimizer, if the baseline has another
-}
-
-// rate returns the records per second of a row, with the serial code.
-func (s series) rate(r row) float64 { return float64(r.batch) / r.step(s.cores) }
-
-// speedup returns the rate of a row over the highest rate of one worker.
-func (s series) speedup(r row) float64 {
-	var one float64
-	for _, other := range s.rows {
-		if other.Workers == 1 {
-			one = max(one, s.rate(other))
-		}
-	}
-	return s.rate(r) / one
-}
-
-// sooner returns the least time in which one machine reaches the quality, over that of a row.
-func (s series) sooner(r row) float64 {
-	one := s.rows[0].total
-	for _, other := range s.rows {
-		if other.Workers == 1 && !strings.HasSuffix(other.quality, missed) {
-			one = min(one, other.total)
-		}
-	}
-	return one / r.total
-}
 
 // missed ends the quality of a plan that is worse than the one-machine job.
 const missed = " **missed**"
@@ -103,111 +42,55 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	return text, seeds
 }
 
-// series returns the rows that have a timing. The baseline must have one.
-func (p plans) series(kept *timings, trained *results) (s series, err error) {
-	s = series{title: p.title, cores: p.cores}
-	add := func(rows *[]row, j *prepare.Job, workers int) {
-		t, found := kept.best(j, lockstep, workers)
-		if !found {
-			err = errors.Join(err, fmt.Errorf("%s, %s: no timing on %d workers; run quality time", p.title, settings(j), workers))
-			return
-		}
-		if onSlowLinks(j) { // its computing was timed without a real worker
-			t.Step = t.Waiting + float64(t.Alone*max(s.rows[0].slowdown(), 1))
-		}
-		steps, _ := j.Length()
-		whole, _ := trained.find(j, 1)
-		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps+whole.Repeated, j.Spec.Workers.Verify, p.cores), job: j}
-		r.peer, _ = kept.best(j, ddp, workers)
-		reference := p.baseline()
-		if j == p.one {
-			reference = j
-		}
-		if r.quality, r.seeds = trained.quality(j, reference); r.seeds == 0 {
-			err = errors.Join(err, fmt.Errorf("%s, %s: its quality is not known; run quality train", p.title, r.plan))
-		}
-		*rows, err = append(*rows, r), errors.Join(err, kept.checkHash(t))
-	}
-	if add(&s.rows, p.baseline(), 1); len(s.rows) == 0 {
-		return s, err
-	}
-	for _, workers := range slices.Sorted(slices.Values(p.workers)) {
-		add(&s.rows, p.eight, workers)
-	}
-	if p.muon != nil {
-		add(&s.own, p.one, 1)
-	}
-	if p.slow != nil {
-		add(&s.slow, p.slow, p.slow.Spec.Scale.Planned)
-	}
-	return s, err
-}
-
-// report writes the page with the results that there are. It then fails if some are missing.
-func (o options) report(ctx context.Context) error {
-	trained, err := readResults(o.kept)
-	kept, other := readTimings(o.timings)
-	if err = errors.Join(err, other); err != nil {
-		return err
-	}
-	var all []series
-	var page bytes.Buffer
-	fmt.Fprintf(&page, heading, table.Revision())
-	for _, s := range slices.Backward(sizes()[1:]) {
-		tasks, failed := o.plansOf(ctx, s)
-		if failed != nil {
-			return failed
-		}
-		var timed []series
-		for _, p := range tasks {
-			one, missing := p.series(kept, trained)
-			if err = errors.Join(err, missing); len(one.rows) > 0 {
-				timed = append(timed, one)
-			}
-		}
-		if addEstimates(timed); len(timed) > 0 {
-			fmt.Fprintf(&page, "- The %s jobs were timed at commit %s on %s.\n", s.name,
-				distinct(timed, func(t timing) string { return t.Commit }), distinct(timed, func(t timing) string { return t.CPU }))
-		} else {
-			fmt.Fprintf(&page, "- The %s jobs have no timing yet.\n", s.name)
-		}
-		all = append(all, timed...)
-	}
-	writeTables(&page, all)
-	writeSlowLinks(&page, all)
-	writeMuon(&page, all)
-	err = errors.Join(err, o.writeSeeds(ctx, &page, sizes()[0], trained))
-	return errors.Join(err, os.WriteFile(o.page, page.Bytes(), 0o644))
-}
-
-// distinct lists the values that a field has in the timings of both programs.
-func distinct(all []series, field func(timing) string) string {
-	var values []string
-	for _, s := range all {
-		for _, r := range slices.Concat(s.rows, s.slow, s.own) {
-			values = append(values, field(r.timing), field(r.peer))
-		}
-	}
-	slices.Sort(values)
-	return strings.Join(slices.DeleteFunc(slices.Compact(values), func(v string) bool { return v == "" }), ", ")
-}
-
-// writeSeeds writes the quality of the plans of a size. It reports those that lack a seed.
-func (o options) writeSeeds(ctx context.Context, w io.Writer, s size, trained *results) error {
-	fmt.Fprintf(w, "\n## Quality of the %s jobs\n\nThey are planned for machines of %d cores, and not timed. Records are relative to the one-machine job.\n\n", s.name, s.cores)
-	fmt.Fprint(w, "| job | machines | plan | records | quality | seeds |\n|---|---|---|---:|---|---:|\n")
-	tasks, err := o.plansOf(ctx, s)
-	for _, p := range tasks {
+// printQuality prints the quality of some plans.
+func (r *results) printQuality(all []plans) {
+	fmt.Print("| job | machines | plan | records | quality | seeds |\n|---|---|---|---:|---|---:|\n")
+	for _, p := range all {
 		if p.heldOut {
 			p.title += ", held out"
 		}
 		for _, j := range p.all() {
-			quality, seeds := trained.quality(j, p.one)
-			if seeds < maxSeeds {
-				err = errors.Join(err, fmt.Errorf("%s, %s: %d of %d seeds are trained; run quality -size %s train", p.title, settings(j), seeds, maxSeeds, s.name))
-			}
-			fmt.Fprintf(w, "| %s | %s | %s | %.2f | %s | %d |\n", p.title, cluster(j), settings(j), epochsOf(j)/epochsOf(p.one), quality, seeds)
+			quality, seeds := r.quality(j, p.one)
+			fmt.Printf("| %s | %s | %s | %.2f | %s | %d |\n", p.title, cluster(j), settings(j), epochsOf(j)/epochsOf(p.one), quality, seeds)
 		}
 	}
-	return err
+}
+
+const heading = `| job | cores | version | machines | plan | step, s | waiting | MB sent | training, s | start and delivery, s | **times sooner** |
+|---|---:|---|---:|---|---:|---:|---:|---:|---:|---:|
+`
+
+// report prints the last simulation of each task, number of cores and version.
+func (o options) report(context.Context) error {
+	all, err := readLines[comparison](o.simulations)
+	kept, other := readTimings(o.timings)
+	fmt.Print(heading)
+	for i, c := range all {
+		if !slices.ContainsFunc(all[i+1:], func(later comparison) bool { return later.subject == c.subject }) {
+			err = errors.Join(err, c.write(os.Stdout, kept))
+		}
+	}
+	return errors.Join(err, other)
+}
+
+// write writes the rows of a comparison. A plan for fewer than eight machines gets the start and the delivery of eight.
+func (c comparison) write(w io.Writer, kept *timings) error {
+	var first float64
+	for i, r := range c.Rows {
+		workers := planned
+		if r.Workers == 1 {
+			workers = 1
+		}
+		t, found := kept.best(c.Task, ends, workers)
+		if !found {
+			return fmt.Errorf("%s has no start and delivery on %d workers; run quality ends", c.Title, workers)
+		}
+		total := t.Start + r.Seconds + t.Delivery
+		if i == 0 {
+			first = total
+		}
+		fmt.Fprintf(w, "| %s | %d | %s | %d | %s | %.2f | %.0f %% | %.0f | %.0f | %.1f | **%.2f** |\n", c.Title, c.Cores, c.Version, r.Workers, r.Plan,
+			r.Step, 100*r.Waiting/r.Step, r.Bytes/1e6, r.Seconds, t.Start+t.Delivery, first/total)
+	}
+	return nil
 }

@@ -32,7 +32,7 @@ type run struct {
 func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *timing) error {
 	d, err := startDaemons(ctx, b, program)
 	if err == nil {
-		err = errors.Join(os.WriteFile(b.path("job.yaml"), s.submitted.Canonical(), 0o644), b.slowLinks(1))
+		err = errors.Join(os.WriteFile(b.path("job.yaml"), s.short.Spec.Canonical(), 0o644), b.slowLinks(1))
 	}
 	if err != nil {
 		return err
@@ -60,9 +60,6 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	if err != nil {
 		return err
 	}
-	if b.wan != nil {
-		return r.measureRounds(tr, s, b, t)
-	}
 	return r.measure(tr, s, b.dilation(1), t)
 }
 
@@ -70,7 +67,7 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) error {
 	watching, ended := context.WithCancel(ctx)
 	polled := make(chan error)
-	go func() { polled <- r.poll(watching, d, s.submitted.Steps, s.cores) }()
+	go func() { polled <- r.poll(watching, d, s.short.Spec.Steps, s.cores) }()
 	out, err := output(d.client(ctx, "watch", job, "--json", "--reconnect-timeout", "1m"))
 	r.succeeded = time.Now()
 	ended()
@@ -122,28 +119,23 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 // measure fills in the times of t, as on the real machines. oneCore is the dilation of the start and the delivery.
 func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	allCores := oneCore * float64(s.cores)
-	var steps, waiting, ring, sent []float64
+	var steps, waiting, sent []float64
 	for n := max(s.warmUp(), tr.oldest) + 1; n <= len(s.work); n++ {
 		step, unit := tr.steps[n], allCores*s.work[n-1]
 		if step.discarded > 0 {
 			continue
 		}
-		steps, waiting, ring = append(steps, step.all/unit), append(waiting, step.waiting/unit), append(ring, step.ring/allCores)
+		steps, waiting = append(steps, step.all/unit), append(waiting, step.waiting/unit)
 		for _, w := range r.sent {
 			if w[n-1] > 0 && w[n] > 0 {
 				sent = append(sent, w[n]-w[n-1])
 			}
 		}
 	}
-	if len(steps) == 0 || tr.workers != t.Workers || t.Workers > 1 && bench.Median(ring) == 0 || r.sha256 == "" {
+	if len(steps) == 0 && len(s.work) > 1 || tr.workers != t.Workers || r.sha256 == "" {
 		return fmt.Errorf("the trace has %d steady steps of %d workers, and the model the hash %q", len(steps), tr.workers, r.sha256)
 	}
-	t.Step, t.Waiting, t.Ring, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(ring), bench.Median(sent), r.sha256
-	t.WarmUp = tr.steps[1].discarded / allCores // the probe; the whole training says how many steps are repeated
-	for n := 1; n <= s.warmUp(); n++ {
-		t.WarmUp += max(0, tr.steps[n].all/allCores-float64(t.Step*s.work[n-1]))
-	}
-	t.Evaluation = tr.lastEvaluation / allCores * s.evaluations(tr.firstEvaluation > 0)
+	t.Step, t.Waiting, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(sent), r.sha256
 	t.Start = r.queued.Sub(r.submitted).Seconds() + max(0, r.computing.Sub(r.queued).Seconds()-tr.firstEvaluation)/oneCore
 	t.Delivery = max(0, r.succeeded.Sub(r.committed).Seconds()-tr.lastEvaluation) / oneCore
 	return nil

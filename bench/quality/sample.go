@@ -4,8 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -13,15 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// A sample has between minSteps and maxSteps steps.
+// A sample of steady steps has between minSteps and maxSteps.
 const minSteps, maxSteps = 5, 25
 
 // sample is a plan, cut to its first steps and a short evaluation.
 type sample struct {
-	full, short *prepare.Job
-	// submitted is the job that the test bed trains: that of short, except on slow links.
-	submitted *job.Spec
-	cores     int
+	short *prepare.Job
+	cores int
 	// work has the tokens of each step over those of a mean step, or 1 if records do not differ in length.
 	work []float64
 	// length is the mean number of tokens of such records.
@@ -37,32 +33,33 @@ func sampleSteps(j *prepare.Job, seconds float64) int {
 	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
 
-// newSample cuts a plan. It verifies no step: see timing.seconds.
-func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, error) {
-	if j.Test == nil || j.Validation != nil || steps < minSteps {
-		return nil, fmt.Errorf("the job needs test data, no validation data, and more than %d steps per epoch", minSteps)
-	}
-	records := min(j.Test.Manifest.Records, int64(max(1, steps/4)*j.Spec.GlobalBatch))
-	test := job.Setting{Path: "data.test.take", Value: int(records)}
-	if f := j.Spec.Data.Test.Fraction; f > 0 {
-		test = job.Setting{Path: "data.test.fraction", Value: f * float64(records) / float64(j.Test.Manifest.Records)}
-	}
-	spec, err := j.Spec.With(test, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0},
+// newSample cuts a plan, and gives it some settings. It verifies no step.
+func newSample(ctx context.Context, j *prepare.Job, cores, steps int, set ...job.Setting) (*sample, error) {
+	set = append(set, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0},
 		job.Setting{Path: "checkpoint.every", Value: 1000}) // not by time, which is not dilated
-	if err == nil && j.Plan.LocalSteps() > 0 {
-		spec, err = spec.With(job.Setting{Path: "local_steps.steps", Value: sampleRoundSteps})
-	}
+	set = append(set, shortened("data.test", j.Spec.Data.Test, j.Test)...)
+	set = append(set, shortened("data.validation", j.Spec.Data.Validation, j.Validation)...)
+	spec, err := j.Spec.With(set...)
 	if err != nil {
 		return nil, err
 	}
-	s := &sample{full: j, cores: cores}
+	s := &sample{cores: cores}
 	if s.short, err = prepare.Resolve(ctx, spec, j.Root); err != nil {
 		return nil, err
 	}
-	if s.submitted = s.short.Spec; onSlowLinks(j) {
-		s.submitted, err = inRounds(s.short)
+	return s, s.countTokens(ctx, steps)
+}
+
+// shortened returns the setting that leaves a split, which may be nil, only a few records.
+func shortened(path string, files dataset.Files, split *prepare.Split) []job.Setting {
+	const records = 64
+	switch {
+	case split == nil || split.Manifest.Records <= records:
+		return nil
+	case files.Fraction > 0:
+		return []job.Setting{{Path: path + ".fraction", Value: files.Fraction * records / float64(split.Manifest.Records)}}
 	}
-	return s, errors.Join(err, s.countTokens(ctx, steps))
+	return []job.Setting{{Path: path + ".take", Value: records}}
 }
 
 // open returns the training records. The caller must close them.
@@ -76,7 +73,7 @@ func (s *sample) countTokens(ctx context.Context, steps int) error {
 	for range steps {
 		s.work = append(s.work, 1)
 	}
-	if !s.short.Plan.Input().AllFeatures()[0].Variable {
+	if steps == 1 || !s.short.Plan.Input().AllFeatures()[0].Variable {
 		return nil
 	}
 	set, err := s.open(ctx)
@@ -107,14 +104,4 @@ func firstLanes(n int) (lanes []int) {
 		lanes = append(lanes, lane)
 	}
 	return lanes
-}
-
-// evaluations returns the work of all evaluations of the plan, over that of the sample's last one.
-func (s *sample) evaluations(alsoAtStart bool) float64 {
-	_, epochs := s.full.Length()
-	ratio := s.full.Cost().Evaluation / s.short.Cost().Evaluation
-	if alsoAtStart {
-		ratio += ratio / float64(epochs)
-	}
-	return ratio
 }

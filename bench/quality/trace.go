@@ -6,23 +6,21 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"slices"
 )
 
 // trace is the summary of a file of `lockstep trace`, in seconds. They are means over the workers.
 type trace struct {
 	workers int
-	steps   map[int]stepTime  // by their number, from 1
-	waits   map[int][]float64 // of each worker in those steps
+	steps   map[int]stepTime // by their number, from 1
 	// oldest is the number of the last step that may be incomplete, because workers keep only their last spans.
 	oldest int
 	// The evaluations before the first step, if there is one, and after the last.
 	firstEvaluation, lastEvaluation float64
 }
 
-// stepTime is a step, the part of it that waits for the ring, and the time for which the ring is busy. They are those
-// of its last attempt; discarded is the time of the others, which are probes or have overflowed.
-type stepTime struct{ all, waiting, ring, discarded float64 }
+// stepTime is a step, and the part of it that waits for the ring. They are those of its last attempt; discarded is the
+// time of the others, which are probes or have overflowed.
+type stepTime struct{ all, waiting, discarded float64 }
 
 // span is an event of a trace.
 type span struct {
@@ -43,7 +41,7 @@ func readTrace(text []byte) (trace, error) {
 			byWorker[s.Pid] = append(byWorker[s.Pid], s)
 		}
 	}
-	t := trace{workers: len(byWorker), steps: map[int]stepTime{}, waits: map[int][]float64{}}
+	t := trace{workers: len(byWorker), steps: map[int]stepTime{}}
 	for _, spans := range byWorker {
 		t.add(spans)
 	}
@@ -52,7 +50,7 @@ func readTrace(text []byte) (trace, error) {
 
 // add adds the spans of one worker. Those of each track are in order.
 func (t *trace) add(spans []span) {
-	begin, end, busy := math.Inf(1), 0.0, 0.0 // of all steps; until when the ring was busy
+	begin, end := math.Inf(1), 0.0 // of all steps
 	for _, s := range spans {
 		switch s.Name {
 		case "forward":
@@ -62,11 +60,7 @@ func (t *trace) add(spans []span) {
 		}
 	}
 	t.oldest = max(t.oldest, spans[0].Args.Step)
-	if i := slices.IndexFunc(spans, func(s span) bool { return s.Name == "ring" }); i >= 0 {
-		t.oldest = max(t.oldest, spans[i].Args.Step)
-	}
 	unit, last := 1e6*float64(t.workers), lastAttempts(spans)
-	waits := map[int]float64{}
 	for _, s := range spans {
 		step := t.steps[s.Args.Step]
 		switch {
@@ -74,25 +68,16 @@ func (t *trace) add(spans []span) {
 			t.firstEvaluation += s.Dur / unit
 		case s.Name == "evaluation":
 			t.lastEvaluation += s.Dur / unit
-		case s.Ts < begin || s.Ts >= end:
+		case s.Ts < begin || s.Ts >= end || s.Name == "ring":
 		case s.Ts < last[s.Args.Step]:
-			if s.Name != "ring" {
-				step.discarded += s.Dur / unit
-			}
-		case s.Name == "ring":
-			step.ring += max(0, s.Ts+s.Dur-max(s.Ts, busy)) / unit
-			busy = max(busy, s.Ts+s.Dur)
+			step.discarded += s.Dur / unit
 		case s.Name == "waiting" || s.Name == "checkpoint": // between steps, the latter is the ranks' poll
 			step.waiting += s.Dur / unit
-			waits[s.Args.Step] += s.Dur / 1e6
 			fallthrough
 		default:
 			step.all += s.Dur / unit
 		}
 		t.steps[s.Args.Step] = step
-	}
-	for step, wait := range waits {
-		t.waits[step] = append(t.waits[step], wait)
 	}
 }
 

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -41,19 +40,8 @@ type results struct {
 }
 
 func readResults(file string) (*results, error) {
-	r := &results{file: file}
-	text, err := os.ReadFile(file)
-	if errors.Is(err, os.ErrNotExist) {
-		return r, nil
-	}
-	for line := range bytes.Lines(text) {
-		var one result
-		if err := json.Unmarshal(line, &one); err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		r.all = append(r.all, one)
-	}
-	return r, err
+	all, err := readLines[result](file)
+	return &results{file, all}, err
 }
 
 // seeded returns the job file of a plan with a seed, and its key. It has no field scale, which changes no bit of it.
@@ -114,11 +102,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 
 func (r *results) add(one result) error {
 	r.all = append(r.all, one)
-	f, err := os.OpenFile(r.file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	return errors.Join(json.NewEncoder(f).Encode(one), f.Close())
+	return appendLine(r.file, one)
 }
 
 // output is cmd.Output with the command's messages in its error.

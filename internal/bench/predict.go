@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/bench/cores"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -104,7 +106,7 @@ func (o PredictOptions) defaults() PredictOptions {
 
 // Predict measures one worker and the ring on this machine, and predicts from them how fast
 // clusters of such workers train. It emits a PredictResult for each network and number of
-// workers. Package forecast explains the method.
+// workers. ringmodel.go explains the method.
 func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return fmt.Errorf("bench predict: %w", err)
@@ -113,6 +115,11 @@ func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 	net, err := o.measureRing(ctx)
 	if err != nil {
 		return fmt.Errorf("bench predict: ring: %w", err)
+	}
+	if bits := gradientBits[o.Gradients]; bits > 0 {
+		if net.PackedHandling, err = ringSecondsPerByte(ctx, bits); err != nil {
+			return fmt.Errorf("bench predict: ring: %w", err)
+		}
 	}
 	eng, err := tensor.New(tensor.Config{Threads: o.Threads})
 	if err != nil {
@@ -182,24 +189,19 @@ func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, wo
 	if err != nil {
 		return PredictResult{}, err
 	}
-	operations, update, err := work.measure(o.Runs)
-	if err != nil {
+	if err := work.measure(o.Runs); err != nil {
 		return PredictResult{}, err
 	}
+	laps := work.fastest.Laps()
 	if o.Computing > 0 {
-		all := update
-		for _, p := range operations {
-			all += p.After + p.Meanwhile
+		slower := o.Computing.Seconds() * float64(max(1, o.LocalSteps)) / work.computing(laps).Seconds()
+		for i := range laps {
+			laps[i] = seconds(laps[i].Seconds() * slower)
 		}
-		slower := o.Computing.Seconds() * float64(max(1, o.LocalSteps)) / all.Seconds()
-		for i := range operations {
-			operations[i].After = time.Duration(float64(operations[i].After) * slower)
-			operations[i].Meanwhile = time.Duration(float64(operations[i].Meanwhile) * slower)
-		}
-		update = time.Duration(float64(update) * slower)
 	}
-	net.Workers, net.Busy = workers, o.Computing == 0 && o.Threads >= runtime.NumCPU()
-	s, err := work.predict(net, operations, update)
+	net.Workers, net.Threads = workers, o.Threads
+	net.Busy = o.Computing == 0 && o.Threads >= runtime.NumCPU()
+	s, _, err := work.predict(net, laps)
 	if err != nil {
 		return PredictResult{}, err
 	}
@@ -208,7 +210,7 @@ func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, wo
 	return PredictResult{
 		Bench: "predict", Model: n.name, Workers: workers, Threads: o.Threads, Arithmetic: o.Arithmetic,
 		Gradients: o.Gradients, LocalSteps: o.LocalSteps, Batch: work.batch.Len(),
-		StepSeconds: seconds / steps, RecordsPerSecond: float64(work.records) * steps / seconds,
+		StepSeconds: seconds / steps, RecordsPerSecond: float64(cmp.Or(o.GlobalBatch, n.batch*workers)) * steps / seconds,
 		Computing: 1 - s.Waiting.Seconds()/seconds, Waiting: s.Waiting.Seconds() / seconds, Ring: s.Ring.Seconds() / seconds,
 		SentBytes: float64(s.Sent) / steps, LinkResult: linkResult(o.Link, float64(s.Sent)/seconds),
 		CPUs: runtime.NumCPU(), Go: runtime.Version(),
@@ -217,17 +219,24 @@ func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, wo
 
 // newWork makes the trainer of the busiest worker, rank 0, with the records of its lanes.
 func (o PredictOptions) newWork(eng *tensor.Engine, n network, workers int) (*work, error) {
-	w := &work{records: o.GlobalBatch, localSteps: o.LocalSteps, clock: machine.CPUTime}
+	clock := machine.CPUTime // of one thread: other programs do not count
 	if o.Threads > 1 {
 		begin := time.Now()
-		w.clock = func() time.Duration { return time.Since(begin) }
+		clock = func() time.Duration { return time.Since(begin) }
 	}
-	if w.records == 0 {
-		w.records = n.batch * workers
+	records := cmp.Or(o.GlobalBatch, n.batch*workers)
+	lanes := cmp.Or(o.Lanes, min(max(workers, 8), records))
+	own := len(shard.AssignLanes(lanes, workers, nil)[0])
+	n.batch = 0
+	for lane := range own { // record p of a step belongs to lane p mod lanes
+		n.batch += (records - lane + lanes - 1) / lanes
 	}
-	lanes := o.Lanes
-	if lanes == 0 {
-		lanes = min(max(workers, 8), w.records)
+	t, _, err := newTrainer(eng, n.exchanging(o.Gradients, o.LocalSteps), o.Arithmetic == "exact", lanes, own)
+	if err != nil {
+		return nil, err
 	}
-	return w, w.prepare(eng, n.exchanging(o.Gradients, o.LocalSteps), o.Arithmetic == "exact", lanes, workers)
+	w := &work{workers: workers, lanes: lanes, localSteps: o.LocalSteps, batch: randomBatch(n.in, n.batch, own), recorder: cores.NewRecorder(eng, clock)}
+	w.loop = newLoop(t, w.batch)
+	w.loop.Measure(w.sum)
+	return w, nil
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"os"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,11 +19,15 @@ import (
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// RingSecondsPerByte returns the CPU time that a worker takes for each byte that it sends in an all-reduce of gradients
-// with some bits, or 0 for 32: for packing, TLS and TCP in both directions. It times a ring of two on loopback,
-// whose key it writes below dir.
-func RingSecondsPerByte(ctx context.Context, dir string, bits int) (float64, error) {
+// ringSecondsPerByte returns the CPU time that a worker takes for each byte that it sends in an all-reduce of gradients
+// with some bits, or 0 for 32: for packing, TLS and TCP in both directions. It times a ring of two on loopback.
+func ringSecondsPerByte(ctx context.Context, bits int) (float64, error) {
 	const elements, warmUp, sums = 1 << 20, 10, 20
+	dir, err := os.MkdirTemp("", "lockstep-ring-")
+	if err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(dir)
 	rings, closeRings, err := ringOfTwo(ctx, dir)
 	defer closeRings()
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// The model of "lockstep bench predict" says how long training steps take on clusters that nobody has started.
+// The model of "lockstep bench predict" and of Simulate says how long training steps take on clusters that nobody has started.
 // It follows every message of a measured step, which takes too long for the scheduler and needs a trainer.
 // Package cost has the closed form that everything else uses, and a test here holds the two together.
 //
@@ -24,7 +24,7 @@ import (
 //	ring                 |---- operation 0 ----|-- 1 --|- 2 --|
 //
 // The messages of an operation are those of [allreduce.Schedule], or of [allreduce.Halving] or
-// [allreduce.Stripes] where that is faster.
+// [allreduce.Stripes] where that is faster. Packed sums are in ringpacked.go.
 //
 // All ranks are alike and begin together. So each receives as much as it sends, and
 // following one is enough: a message leaves when the link is free, arrives after the latency, and
@@ -41,6 +41,9 @@ type ringOperation struct {
 	Numbers   int           // how many are summed, of 4 bytes each
 	Wait      bool          // computing continues only when the sum is there
 	Meanwhile time.Duration // postponed computing, which fills that wait
+	Gather    bool          // it is only the second half of a sum
+	// Packed is nil for plain numbers. Otherwise it has the bytes of the sums over 1, 2 … all workers, and last those of the rounded sum.
+	Packed []float64
 }
 
 // ringModel describes the links of a cluster, and what its ring costs.
@@ -49,9 +52,11 @@ type ringModel struct {
 	BytesPerSecond float64       // of each link in each direction; 0 means unlimited
 	Latency        time.Duration // one way
 	Handling       float64       // seconds per byte that a worker sends
+	PackedHandling float64       // likewise in a packed sum
 	Message        time.Duration // a worker's own delay for each message that it waits for
 	// Busy says that all processors compute, so that handling delays computing.
-	Busy bool
+	Busy    bool
+	Threads int // of a worker; 0 means 1
 }
 
 // predictedStep says how long one step takes.
@@ -63,46 +68,81 @@ type predictedStep struct {
 	Messages int           // sent by each worker, one after the other
 }
 
-// Predict follows a worker through its operations. update is what it computes after the last.
-func (n ringModel) Predict(work []ringOperation, update time.Duration) (predictedStep, error) {
-	var s predictedStep
-	var free time.Duration // when the ring has done all operations so far
+// Predict follows a worker through its operations, with the fastest route for packed sums. update is what it computes after the last.
+func (n ringModel) Predict(work []ringOperation, update time.Duration) (best predictedStep, err error) {
+	for i, r := range n.packedRoutes(work) {
+		s, err := r.predict(work)
+		if err != nil {
+			return s, err
+		}
+		if i == 0 || s.Time < best.Time {
+			best = s
+		}
+	}
+	best.Time += update
+	return best, nil
+}
+
+func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) {
 	sums := map[int]operationCost{}
+	summed, interrupted := false, false // as in package overlap
 	for _, o := range work {
 		s.Time += o.After
-		if n.Workers < 2 || o.Numbers == 0 {
+		if r.Workers < 2 || o.Numbers == 0 {
 			s.Time += o.Meanwhile
 			continue
 		}
-		one, known := sums[o.Numbers]
-		if !known {
-			var err error
-			if one, err = n.fastest(o.Numbers); err != nil {
+
+		r.now = max(r.now, s.Time)
+		began, handled := r.now, r.handled
+		if o.Packed != nil {
+			r.start(o)
+		}
+		if o.Packed == nil || o.Wait || interrupted {
+			r.follow(nil)
+		}
+		if o.Packed == nil {
+			if err := r.sumPlain(o, sums); err != nil {
 				return s, err
 			}
-			sums[o.Numbers] = one
 		}
-		free = max(free, s.Time) + one.time
-		s.Ring += one.time
-		s.Sent += one.sent
-		s.Messages += one.messages
-		if o.Wait {
-			s.Time += o.Meanwhile
-			if n.Busy {
-				s.Time += min(o.Meanwhile, n.handling(one.sent)) // the rest is handled during the wait
-			}
-			s.Waiting += max(0, free-s.Time)
-			s.Time = max(s.Time, free)
-		} else if n.Busy {
-			s.Time += n.handling(one.sent)
+		s.Ring += r.now - began
+		interrupted = interrupted || o.Wait && summed
+		summed = summed || !o.Wait
+
+		var delay time.Duration
+		if r.Busy {
+			delay = (r.handled - handled) / time.Duration(max(r.Threads, 1))
 		}
+		if !o.Wait {
+			s.Time += delay
+			continue
+		}
+		s.Time += o.Meanwhile + min(o.Meanwhile, delay) // the rest is handled during the wait
+		s.Waiting += max(0, r.now-s.Time)
+		s.Time = max(s.Time, r.now)
 	}
-	if free > s.Time {
-		s.Waiting += free - s.Time
-		s.Time = free
-	}
-	s.Time += update
+	s.Waiting += max(0, r.now-s.Time)
+	s.Time = max(s.Time, r.now)
+	s.Sent, s.Messages = int64(r.sent), r.messages
 	return s, nil
+}
+
+// sumPlain runs an operation that is not packed. known has the costs of the lengths so far.
+func (r *packedRing) sumPlain(o ringOperation, known map[int]operationCost) (err error) {
+	one, ok := known[o.Numbers]
+	if !ok {
+		one, err = r.fastest(o.Numbers)
+		known[o.Numbers] = one
+	}
+	if o.Gather {
+		one = operationCost{one.time / 2, one.sent / 2, one.messages / 2}
+	}
+	r.now += one.time
+	r.handled += r.handling(one.sent)
+	r.sent += float64(one.sent)
+	r.messages += one.messages
+	return err
 }
 
 // operationCost is one operation.

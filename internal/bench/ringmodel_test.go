@@ -89,6 +89,25 @@ func TestPostponedWorkTakesTime(t *testing.T) {
 	}
 }
 
+// Ten packed sums of 1 MB each, of which 4 workers send 1.5 MB in 1.5 s.
+func TestModelOfPackedSums(t *testing.T) {
+	work := slices.Repeat([]ringOperation{{Numbers: 1 << 20, Packed: slices.Repeat([]float64{1e6}, 5)}}, 10)
+	work[9].Wait = true
+	for name, c := range map[string]struct {
+		net  ringModel
+		want time.Duration
+	}{
+		"packing overlaps with sending": {ringModel{BytesPerSecond: 1e6, PackedHandling: 0.4e-6}, 15 * time.Second},
+		"packing is the limit":          {ringModel{BytesPerSecond: 1e9, PackedHandling: 2e-6}, 30 * time.Second},
+		"stripes share it":              {ringModel{BytesPerSecond: 1e9, PackedHandling: 2e-6, Threads: 8}, 7500 * ms},
+		"two sums travel at once":       {ringModel{Latency: time.Second}, 22 * time.Second}, // by halving
+	} {
+		if s := predictStep(t, c.net, work...); !near(s.Time, c.want) || s.Sent != 15e6 {
+			t.Errorf("%s: %+v, want %s", name, s, c.want)
+		}
+	}
+}
+
 func TestModelRefuses(t *testing.T) {
 	if _, err := (ringModel{Workers: 2}).Predict([]ringOperation{{Numbers: -1}}, 0); err == nil {
 		t.Error("a sum of -1 numbers is accepted")

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -31,11 +32,16 @@ func TestPredictedTraffic(t *testing.T) {
 }
 
 // Packed sums take what their values need, so they cannot be predicted to the byte. The unit is a power of two, which keeps
-// the typical block within half a bit of its aim. The network has no blocks of zeros, which would not be sent, and its
-// chunks fit into a message: the prediction does not know that longer ones travel in several pieces.
+// the typical block within half a bit of its aim. The longer network has chunks that travel in several segments.
 func TestPredictedPackedTraffic(t *testing.T) {
+	for _, units := range []int{64, 2048} {
+		testPackedTraffic(t, units)
+	}
+}
+
+func testPackedTraffic(t *testing.T, units int) {
 	var m model
-	m.add("dense", fields{"units": 64})
+	m.add("dense", fields{"units": units})
 	m.add("batch_norm", nil)
 	m.add("tanh", nil)
 	m.add("dense", fields{"units": 10})
@@ -46,7 +52,7 @@ func TestPredictedPackedTraffic(t *testing.T) {
 			got, want := predicted(t, n, gradients, workers), count(t, n.exchanging(gradients, 0), workers, 10, 8)
 			off := width * (float64(got.bytes)/float64(want.bytes) - 1)
 			if math.Abs(off) > 0.5 || got.messages != want.messages {
-				t.Errorf("%s, %d workers: %+v are predicted, %+v are sent", gradients, workers, got, want)
+				t.Errorf("%d units, %s, %d workers: %+v are predicted, %+v are sent", units, gradients, workers, got, want)
 			}
 		}
 	}
@@ -66,11 +72,10 @@ func predicted(t *testing.T, n network, gradients string, workers int) traffic {
 	if err != nil {
 		t.Fatal(err)
 	}
-	work, _, err := w.measure(1)
-	if err != nil {
+	if err := w.measure(1); err != nil {
 		t.Fatal(err)
 	}
-	got, err := ringModel{Workers: workers}.Predict(work, 0)
+	got, err := ringModel{Workers: workers}.Predict(w.operations, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,10 +83,10 @@ func predicted(t *testing.T, n network, gradients string, workers int) traffic {
 }
 
 func TestGrouped(t *testing.T) {
-	// Three buckets with an exchange after the first, and the statistics.
-	work := []ringOperation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50}, {Numbers: 3, Wait: true}}
-	want := []ringOperation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true}}
-	if got := grouped(work, overlap.Grouping{false, true, false, true}); !slices.Equal(got, want) {
+	// Three buckets with an exchange after the first, and the statistics. The last bucket is packed.
+	work := []ringOperation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50, Packed: []float64{30, 20}}, {Numbers: 3, Wait: true}}
+	want := []ringOperation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true, Packed: []float64{42, 32}}}
+	if got := grouped(work, overlap.Grouping{false, true, false, true}); !cmp.Equal(got, want) {
 		t.Errorf("operations %v, want %v", got, want)
 	}
 }

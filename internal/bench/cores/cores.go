@@ -69,7 +69,7 @@ type Place struct {
 // Run returns a result for each count of cores, from that many runs of the first step of a job on one worker.
 // It calls begin as Step.Time does.
 func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func(run int)) ([]Result, error) {
-	s, err := Open(ctx, j, 1)
+	s, err := Open(ctx, j)
 	if err != nil {
 		return nil, err
 	}

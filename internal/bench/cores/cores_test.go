@@ -46,7 +46,7 @@ func TestKeepFaster(t *testing.T) {
 		{{Before: 7, Parts: []float64{8, 4}}},
 		{{Parts: []float64{1}}, {Parts: []float64{1, 1}}},
 	} {
-		trace.keepFaster(ops)
+		trace.KeepFaster(ops)
 	}
 	if got := trace.Work(); got != 9 {
 		t.Errorf("%g s, want 2+3+4", got)

@@ -14,23 +14,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Step is the first step of a job on one of its workers, without reading and without the all-reduce. With local
-// steps it is a round.
+// Step is the first step of a job on one worker, without reading. With local steps it is a round.
 type Step struct {
-	// Batch has the records of the worker's lanes.
-	Batch *nn.Batch
-	// MuonRanks is the number of workers that divide Muon's matrices among them. Open sets it to all.
-	MuonRanks int
-
 	job   *prepare.Job
 	set   *dataset.Set
 	lanes []int
 	read  func(lanes []int) (*nn.Batch, error)
 }
 
-// Open reads the first step of a job for the first of a number of workers. The caller must close it.
-func Open(ctx context.Context, j *prepare.Job, workers int) (*Step, error) {
-	lanes := (j.Spec.Lanes + workers - 1) / workers
+// Open reads the first step of a job. The caller must close it.
+func Open(ctx context.Context, j *prepare.Job) (*Step, error) {
+	lanes := j.Spec.Lanes
 	if machine.ThreadTime() == 0 {
 		return nil, errors.New("timing the parts of a step needs the CPU time of a thread; run this on Linux or macOS")
 	}
@@ -45,14 +39,11 @@ func Open(ctx context.Context, j *prepare.Job, workers int) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Step{job: loaded, set: set, MuonRanks: workers}
+	s := &Step{job: loaded, set: set}
 	for lane := range lanes {
 		s.lanes = append(s.lanes, lane)
 	}
 	s.read = func(lanes []int) (*nn.Batch, error) { return set.BatchReader(sampler).Read(lanes, 0, 0) }
-	if s.Batch, err = s.read(s.lanes); err != nil {
-		return nil, errors.Join(err, set.Close())
-	}
 	return s, nil
 }
 
@@ -66,31 +57,10 @@ func (s *Step) newLoop(ctx context.Context, eng *tensor.Engine) (*trainloop.Loop
 		return nil, err
 	}
 	trainer.Init()
-	batch := s.Batch
-	source := trainloop.Source{Lanes: s.lanes, Read: func([]int, int) (*nn.Batch, error) { return batch, ctx.Err() }}
+	lanes := s.lanes
 	if s.job.Plan.LocalSteps() > 0 { // lanes take their steps alone
-		batch, err = s.read(s.lanes[:1])
-		return trainloop.Of(trainer, source), err
+		lanes = lanes[:1]
 	}
-	return trainloop.New(&firstRank{Trainer: trainer, ranks: s.MuonRanks}, nil, source), nil
-}
-
-// firstRank stands in for the all-gather of Muon's updates. The parts of the other ranks stay those of the first step.
-type firstRank struct {
-	*nn.Trainer
-	ranks  int
-	filled bool
-}
-
-// Directions implements trainloop.Trainer. It leaves nothing for the loop to compute.
-func (f *firstRank) Directions(int) []nn.Directions {
-	for _, d := range f.Trainer.Directions(f.ranks) {
-		for rank := range d.Parts() {
-			if rank == 0 || !f.filled {
-				_ = d.Compute(rank) // only WatchProgress could make it fail
-			}
-		}
-	}
-	f.filled = true
-	return nil
+	batch, err := s.read(lanes)
+	return trainloop.Of(trainer, trainloop.Source{Lanes: s.lanes, Read: func([]int, int) (*nn.Batch, error) { return batch, ctx.Err() }}), err
 }

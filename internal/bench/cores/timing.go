@@ -51,7 +51,11 @@ func (s *Step) takeTurns(ctx context.Context, timings []*Timing, runs int, begin
 			return err
 		}
 		defer eng.Close()
-		timers[i] = timer{Timing: t, recorder: newRecorder(eng, !t.Real), steps: max(s.job.Plan.LocalSteps(), 1)}
+		var clock func() time.Duration
+		if t.Real {
+			clock = machine.ThreadTime
+		}
+		timers[i] = timer{Timing: t, Recorder: NewRecorder(eng, clock), steps: max(s.job.Plan.LocalSteps(), 1)}
 		if timers[i].loop, err = s.newLoop(ctx, eng); err != nil {
 			return err
 		}
@@ -72,7 +76,7 @@ func (s *Step) takeTurns(ctx context.Context, timings []*Timing, runs int, begin
 // timer takes the steps of a Timing.
 type timer struct {
 	*Timing
-	*recorder
+	*Recorder
 	loop  *trainloop.Loop
 	steps int // of an update
 }
@@ -80,7 +84,7 @@ type timer struct {
 // update takes a step. If that must be repeated, only the last attempt counts.
 func (t *timer) update(counts bool) error {
 	began := time.Now()
-	t.begin()
+	t.Begin()
 	switch outcome, err := t.loop.Attempt(t.steps, false); {
 	case err == nil && outcome.Repeat:
 		return t.update(counts)
@@ -89,7 +93,7 @@ func (t *timer) update(counts bool) error {
 	case t.Real:
 		t.seconds = append(t.seconds, time.Since(began).Seconds())
 	default:
-		t.keepFaster(t.end())
+		t.KeepFaster(t.End())
 	}
 	return nil
 }

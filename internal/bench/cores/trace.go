@@ -24,6 +24,7 @@ type Op struct {
 	Unique, Read int
 
 	stack [24]uintptr
+	lap   bool // it only ends a lap
 }
 
 // serial returns the time in which only the calling thread computes.
@@ -75,9 +76,22 @@ func (t *Trace) Forks() (all, narrow int) {
 	return all, narrow
 }
 
-// keepFaster keeps the shorter time of each part, since other programs only ever lengthen it. If the steps
+// Laps returns the simulated times between the calls of Recorder.Lap. The last one ends with the trace.
+func (t *Trace) Laps() (laps []time.Duration) {
+	seconds := 0.0
+	for i, forked := range server(t.Threads).replay(t) {
+		seconds += t.Ops[i].serial() + forked
+		if t.Ops[i].lap {
+			laps = append(laps, time.Duration(seconds*float64(time.Second)))
+			seconds = 0
+		}
+	}
+	return laps
+}
+
+// KeepFaster keeps the shorter time of each part, since other programs only ever lengthen it. If the steps
 // differ, it keeps the one with fewer operations: the other had some that are not part of every step.
-func (t *Trace) keepFaster(ops []Op) {
+func (t *Trace) KeepFaster(ops []Op) {
 	if !slices.EqualFunc(t.Ops, ops, func(a, b Op) bool { return len(a.Parts) == len(b.Parts) }) {
 		if t.Ops == nil || len(ops) < len(t.Ops) {
 			t.Ops = ops
@@ -93,49 +107,77 @@ func (t *Trace) keepFaster(ops []Op) {
 	}
 }
 
-// recorder times the operations of an engine in CPU time. Its goroutine must be locked to its thread.
-type recorder struct {
-	eng   *tensor.Engine
-	ops   []Op
-	last  time.Duration
-	clock time.Duration // what reading the clock takes
+// Recorder times the operations of an engine.
+type Recorder struct {
+	eng    *tensor.Engine
+	now    func() time.Duration
+	ops    []Op
+	last   time.Duration
+	clock  time.Duration // what reading the clock takes
+	inPart bool
 }
 
-// newRecorder returns a recorder that times the parts of operations, or only whole steps.
-func newRecorder(eng *tensor.Engine, parts bool) *recorder {
-	r := &recorder{eng: eng, clock: time.Hour}
-	for range 1000 {
-		before := machine.ThreadTime()
-		r.clock = min(r.clock, machine.ThreadTime()-before)
+// NewRecorder returns a recorder that runs the parts of operations one after the other, and times each in CPU time. Its
+// goroutine must be locked to its thread. If now is not nil, the engine keeps its threads, and that clock times only laps.
+func NewRecorder(eng *tensor.Engine, now func() time.Duration) *Recorder {
+	if now != nil {
+		return &Recorder{now: now}
 	}
-	if parts && eng.Threads() > 1 { // one thread would have the operations inside of tasks timed too, which slows them down
+	r := &Recorder{eng: eng, now: machine.ThreadTime, clock: time.Hour}
+	for range 1000 {
+		before := r.now()
+		r.clock = min(r.clock, r.now()-before)
+	}
+	if eng.Threads() > 1 { // one thread would have the operations inside of tasks timed too, which slows them down
 		eng.Serialize(r.run)
 	}
 	return r
 }
 
-// begin discards what was recorded.
-func (r *recorder) begin() { r.ops, r.last = nil, machine.ThreadTime() }
+// Begin discards what was recorded.
+func (r *Recorder) Begin() { r.ops, r.last = nil, r.now() }
 
-// end returns the operations since begin. The last has no parts.
-func (r *recorder) end() []Op { return append(r.ops, Op{Before: r.lap()}) }
+// Lap ends a lap. Within an operation, the lap ends with that operation.
+func (r *Recorder) Lap() {
+	op := Op{lap: true}
+	if !r.inPart {
+		op.Before = r.elapsed()
+	}
+	r.ops = append(r.ops, op)
+}
 
-// lap returns the time since the previous lap.
-func (r *recorder) lap() float64 {
+// Without calls work, and leaves it out of the trace.
+func (r *Recorder) Without(work func()) {
+	ops := append(r.ops, Op{Before: r.elapsed()})
+	r.ops = nil
+	work()
+	r.ops, r.last = ops, r.now()
+}
+
+// End ends the last lap, and returns the operations since Begin.
+func (r *Recorder) End() []Op {
+	r.Lap()
+	return r.ops
+}
+
+// elapsed returns the seconds since its previous call.
+func (r *Recorder) elapsed() float64 {
 	before := r.last
-	r.last = machine.ThreadTime()
+	r.last = r.now()
 	return max(r.last-before-r.clock, 0).Seconds()
 }
 
-func (r *recorder) run(n int, part func(int)) {
-	op := Op{Before: r.lap()}
+func (r *Recorder) run(n int, part func(int)) {
+	op := Op{Before: r.elapsed()}
 	op.Parts = make([]float64, n)
 	op.Unique, op.Read = r.eng.Traffic(n)
 	runtime.Callers(2, op.stack[:])
 	r.ops = append(r.ops, op)
-	r.lap()
+	r.elapsed()
+	r.inPart = true
 	for i := range n {
 		part(i)
-		op.Parts[i] = r.lap()
+		op.Parts[i] = r.elapsed()
 	}
+	r.inPart = false
 }
