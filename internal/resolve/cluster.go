@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	numberfmt "github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
@@ -30,7 +31,7 @@ func RefuseAllMachines(spec *job.Spec) error {
 }
 
 // ExpandMachines returns the override that replaces "machines: all" by a cluster, and a note for the user.
-// The cores, network and latency that the job names stay.
+// The cores, speeds, network and latency that the job names stay.
 func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	s := scaleOf(spec, c)
 	if spec.Has("scale.cores") {
@@ -41,6 +42,9 @@ func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	}
 	if spec.Has("scale.latency") {
 		s.Latency = spec.Scale.Latency
+	}
+	if spec.Has("scale.speeds") {
+		s.Speeds = spec.Scale.Speeds
 	}
 	s.Adjust = spec.Scale.Adjust
 
@@ -58,6 +62,9 @@ func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 // formatScale returns the value of the field scale in one line.
 func formatScale(s job.Scale) string {
 	value := fmt.Sprintf("{machines: %d, network: %s, cores: %d", s.Machines, bitrate.Rate(s.BitsPerSecond), s.Cores)
+	if len(s.Speeds) > 0 {
+		value += ", speeds: " + strings.ReplaceAll(fmt.Sprint(s.Speeds), " ", ", ")
+	}
 	if s.Latency != job.DefaultLatency {
 		value += ", latency: " + strings.Replace(s.Latency.String(), "µ", "u", 1)
 	}
@@ -69,9 +76,19 @@ func formatScale(s job.Scale) string {
 
 // scaleOf returns the field scale for as much of a cluster as a job allows.
 func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
-	s := job.Scale{Machines: min(max(c.Useful(), given.Workers.Min), c.Workers(), draft.MaxLanes), Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
+	s := job.Scale{Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
+	most := min(c.Workers(), draft.MaxLanes)
 	if limit, ok := given.Value("workers.max").(int64); ok { // Workers.Max is also bounded by the lanes, which a plan changes
-		s.Machines = min(s.Machines, int(limit))
+		most = min(most, int(limit))
+	}
+	s.Machines = min(max(c.Useful(), given.Workers.Min), most)
+
+	version := defaults.Of(given).Version
+	if given.Scale != nil { // without it, a job may only seem resolved
+		version = markOf(given).Version
+	}
+	if speeds := measuredSpeeds(c, most); survey.Uneven(speeds) && version.Table().PlansSpeeds {
+		s.Machines, s.Speeds = most, roundSpeeds(speeds)
 	}
 	return s
 }
@@ -102,7 +119,7 @@ func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
 	j := r.job
 	s := scaleOf(given, c)
 	s.Adjust = openSettings(given)
-	notes := slices.Concat(j.differenceNotes(c, s), j.memoryWarnings(c))
+	notes := slices.Concat(j.differenceNotes(given, c, s), j.memoryWarnings(c))
 	if c.Source == survey.OneMachine { // its workers share the cores and the memory bus, which plans do not model
 		return notes
 	}
@@ -110,7 +127,7 @@ func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
 }
 
 // differenceNotes says that the field scale describes other machines than c, whose own scale is actual.
-func (j *Fitted) differenceNotes(c survey.Cluster, actual job.Scale) []string {
+func (j *Fitted) differenceNotes(given *job.Spec, c survey.Cluster, actual job.Scale) []string {
 	s := j.Spec.Scale
 	if s == nil {
 		return nil
@@ -118,11 +135,14 @@ func (j *Fitted) differenceNotes(c survey.Cluster, actual job.Scale) []string {
 
 	named := survey.Cluster{Cores: s.Cores, BitsPerSecond: s.BitsPerSecond, Latency: max(s.Latency, time.Nanosecond)}.Rounded()
 	var differences []string
-	if s.Machines > c.Workers() || s.Machines < actual.Machines {
+	if s.Machines > c.Workers() || s.Machines < min(actual.Machines, c.Useful()) {
 		differences = append(differences, fmt.Sprint("machines: ", s.Machines))
 	}
 	if named.Cores != c.Cores {
 		differences = append(differences, fmt.Sprint("cores: ", s.Cores))
+	}
+	if given.NeedsPlan() && !given.Has("scale.speeds") && survey.Uneven(measuredSpeeds(c, s.Machines)) && actual.Speeds != nil {
+		differences = append(differences, "speeds: 1")
 	}
 	if c.Measured() && named.BitsPerSecond != c.BitsPerSecond {
 		differences = append(differences, fmt.Sprint("network: ", bitrate.Rate(s.BitsPerSecond)))
@@ -158,7 +178,10 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 }
 
 // timeNotes gives the machines and the time of a job with and without a plan, and with LoRA if that is much sooner.
-func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string {
+// The times count on the measured speeds, while a plan gets those of planned.
+func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []string {
+	s := planned
+	s.Speeds = measuredSpeeds(c, s.Machines)
 	now := j.asItIs(s)
 	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.seconds))
 	base, soonest := j, now.seconds
@@ -169,12 +192,13 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, s job.Scale) []string
 	case j.Spec.Scale != nil || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
 		return []string{note}
 	default:
-		all := newPlanner(j, s).search()
+		all := newPlanner(j, planned).search()
 		with := remedy.Set("scale.machines", "all")
 		if all.adjusted != nil {
 			with += " and " + remedy.Set("scale.adjust", all.named)
 			all = *all.adjusted
 		}
+		all.seconds = newPlanner(j, s).seconds(all.job.Cost(), all.machines)
 		note += "; with " + with + ", " + all.duration() + j.earlyStopNote()
 		if now.seconds >= muchSooner*all.seconds {
 			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", now.seconds/all.seconds)

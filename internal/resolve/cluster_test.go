@@ -2,11 +2,15 @@ package resolve_test
 
 import (
 	"path/filepath"
+	"bytes"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
@@ -86,6 +90,78 @@ func TestClusterNotesRecommendAPlanOnce(t *testing.T) {
 	notes := resolve.ClusterNotes(resolveScaled(t, scaleRoot(t), spec), spec, workers)
 	if len(notes) != 1 || !strings.Contains(notes[0], "a latency of 1ms") || !strings.Contains(notes[0], "times sooner, but that changes the result") {
 		t.Errorf("got %q", notes)
+	}
+}
+
+// serverAndDesktops has a worker with four times the speed of the others.
+func serverAndDesktops() survey.Cluster {
+	return survey.Cluster{Memory: make([]int64, 4), Cores: 1, Speeds: []float64{44e9, 11.5e9, 11e9, 10.5e9}, BitsPerSecond: 10e9, Source: survey.Probed}
+}
+
+func TestExpandMachinesNamesUnevenSpeeds(t *testing.T) {
+	c := serverAndDesktops()
+	for set, want := range map[string]string{
+		"seed=1":                "{machines: 4, network: 10Gbit, cores: 1, speeds: [0.5, 0.11]}",
+		"workers.max=1":         "{machines: 1, network: 10Gbit, cores: 1}",
+		"scale.speeds=[3, 2,1]": "{machines: 4, network: 10Gbit, cores: 1, speeds: [3, 2, 1]}",
+		"version='0.9'":         "{machines: 4, network: 10Gbit, cores: 1}",
+	} {
+		if got, _ := resolve.ExpandMachines(decode(t, tunedLayers, "scale.machines=all", set), c); got != "scale="+want {
+			t.Errorf("%s: got %s", set, got)
+		}
+	}
+
+	c.Speeds = []float64{44e9, 40e9, 35e9, 30e9}
+	if got, _ := resolve.ExpandMachines(decode(t, tunedLayers, "scale.machines=all"), c); strings.Contains(got, "speeds") {
+		t.Errorf("about equal workers: %s", got)
+	}
+}
+
+func TestPlanForUnevenMachines(t *testing.T) {
+	root, c := scaleRoot(t), serverAndDesktops()
+	var workers []cost.Worker
+	for _, speed := range c.Speeds {
+		workers = append(workers, cost.Worker{Speed: speed})
+	}
+	plan := func(speeds string) *prepare.Job {
+		const adjust = "adjust: [global_batch, lanes, lr, warmup, epochs]"
+		return resolveScaled(t, root, decode(t, tunedLayers, "scale={machines: 4, network: 10Gbit, cores: 1, "+adjust+", speeds: "+speeds+"}"))
+	}
+
+	link := cost.Link{BitsPerSecond: 10e9}
+	none, planned := resolveScaled(t, root, decode(t, tunedLayers)), plan("[0.5, 0.11]")
+	alone, without, with := none.Cost().Seconds(workers[:1], link), none.Cost().Seconds(workers, link), planned.Cost().Seconds(workers, link)
+	if with > without || planned.Spec.Scale.Planned != 4 || planned.Spec.Has("scale.speeds") {
+		t.Errorf("%.1f s with the plan, %.1f s without:\n%s", with, without, planned.Spec.Canonical())
+	}
+
+	var promised float64
+	_, estimate, _ := strings.Cut(strings.Join(planned.Notes(), "\n"), "an estimated ")
+	if _, err := fmt.Sscanf(estimate, "%f times as fast as the one-machine job on the fastest", &promised); err != nil || math.Abs(promised*with/alone-1) > 0.25 {
+		t.Errorf("%.2f times as fast, but the notes say %q", alone/with, planned.Notes())
+	}
+
+	if a, b := plan("[0.11, 0.5, 0.11]").Spec.Canonical(), planned.Spec.Canonical(); !bytes.Equal(a, b) {
+		t.Errorf("the order of the speeds changes the job:\n%s\n%s", a, b)
+	}
+	if s := plan("[0.3, 0.1]").Spec; s.Lanes%6 != 0 {
+		t.Errorf("machines with speeds of 3, 1, 1 and 1 get %d lanes", s.Lanes)
+	}
+	if s := plan("[1, 1, 1, 0.005]").Spec.Scale; s.Planned != 3 {
+		t.Errorf("with one useless machine, the plan is for %d", s.Planned)
+	}
+}
+
+func TestClusterNotesCountOnMeasuredSpeeds(t *testing.T) {
+	spec, c := decode(t, tunedLayers, "scale={machines: 4, network: 10Gbit, cores: 1, adjust: [global_batch, lanes, lr, epochs]}"), serverAndDesktops()
+	j := resolveScaled(t, scaleRoot(t), spec)
+	uneven := resolve.ClusterNotes(j, spec, &c)
+	c.Speeds = slices.Repeat(c.Speeds[:1], 4)
+	even := resolve.ClusterNotes(j, spec, &c)
+
+	times := func(note string) string { return note[strings.Index(note, "for an estimated"):] }
+	if len(uneven) != 2 || !strings.Contains(uneven[0], "scale has {speeds: 1}") || len(even) != 1 || times(even[0]) == times(uneven[1]) {
+		t.Errorf("uneven: %q\neven: %q", uneven, even)
 	}
 }
 

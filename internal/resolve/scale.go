@@ -156,6 +156,9 @@ func isRecipe(setting string) bool { return setting != "lanes" && setting != "wa
 
 // plan changes the one-machine job into the variant that its field scale asks for.
 func (r *resolver) plan(context.Context) (*job.Spec, error) {
+	if r.spec.Has("scale.planned") && r.spec.Has("scale.speeds") {
+		return r.spec.With(job.Setting{Path: "scale.speeds"})
+	}
 	if !r.spec.NeedsPlan() {
 		return r.spec, nil
 	}
@@ -175,6 +178,7 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 			strings.Join(c.named, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
 	}
 	d.Replace("scale.adjust", nil)
+	d.Replace("scale.speeds", nil)
 	d.Replace("scale.planned", c.machines)
 	return d.Apply()
 }

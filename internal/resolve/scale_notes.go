@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/phrase"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -33,7 +34,7 @@ func (p Scaling) Warnings() []dataset.Warning {
 // Note says what the field scale has chosen; "" if the job has none, or was planned before.
 func (p Scaling) Note() string {
 	c, j := p.choice, p.job
-	if c == nil || c.job == c.base {
+	if c == nil || c.job == c.base && c.machines == 1 {
 		return ""
 	}
 	s := j.Spec
@@ -60,7 +61,7 @@ func (p Scaling) Note() string {
 		chosen = append(chosen, "batch_norm over each lane")
 	}
 	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
-		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
 }
 
 // earlyStopNote qualifies the estimated times of a job and its plans, which count all steps.
@@ -69,6 +70,14 @@ func (j *Fitted) earlyStopNote() string {
 		return ""
 	}
 	return " if neither stops early"
+}
+
+// unevenNote says which machine the speed-up refers to, if they differ.
+func (c *choice) unevenNote() string {
+	if !survey.Uneven(c.base.Spec.Scale.Speeds) {
+		return ""
+	}
+	return " on the fastest"
 }
 
 // muonNote names the part of the speed-up that needs no cluster, if there is one.
@@ -109,6 +118,8 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 		why = fmt.Sprintf("the settings that the job names limit it; with %s, %s would be an estimated %.1f times as fast as the one-machine job%s: "+
 			phrase.RepeatWith+"`--machines %d --adjust`",
 			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
+	case c.machines < s.Machines && survey.Uneven(speedsOf(*c.base.Spec.Scale)[:c.machines+1]):
+		why = "the others are too slow to repay their communication"
 	case c.machines < s.Machines:
 		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow %s", bitrate.Rate(s.BitsPerSecond), s.Latency, c.batchLimit())
 	default:

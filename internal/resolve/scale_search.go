@@ -65,11 +65,10 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
 	link.IgnoreStripes = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStripes
 	link.AsRelease09 = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStages
-	each := cost.Worker{Speed: coreSpeed, Threads: p.scale.Cores, Int8MixedSpeedup: mixedSpeedup, MixedSpeedup: mixedSpeedup}
 	if p.scale.Machines <= 1 { // in a cluster, even one machine fetches the records
 		link = cost.Link{}
 	}
-	return placement.Seconds(c, each, machines, link)
+	return c.Seconds(p.workers(machines), link) + c.Start(machines, link)
 }
 
 // search returns the best choice, and what the settings that the job names cost it.
@@ -100,6 +99,7 @@ func (p *planner) best() choice {
 
 	best = by.withMoreLanes(best)
 	best.muonSpeedup, best.tunesWithMuon = muonSpeedup, by.tunesWithMuon()
+	best = p.orUnchanged(best)
 	best.base, best.speedup = p.base, one.seconds/best.seconds
 	return best
 }
@@ -122,7 +122,8 @@ func (p *planner) bestMachines(one choice) choice {
 
 // machineCounts returns the numbers of machines to try, in rising order: all, half of them and so on, and the powers
 // of two, which divide the usual batches and lanes evenly.
-func (p *planner) machineCounts() (counts []int) {
+func (p *planner) machineCounts() []int {
+	counts := p.speedDrops()
 	for n := p.scale.Machines; n > 1; n /= 2 {
 		counts = append(counts, n)
 	}
@@ -150,7 +151,7 @@ func (p *planner) lanes(machines int) []int {
 	if most := base.Lanes / machines * machines; most > slices.Max(all) {
 		all = append(all, most)
 	}
-	return all
+	return append(all, p.proportionalLanes(machines)...)
 }
 
 // bestTraffic returns the best choice with the machines and lanes of a variant. It has no job if there is none.

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -39,7 +40,7 @@ func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyR
 		return nil, err
 	}
 	answer := &pb.SurveyResponse{
-		MemoryBytes: c.Memory, Cores: int32(c.Cores),
+		MemoryBytes: c.Memory, Cores: int32(c.Cores), Speeds: c.Speeds,
 		BitsPerSecond: c.BitsPerSecond, Source: pb.SurveyResponse_Source(c.Source), LatencyNanos: int64(c.Latency),
 	}
 	for _, w := range c.Slow {
@@ -121,7 +122,23 @@ func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 		slices.Sort(threads)
 		c.Cores = threads[(len(threads)-1)/2]
 	}
-	return new(c.Rounded())
+
+	c = c.Rounded()
+	c.Speeds = coreSpeeds(u.Workers, c.Cores)
+	return &c
+}
+
+// coreSpeeds returns survey.Cluster.Speeds. It prices a step, because twice the threads are not twice as fast.
+func coreSpeeds(workers []cluster.Worker, cores int) (speeds []float64) {
+	seconds := func(speed float64, threads int) float64 {
+		return cost.Job{Lanes: 1, Forward: 1e12}.Step([]cost.Worker{{Speed: speed, Threads: threads}}, cost.Link{}).Compute
+	}
+	for _, w := range workers {
+		speeds = append(speeds, seconds(1, cores)/seconds(w.Speed, w.Threads))
+	}
+	slices.Sort(speeds)
+	slices.Reverse(speeds)
+	return speeds
 }
 
 // expansion is a request without "machines: all".

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -103,6 +104,14 @@ func TestSurveysDoNotQueueBehindAFailingProbe(t *testing.T) {
 			t.Errorf("ten callers took %s", took)
 		}
 	})
+}
+
+func TestSurveyHasTheSpeedOfAFastWorker(t *testing.T) {
+	desktop := cluster.Worker{Speed: 50e9, Threads: 8}
+	c := describeWorkers(cluster.Usable{Threads: 8, Workers: []cluster.Worker{desktop, {Speed: 50e9, Threads: 32}, desktop}}, linkProbe{})
+	if s := c.Speeds; len(s) != 3 || s[0] < 2.5*s[1] || s[0] > 3.5*s[1] || math.Abs(s[2]-desktop.Speed) > 1 {
+		t.Errorf("speeds %v; four times the threads are about three times as fast", s)
+	}
 }
 
 func TestSurveyNamesSlowWorkers(t *testing.T) {

@@ -14,6 +14,9 @@ import (
 type Scale struct {
 	// Machines is the number of machines, and Cores that of the cores of each.
 	Machines, Cores int
+	// Speeds has the speed of each machine's cores, over that which plans assume. The last value also stands for all
+	// further machines. It is empty if they have the assumed speed, and once the plan is made.
+	Speeds []float64
 	// BitsPerSecond is the rate of a machine's link in each direction, and Latency its one-way delay.
 	BitsPerSecond int64
 	Latency       time.Duration
@@ -22,6 +25,9 @@ type Scale struct {
 	// Planned is the number of machines that the plan uses; 0 until the plan is made.
 	Planned int
 }
+
+// MinSpeed and MaxSpeed bound the values of Scale.Speeds.
+const MinSpeed, MaxSpeed = 0.001, 1000
 
 // DefaultLatency is that of a local network.
 const DefaultLatency = 200 * time.Microsecond
@@ -55,6 +61,8 @@ func scaleFields() []nn.Field {
 		{Name: "network", Type: nn.TypeText, Default: "1Gbit", Summary: "the rate of each machine's link, such as 100Mbit or 2.5Gbit"},
 		{Name: "latency", Type: nn.TypeText, Default: "0.2ms", Summary: "the one-way delay between the machines, half of what ping shows"},
 		{Name: "cores", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "the cores of each machine"},
+		{Name: "speeds", Type: nn.TypeNumbers, Min: bound(MinSpeed), Max: bound(MaxSpeed),
+			Summary: "for uneven machines: the speed of each, where 1 means cores with AVX-512. The last value also stands for all further machines"},
 		{Name: "adjust", Type: nn.TypeTexts,
 			Summary: "settings that the job names for one machine, and that the plan may change: any of " + strings.Join(AdjustableSettings(), ", ")},
 		{Name: "planned", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
@@ -67,7 +75,7 @@ func (d *decoder) scale() *Scale {
 	if fields == nil {
 		return nil
 	}
-	s := &Scale{Machines: fields.Int("machines"), Cores: fields.Int("cores"), Adjust: fields.Texts("adjust"), Planned: fields.Int("planned")}
+	s := &Scale{Machines: fields.Int("machines"), Cores: fields.Int("cores"), Speeds: fields.Floats("speeds"), Adjust: fields.Texts("adjust"), Planned: fields.Int("planned")}
 	if text, ok := fields["network"].(string); ok { // otherwise its type is wrong, which has been reported
 		if err := (*bitrate.Rate)(&s.BitsPerSecond).Set(text); err != nil {
 			d.fail("scale.network", "%v", err)

@@ -46,7 +46,7 @@ func (s *Session) survey(ctx context.Context, spec *job.Spec, probe bool) (worke
 			return err
 		}
 		workers = &survey.Cluster{
-			Memory: r.MemoryBytes, Cores: int(r.Cores),
+			Memory: r.MemoryBytes, Cores: int(r.Cores), Speeds: r.Speeds,
 			BitsPerSecond: r.BitsPerSecond, Source: survey.Source(r.Source), Latency: time.Duration(r.LatencyNanos),
 		}
 		for _, w := range r.Slow {

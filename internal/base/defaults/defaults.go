@@ -97,6 +97,9 @@ type Table struct {
 	// PlansLastEpoch keeps a job with batch_norm from stopping early while its plan has raised the learning rate.
 	PlansLastEpoch bool
 
+	// PlansSpeeds lets "machines: all" name the speeds of uneven workers. Otherwise it leaves out the slow ones.
+	PlansSpeeds bool
+
 	// FinishesHeldRates keeps a default model whose schedule holds its rate from stopping early.
 	FinishesHeldRates bool
 
@@ -149,6 +152,7 @@ func (v Version) Table() Table {
 	if v.since(Release010) {
 		t.PlansStages = true
 		t.PlansLanes = true
+		t.PlansSpeeds = true
 		t.PlansFineTuning = true
 		t.PlansLastEpoch = true
 	}

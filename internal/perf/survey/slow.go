@@ -34,8 +34,13 @@ func FindSlow(speeds map[string]float64) (slow []SlowWorker) {
 	return slow
 }
 
-// Useful returns the number of workers that are not slow. A plan gives its machines equal work, so one slow
-// worker would halve the speed of all.
+// Uneven reports whether the slowest of some speeds is far below the fastest.
+func Uneven(speeds []float64) bool {
+	return len(speeds) > 0 && slices.Min(speeds) < maxSlowSpeed*slices.Max(speeds)
+}
+
+// Useful returns the number of workers that are not slow. A plan without speeds gives its machines equal work, so one
+// slow worker would halve the speed of all.
 func (c Cluster) Useful() int { return c.Workers() - len(c.Slow) }
 
 // SlowNote names the slowest of the slow workers. There must be some.

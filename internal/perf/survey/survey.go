@@ -35,6 +35,9 @@ type Cluster struct {
 	Slow []SlowWorker
 	// Cores is the median of the threads of the Useful ones.
 	Cores int
+	// Speeds has the operations per second of a core of each worker, the fastest first, as if all had Cores.
+	// Coordinators of release 0.9 leave it empty.
+	Speeds []float64
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64
 	Source        Source
@@ -91,6 +94,9 @@ func (c Cluster) String() string {
 	text := count(c.Workers(), "worker") + " with " + count(c.Cores, "core")
 	if least := slices.Min(c.Memory); least > 0 {
 		text += fmt.Sprintf(" and at least %.1f GB", float64(least)/1e9)
+	}
+	if Uneven(c.Speeds) {
+		text += fmt.Sprintf(", the fastest %.1f times as fast as the slowest", slices.Max(c.Speeds)/slices.Min(c.Speeds))
 	}
 
 	source := "assumed"
