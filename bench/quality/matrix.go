@@ -29,7 +29,7 @@ type plans struct {
 	size
 	one, eight *prepare.Job
 	// If that plan switches to Muon, muon is the plan for one machine, and own that for 8 with the job's optimizer.
-	// Only small jobs have own.
+	// Only small jobs have own, and large ones have neither.
 	muon, own *prepare.Job
 	// slow is the plan for 8 machines on slow links. Small jobs have one if it has local steps.
 	slow *prepare.Job
@@ -70,7 +70,7 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	if err != nil {
 		return err
 	}
-	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind {
+	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind && p.size.name != "large" {
 		if p.muon = plan(target{machines: 1, muon: true}); p.size.name == "small" {
 			p.own = plan(target{machines: planned})
 		}

@@ -56,8 +56,8 @@ func (r *results) printQuality(all []plans) {
 	}
 }
 
-const heading = `| job | cores | version | machines | plan | step, s | waiting | MB sent | training, s | start and delivery, s | **times sooner** |
-|---|---:|---|---:|---|---:|---:|---:|---:|---:|---:|
+const heading = `| job | cores | version | machines | plan | step, s | waiting | MB sent | training, s | start and delivery, s | **times sooner** | than the plan on one machine |
+|---|---:|---|---:|---|---:|---:|---:|---:|---:|---:|---:|
 `
 
 // report prints the last simulation of each task, number of cores and version.
@@ -75,7 +75,7 @@ func (o options) report(context.Context) error {
 
 // write writes the rows of a comparison. A plan for fewer than eight machines gets the start and the delivery of eight.
 func (c comparison) write(w io.Writer, kept *timings) error {
-	var first float64
+	var first, firstEnds float64
 	for i, r := range c.Rows {
 		workers := planned
 		if r.Workers == 1 {
@@ -87,10 +87,10 @@ func (c comparison) write(w io.Writer, kept *timings) error {
 		}
 		total := t.Start + r.Seconds + t.Delivery
 		if i == 0 {
-			first = total
+			first, firstEnds = total, t.Start+t.Delivery
 		}
-		fmt.Fprintf(w, "| %s | %d | %s | %d | %s | %.2f | %.0f %% | %.0f | %.0f | %.1f | **%.2f** |\n", c.Title, c.Cores, c.Version, r.Workers, r.Plan,
-			r.Step, 100*r.Waiting/r.Step, r.Bytes/1e6, r.Seconds, t.Start+t.Delivery, first/total)
+		fmt.Fprintf(w, "| %s | %d | %s | %d | %s | %.2f | %.0f %% | %.0f | %.0f | %.1f | **%.2f** | %.2f |\n", c.Title, c.Cores, c.Version, r.Workers, r.Plan,
+			r.Step, 100*r.Waiting/r.Step, r.Bytes/1e6, r.Seconds, t.Start+t.Delivery, first/total, (r.Alone+firstEnds)/total)
 	}
 	return nil
 }

@@ -40,6 +40,8 @@ type Simulation struct {
 	Evaluation   float64 `json:"evaluation"`
 	// Seconds is all of that, from the first evaluation to the last.
 	Seconds float64 `json:"seconds"`
+	// Alone is Seconds for one machine that does the work of all ranks in turn.
+	Alone float64 `json:"alone,omitempty"`
 }
 
 // Simulate says how long real jobs train on clusters. It measures the busiest rank in a typical step on one whole core,
@@ -254,7 +256,12 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 	if verified > 0 && r.Workers > 1 { // the first and the last step
 		verified += 2
 	}
-	s.Verification = verified * (computing - laps[len(laps)-1]).Seconds()
+	update := laps[len(laps)-1] // which every rank computes
+	if n := len(r.work.gathers); n > 0 {
+		update += laps[len(laps)-2-n]
+	}
+	own := (computing - update).Seconds()
+	s.Verification = verified * own
 
 	batches := c.Evaluation / c.Forward
 	if first := cmp.Or(j.Validation, j.Test); j.Start != nil && first != nil {
@@ -262,5 +269,7 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 	}
 	s.Evaluation = batches * r.evaluation.Laps()[0].Seconds()
 	s.Seconds = float64(float64(c.Steps)*s.Step) + s.WarmUp + s.Verification + s.Evaluation
+	divided := float64(float64(c.Steps)*own*(1+j.Spec.Workers.Verify)) + s.Evaluation
+	s.Alone = float64(float64(r.Workers)*divided) + float64(float64(c.Steps)*update.Seconds())
 	return s, err
 }

@@ -39,6 +39,9 @@ func TestSimulate(t *testing.T) {
 	if alone.Step <= 0 || alone.Waiting != 0 || alone.Bytes != 0 || alone.Evaluation <= 0 || alone.Seconds < float64(c.Steps)*alone.Step {
 		t.Errorf("one worker: %+v", alone)
 	}
+	if alone.Alone > alone.Seconds || alone.Alone < float64(c.Steps)*alone.Step || limited.Alone < 4*limited.Evaluation {
+		t.Errorf("one machine that does all the work: %+v, and %+v", alone, limited)
+	}
 	if used := 8 * limited.Bytes / slow / limited.Step; used < 0.9 || used > 0.951 {
 		t.Errorf("%+v uses %.2f of its link", limited, used)
 	}
