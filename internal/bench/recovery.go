@@ -193,6 +193,9 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 		if err := p.cluster.Restart(victim); err != nil {
 			return r, err
 		}
+		if err := p.endBackoff(ctx); err != nil {
+			return r, err
+		}
 	}
 	r.ToStep = summary(toStep)
 	if toAnswer != nil {
@@ -200,6 +203,20 @@ func (p *patient) measure(ctx context.Context, kind string) (RecoveryResult, err
 		r.ToAnswer = &all
 	}
 	return r, nil
+}
+
+// endBackoff resumes the job if it warns, as it does of a worker that it keeps out for dying repeatedly.
+func (p *patient) endBackoff(ctx context.Context) error {
+	job, err := p.client.Job(ctx, p.job)
+	if err != nil || len(job.GetWarnings()) == 0 {
+		return err
+	}
+
+	if _, err := p.client.Cancel(ctx, p.job); err != nil {
+		return err
+	}
+	_, err = p.client.Resume(ctx, p.job)
+	return err
 }
 
 // healthy waits until all processes are alive and all workers train. It returns the id of the
