@@ -1,10 +1,10 @@
 package resolve_test
 
 import (
-	"path/filepath"
 	"bytes"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
