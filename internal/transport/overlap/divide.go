@@ -88,7 +88,7 @@ func (p *Pipeline) BeginGather(parts [][]int32) {
 		words += len(part)
 	}
 	p.gather = gather{parts: parts, began: p.times.Now(), stages: 1, slices: p.gather.slices}
-	if p.division.staged && !p.near {
+	if p.division.staged { // also if this rank is near its neighbor, because others may not be
 		p.gather.stages = cost.GatherStages(float64(4 * words))
 	}
 }

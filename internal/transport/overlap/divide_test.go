@@ -124,3 +124,37 @@ func TestFailedStage(t *testing.T) {
 		}
 	})
 }
+
+// countingPartner counts its all-gathers.
+type countingPartner struct {
+	idlePartner
+	near    bool
+	gathers int
+}
+
+func (r *countingPartner) Near() bool { return r.near }
+
+func (r *countingPartner) Gather(context.Context, [][]int32) error {
+	r.gathers++
+	return nil
+}
+
+// Only some ranks of a ring may be near their neighbors.
+func TestNearRanksGatherInTheSameStages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		far, near := &countingPartner{}, &countingPartner{near: true}
+		for _, r := range []*countingPartner{far, near} {
+			p := New(t.Context(), r, &plainLearner{}, timeline.New(), nil)
+			defer p.Close()
+			p.AllowStages()
+			p.division.staged = true
+			p.BeginGather([][]int32{make([]int32, 1<<22), make([]int32, 1<<22)})
+			if err := p.Gather(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if far.gathers < 2 || near.gathers != far.gathers {
+			t.Errorf("a near rank gathers %d times, and another %d times", near.gathers, far.gathers)
+		}
+	})
+}
