@@ -48,7 +48,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	}
 	for _, root := range op.Uploads {
 		if s.c.files.Blobs.VerifyList(ctx, root) { // later trials may parse it, when the client is gone
-			return nil, refusal(filestore.ErrDamaged)
+			if s.c.files.Fetch(ctx, root, s.c.files.CopyTimeout) != nil {
+				return nil, refusal(filestore.ErrDamaged)
+			}
 		}
 		if err := s.c.files.ReplicateUpload(ctx, root); err != nil {
 			return nil, err
