@@ -22,6 +22,8 @@ const (
 	warnDeaths = 2
 	// A member has survived once it has trained for survivalTime, and at least survivalSteps.
 	survivalTime, survivalSteps = time.Minute, 20
+	// If these take longer than longSurvival, that time and longSurvivalSteps are enough.
+	longSurvival, longSurvivalSteps = 10 * time.Minute, 3
 )
 
 // guestDied reports whether the invited process has ended without notice.
@@ -56,15 +58,16 @@ func (p *planner) keepsDying(j *Job, w Worker) bool {
 
 // survived reports whether a member has trained for so long that its earlier deaths no longer count.
 func (j *Job) survived(id string) bool {
-	trained := j.Timing.At.Sub(j.GuestDeaths[id].Until)
-	return j.Phase.Holds() && j.Member(id) != nil && trained >= j.atLeast(survivalTime, survivalSteps)
+	trained := j.Timing.At.Sub(j.GuestDeaths[id].Until.Add(j.Timing.Startup))
+	enough := min(j.atLeast(survivalTime, survivalSteps), j.atLeast(longSurvival, longSurvivalSteps))
+	return j.Phase.Holds() && j.Member(id) != nil && trained >= enough
 }
 
 // recordDeaths extends the backoff of the workers whose processes have died.
 func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
 	deaths, warn := map[string]Suspension{}, false
 	for id, d := range j.GuestDeaths {
-		if (j.remembers(d, c.At) || j.Invitation(id) != nil) && !j.survived(id) {
+		if (j.remembers(d, c.At) || j.Invitation(id) != nil) && (!s.Writes(deathsVersion) || !j.survived(id)) {
 			deaths[id] = d
 		}
 	}

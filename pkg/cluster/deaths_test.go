@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // dieFor kills w2 whenever the job has it, in a number of rounds of ten seconds.
@@ -97,6 +98,25 @@ func TestDeathsBeforeTheirLogVersion(t *testing.T) {
 	for _, lines := range []string{"wait 32m; plan; ready w2", "up w2@member"} {
 		if j = s.play(lines); j.GuestDeaths != nil {
 			t.Errorf("after %q: %v", lines, j.GuestDeaths)
+		}
+	}
+}
+
+func TestSurvival(t *testing.T) {
+	for name, c := range map[string]struct {
+		startup, step, member time.Duration
+		want                  bool
+	}{
+		"a minute of training":   {time.Second, time.Second, 61 * time.Second, true},
+		"a slow copy of a state": {2 * time.Minute, time.Second, 130 * time.Second, false},
+		"two long steps":         {0, 10 * time.Minute, 20 * time.Minute, false},
+		"three long steps":       {0, 10 * time.Minute, 30 * time.Minute, true},
+	} {
+		joined := time.Unix(5000, 0)
+		j := &Job{Phase: Running, Members: []Member{{Worker: "w1"}}, GuestDeaths: map[string]Suspension{"w1": {Times: 2, Until: joined}},
+			Timing: Timing{Startup: c.startup, At: joined.Add(c.member), Steps: [2]time.Duration{c.step}}}
+		if got := j.survived("w1"); got != c.want {
+			t.Errorf("%s: survived: %v", name, got)
 		}
 	}
 }

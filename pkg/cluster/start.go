@@ -30,8 +30,9 @@ func (p *planner) place(j *Job) {
 	someStayOut := len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 || j.freeCapacity(p.smallest) == 0
 	if chosen == nil && someStayOut { // better with those than not at all
 		p.lenient = true
-		if all := p.candidates(j); len(all) > len(kept) || len(all) >= j.maxMembers() {
-			if last, ready := p.choose(j, p.permitted(j, all)); last != nil {
+		all := p.candidates(j)
+		if more := p.offer(j, all, 0); len(all) > len(kept) || len(all) >= j.maxMembers() || len(more) > len(offer) {
+			if last, ready := p.choose(j, more); last != nil {
 				chosen, why = last, ready
 			}
 			out = slices.DeleteFunc(out, func(id string) bool { return slices.ContainsFunc(chosen, func(w Worker) bool { return w.ID == id }) })
@@ -59,7 +60,9 @@ func (p *planner) place(j *Job) {
 			why.text += "; the others work on other jobs" // WithOccupants continues this
 		}
 		p.hold(j, fault, why)
+		p.lenient = j.freeCapacity(p.smallest) == 0 // the other jobs may hold the memory that j lacks
 		p.makeRoom(j)
+		p.lenient = false
 	}
 }
 
