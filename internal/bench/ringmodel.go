@@ -24,7 +24,7 @@ import (
 //	ring                 |---- operation 0 ----|-- 1 --|- 2 --|
 //
 // The messages of an operation are those of [allreduce.Schedule], or of [allreduce.Halving] or
-// [allreduce.Stripes] where that is faster. Packed sums are in ringpacked.go.
+// [allreduce.Stripes] where that is faster. Packed sums and all-gathers are in ringpacked.go.
 //
 // All ranks are alike and begin together. So each receives as much as it sends, and
 // following one is enough: a message leaves when the link is free, arrives after the latency, and
@@ -95,15 +95,18 @@ func (r *packedRing) predict(work []ringOperation) (s predictedStep, err error) 
 
 		r.now = max(r.now, s.Time)
 		began, handled := r.now, r.handled
-		if o.Packed != nil {
-			r.start(o)
-		}
-		if o.Packed == nil || o.Wait || interrupted {
+		switch {
+		case o.Gather:
+			r.gather(o)
+		case o.Packed == nil:
 			r.follow(nil)
-		}
-		if o.Packed == nil {
 			if err := r.sumPlain(o, sums); err != nil {
 				return s, err
+			}
+		default:
+			r.start(o)
+			if o.Wait || interrupted {
+				r.follow(nil)
 			}
 		}
 		s.Ring += r.now - began
@@ -134,9 +137,6 @@ func (r *packedRing) sumPlain(o ringOperation, known map[int]operationCost) (err
 	if !ok {
 		one, err = r.fastest(o.Numbers)
 		known[o.Numbers] = one
-	}
-	if o.Gather {
-		one = operationCost{one.time / 2, one.sent / 2, one.messages / 2}
 	}
 	r.now += one.time
 	r.handled += r.handling(one.sent)

@@ -108,6 +108,14 @@ func TestModelOfPackedSums(t *testing.T) {
 	}
 }
 
+// A worker of four sends 3/4 of an update. The first stage hides behind the computing for the second.
+func TestModelOfAnAllGather(t *testing.T) {
+	stage := ringOperation{After: 4 * time.Second, Numbers: 1e6, Gather: true}
+	if s := predictStep(t, ringModel{BytesPerSecond: 1e6, Handling: 1e-9}, stage, stage); !near(s.Time, 11*time.Second) || s.Sent < 6e6-1 || s.Sent > 6e6 {
+		t.Errorf("%+v, want 11 s and 6 MB", s)
+	}
+}
+
 func TestModelRefuses(t *testing.T) {
 	if _, err := (ringModel{Workers: 2}).Predict([]ringOperation{{Numbers: -1}}, 0); err == nil {
 		t.Error("a sum of -1 numbers is accepted")

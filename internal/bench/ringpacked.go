@@ -30,6 +30,7 @@ type round struct{ chunks, terms int }
 type wave struct {
 	packed   []float64       // as in ringOperation
 	fraction float64         // of those bytes in a chunk of a segment
+	handling float64         // seconds per byte
 	arrivals []time.Duration // by segment
 	round    int             // whose segments are on their way
 }
@@ -37,7 +38,7 @@ type wave struct {
 // packedRoutes returns a ring for each way in which the ranks try the packed sums of some work: round the ring, by halving, and in stripes.
 func (n ringModel) packedRoutes(work []ringOperation) []*packedRing {
 	ring, halving := &packedRing{ringModel: n, stripes: 1}, &packedRing{ringModel: n, stripes: 1}
-	if !slices.ContainsFunc(work, func(o ringOperation) bool { return o.Packed != nil }) {
+	if !slices.ContainsFunc(work, func(o ringOperation) bool { return o.Packed != nil || o.Gather }) {
 		return []*packedRing{ring}
 	}
 	for terms := 1; terms < n.Workers; terms++ {
@@ -75,8 +76,20 @@ func (r *packedRing) start(o ringOperation) {
 	waves := (blocks-1)/(segments*max(maxBlocks/widest, 1)) + 1
 	segments *= r.stripes
 	for range waves {
-		r.follow(&wave{packed: o.Packed, fraction: 1 / float64(waves*segments*r.Workers), arrivals: make([]time.Duration, segments)})
+		r.follow(&wave{packed: o.Packed, handling: r.PackedHandling, fraction: 1 / float64(waves*segments*r.Workers), arrivals: make([]time.Duration, segments)})
 	}
+}
+
+// gather runs an all-gather of plain numbers.
+func (r *packedRing) gather(o ringOperation) {
+	half, widest := len(r.rounds)/2, slices.MaxFunc(r.rounds, func(a, b round) int { return a.chunks - b.chunks }).chunks
+	segments := 4*o.Numbers*widest/r.Workers/allreduce.DefaultSegmentBytes + 1
+	r.gathering = &wave{packed: slices.Repeat([]float64{float64(4 * o.Numbers)}, r.Workers+1), handling: r.Handling,
+		fraction: 1 / float64(segments*r.Workers), arrivals: make([]time.Duration, segments), round: half}
+	for segment := range segments {
+		r.send(r.gathering, half, segment)
+	}
+	r.follow(nil)
 }
 
 // follow runs the all-gather of the last wave and the reduce-scatter of the next, if there is one, a round of each in turn.
@@ -119,7 +132,7 @@ func (r *packedRing) send(w *wave, round, segment int) {
 // handle takes the CPU time for a message that is sent or received, which count alike, and returns its bytes.
 func (r *packedRing) handle(w *wave, round int) float64 {
 	bytes := float64(w.packed[r.rounds[round].terms-1] * w.fraction * float64(r.rounds[round].chunks))
-	took := seconds(bytes * r.PackedHandling / 2)
+	took := seconds(bytes * w.handling / 2)
 	r.now += took / time.Duration(min(r.stripes, max(r.Threads, 1)))
 	r.handled += took
 	return bytes
