@@ -36,6 +36,9 @@ func (j *Job) Rows(lanes int) int {
 	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
 		room *= 2 // most sequences use only a part of their memory
 	}
+	if s := j.Spec.Scale; s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes {
+		room *= 2 // the all-reduce overlaps only with the last group
+	}
 	fit := min(room/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
 	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
 }
