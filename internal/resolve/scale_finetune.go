@@ -30,12 +30,17 @@ func fullyTuned(s *job.Spec) *job.Pretrained {
 // suitsInt4 reports whether single steps may have 4-bit gradients. Those harm the rare tokens of a language model.
 func suitsInt4(s *job.Spec) bool { return fullyTuned(s) != nil && s.Data.Format != "language" }
 
-// tunesWellWithMuon reports whether a job is of a kind that has kept its quality with Muon.
+// tunesWellWithMuon reports whether a job is of a kind that has kept its quality with Muon: a text encoder that classifies or tags.
+// ResNet-18 lost two points with it.
 func tunesWellWithMuon(s *job.Spec) bool {
-	if fullyTuned(s) == nil || s.Start.Weights != "" || s.Has("local_steps") || slices.ContainsFunc(s.Net.Groups, hasOwnRules) {
+	model := fullyTuned(s)
+	if model == nil || model.Network == nil || model.Network.Kind != pretrained.TextEncoder {
 		return false
 	}
-	return s.Net.Loss.Kind == "cross_entropy" && slices.Contains([]string{"csv", "table", "tagged", "images"}, s.Data.Format)
+	if s.Start.Weights != "" || s.Has("local_steps") || slices.ContainsFunc(s.Net.Groups, hasOwnRules) {
+		return false
+	}
+	return s.Net.Loss.Kind == "cross_entropy" && s.Data.Format != "language"
 }
 
 // hasOwnRules reports whether a group has settings that a change of the optimizer would not reach.

@@ -2,6 +2,8 @@ package resolve_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -82,5 +84,16 @@ func TestOtherFineTuningKeepsItsOptimizer(t *testing.T) {
 		if net := j.Spec.Net; net.Optimizer.Kind != "adamw" || (net.GradientBits == 4) != wantInt4 {
 			t.Errorf("%s: %s", set, planSummary(j))
 		}
+	}
+}
+
+func TestPretrainedImageModelsGetNoMuon(t *testing.T) {
+	root := t.TempDir()
+	writeImages(t, root)
+	noError(t, os.CopyFS(filepath.Join(root, "resnet"), os.DirFS(hubtest.Folder(t, "resnet"))))
+
+	j := resolved(t, root, sizedJobs()["images"], "model.mode=full", "epochs=2000")
+	if _, ok := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()}).WithMuon(); ok {
+		t.Error("the plan may choose Muon")
 	}
 }
