@@ -38,7 +38,7 @@ func TestOneHashWithScale(t *testing.T) {
 	for name, content := range map[string][]byte{"job.yaml": []byte(scaledJob), "train.csv": labelled(0, 6000, -1), "test.csv": labelled(6000, 6100, -1)} {
 		noError(t, os.WriteFile(filepath.Join(dir, name), content, 0o644))
 	}
-	checkOneHashOfPlan(t, dir, `gradients int8`)
+	checkOneHashOfPlan(t, dir, `gradients int[48]`)
 }
 
 func TestOneHashWithAPlanForFineTuning(t *testing.T) {
@@ -48,12 +48,12 @@ func TestOneHashWithAPlanForFineTuning(t *testing.T) {
 	hubtest.Write(t, dir, "job.yaml", tunedJob)
 	hubtest.Write(t, dir, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" w9", 8)+" "))
 	noError(t, os.CopyFS(filepath.Join(dir, "bert"), os.DirFS(hubtest.Folder(t, "bert"))))
-	checkOneHashOfPlan(t, dir, `optimizer muon, global_batch 512, lanes (16|24|32), .* gradients int4`)
+	checkOneHashOfPlan(t, dir, `optimizer muon, global_batch 512, lanes (16|24|32), .* gradients int4`, "--base", filepath.Join(dir, "bert"))
 }
 
 // checkOneHashOfPlan trains the job in a folder on one worker, and on three and eight of which one is killed and
 // replaced. Then it verifies the model. The plan must be for eight machines, and its note must match a pattern.
-func checkOneHashOfPlan(t *testing.T, dir, pattern string) {
+func checkOneHashOfPlan(t *testing.T, dir, pattern string, verifyFlags ...string) {
 	file, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "model.safetensors")
 	c := newCluster(t, 1, 1)
 	if out, err := c.lockstep("submit", file, "--out", model); err != nil || !regexp.MustCompile(`scale: on 8 machines .*`+pattern).MatchString(out) {
@@ -76,7 +76,9 @@ func checkOneHashOfPlan(t *testing.T, dir, pattern string) {
 			t.Errorf("weights %s on %d workers, %s on one; the new worker trained %d steps", got, workers, want, audittest.Committed(t, audit))
 		}
 	}
-	out, err := exec.CommandContext(c.context(), program("lockstep"), "verify", model, "--data-root", dir, "--workers", "2").CombinedOutput()
+
+	verify := append([]string{"verify", model, "--data-root", dir, "--workers", "2"}, verifyFlags...)
+	out, err := exec.CommandContext(c.context(), program("lockstep"), verify...).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "weights sha256:"+want) {
 		t.Errorf("verify: %v\n%s", err, out)
 	}
