@@ -3,6 +3,7 @@
 import csv
 import json
 import random
+import re
 import shutil
 import sys
 from collections.abc import Iterable, Sequence
@@ -75,6 +76,11 @@ def main(data: Path) -> None:
         write(out / "clinc" / f"{name}.csv", ["text", "intent"], clinc[name])
     (out / "pairs/job.yaml").write_text(PAIRS_JOB)
     (out / "tweets.conll").write_text("\n".join((data / "btc" / name).read_text() for name in ("b.conll", "h.conll")))
+
+    news = [(f"{title}. {description}", "topic" + topic) for topic, title, description in read(data / "ag-news/test.csv")]
+    split(out / "news", ["text", "topic"], news, 5_600, 2_000)
+    anatomy = "".join((data / "anem" / name).read_text() for name in ("AnEM.train", "AnEM.test"))
+    (out / "anatomy.conll").write_text(re.sub(r"\t\d+\t\d+\t", "\t", anatomy))  # without the offsets of the words
 
 
 if __name__ == "__main__":

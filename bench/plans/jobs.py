@@ -36,8 +36,11 @@ JOBS = {
     "tagger": Job("tagger: WNUT-17", f"wnut17/wnut17train.conll --test wnut17/emerging.test.annotated {BERT}", "entity_f1"),
     "embeddings": Job("embeddings: BANKING77", "splits/pairs/job.yaml", "ndcg@10"),
     "lora": Job("LoRA: E2E", "splits/e2e --model hf://distilbert/distilgpt2", clusters=SMALL),
+    "clinc": Job("text classifier: CLINC150", f"splits/clinc --target intent {BERT}", "accuracy"),
+    "tweets": Job("tagger: Broad Twitter Corpus", f"splits/tweets.conll --test btc/a.conll {BERT}", "entity_f1"),
     # These had no part in choosing the rules.
-    "clinc": Job("*text classifier: CLINC150*", f"splits/clinc --target intent {BERT}", "accuracy"),
-    "tweets": Job("*tagger: Broad Twitter Corpus*", f"splits/tweets.conll --test btc/a.conll {BERT}", "entity_f1"),
+    "news": Job("*text classifier: AG News*", f"splits/news --target topic {BERT}", "accuracy", ("8",)),
+    "anatomy": Job("*tagger: AnEM*", f"splits/anatomy.conll {BERT}", "entity_f1", ("8",)),
+    "garments": Job("*ResNet-18, full: clothes*", f"clothing-96px {RESNET} --set model.mode=full", "accuracy", ("8",), seeds=1),
     "clothes": Job("*images from scratch: clothes, 16 pixels*", "clothing-96px --set data.size=16", "accuracy", SMALL),
 }
