@@ -34,7 +34,7 @@ type options struct {
 	simulations, version  string
 	size, jobs            string
 	seeds, threads, cores int
-	batch                 int
+	batch, slower         int
 
 	programs string
 	workers  string
@@ -56,6 +56,7 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large jobs")
 	flag.IntVar(&o.cores, "cores", 8, "the cores of the machines of the large jobs")
 	flag.IntVar(&o.batch, "batch", 64, "check: the global batch")
+	flag.IntVar(&o.slower, "slower", 25, "check: the links are this many times slower than 1 Gbit/s")
 	flag.StringVar(&o.python, "python", "python3", "compare: a Python with torch, transformers and peft")
 	flag.StringVar(&o.programs, "programs", "", "compare: only lockstep, or only ddp")
 	flag.Float64Var(&o.seconds, "seconds", 50, "compare and check: about the CPU seconds of the steps of a cell")

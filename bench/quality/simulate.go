@@ -61,7 +61,8 @@ func (m *matrix) simulate(ctx context.Context, p plans) {
 	m.errs = append(m.errs, err)
 }
 
-// check trains a plan with a small batch on two real workers. Each has a whole core, and that core's part of a link. The simulation must predict their step.
+// check trains a plan with a small batch on two real workers. Each has a whole core, and a link so slow that it limits them.
+// The simulation must predict their step.
 func (m *matrix) check(ctx context.Context, p plans) {
 	if err := m.predictTwo(ctx, p); err != nil {
 		m.errs = append(m.errs, fmt.Errorf("%s: %w", p.title, err))
@@ -79,7 +80,7 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 	if err != nil {
 		return err
 	}
-	s, err := newSample(ctx, j, p.cores, sampleSteps(j, m.seconds))
+	s, err := newSample(ctx, j, m.slower, sampleSteps(j, m.seconds))
 	if err != nil {
 		return err
 	}
@@ -88,13 +89,13 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 		return err
 	}
 
-	cores := float64(p.cores)
-	results, err := bench.Simulate(ctx, []bench.Setup{{Job: j, Workers: workers, Cores: 1, Link: cost.Link{BitsPerSecond: linkRate / cores}}}, simulatedSteps)
+	slower := float64(m.slower) // the test bed takes that for its dilation
+	results, err := bench.Simulate(ctx, []bench.Setup{{Job: j, Workers: workers, Cores: 1, Link: cost.Link{BitsPerSecond: linkRate / slower}}}, simulatedSteps)
 	if err != nil {
 		return err
 	}
-	got, step := results[0], t.Step*cores
-	fmt.Printf("| %s | %.0f | %.2f | %.2f | **%+.0f %%** | %.0f %% | %.0f %% | %.1f | %.1f |\n", t.About, linkRate/cores/1e6, step, got.Step, 100*(got.Step/step-1),
+	got, step := results[0], t.Step*slower
+	fmt.Printf("| %s | %.0f | %.2f | %.2f | **%+.0f %%** | %.0f %% | %.0f %% | %.1f | %.1f |\n", t.About, linkRate/slower/1e6, step, got.Step, 100*(got.Step/step-1),
 		100*t.Waiting/t.Step, 100*got.Waiting/got.Step, payload*t.Bytes/1e6, got.Bytes/1e6)
 	if math.Abs(got.Step/step-1) > tolerance {
 		return fmt.Errorf("the simulated step takes %.3g s, and the real one %.3g s", got.Step, step)
