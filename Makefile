@@ -179,7 +179,7 @@ bench-quality: # train the plans of the field scale that have no result yet, for
 
 bench-scaling: # simulate fine-tuning on eight machines, with its measured start and delivery (root; Debian: iproute2); DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep
-	for command in check ends simulate report; do go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),large) $$command || exit; done
+	for command in ends simulate report check; do go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),large) $$command || exit; done
 
 .PHONY: test-slurm
 test-slurm: # train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)

@@ -90,7 +90,7 @@ func TestGainsIncludeStartAndDelivery(t *testing.T) {
 		t.Error("a plan has a gain without its start and delivery")
 	}
 	kept.put(timing{cell: cell{Job: "q", Program: ends, Workers: 8}, Start: 4, Delivery: 1})
-	const want = "| Q&A | 8 | 0.9 | 1 | plain | 1.00 | 0 % | 0 | 97 | 3.0 | **1.00** | 1.00 |\n| Q&A | 8 | 0.9 | 4 | plan | 2.00 | 25 % | 3 | 20 | 5.0 | **4.00** | 5.00 |\n"
+	const want = "| Q&A | 8 | 0.9 | 1 | plain | 1.00 | 0 % | 0 | 97 | 3.0 | **1.00** | – |\n| Q&A | 8 | 0.9 | 4 | plan | 2.00 | 25 % | 3 | 20 | 5.0 | **4.00** | 5.00 |\n"
 	if err := c.write(&page, &kept); err != nil || page.String() != want {
 		t.Errorf("got\n%s%v", &page, err)
 	}

@@ -89,8 +89,12 @@ func (c comparison) write(w io.Writer, kept *timings) error {
 		if i == 0 {
 			first, firstEnds = total, t.Start+t.Delivery
 		}
-		fmt.Fprintf(w, "| %s | %d | %s | %d | %s | %.2f | %.0f %% | %.0f | %.0f | %.1f | **%.2f** | %.2f |\n", c.Title, c.Cores, c.Version, r.Workers, r.Plan,
-			r.Step, 100*r.Waiting/r.Step, r.Bytes/1e6, r.Seconds, t.Start+t.Delivery, first/total, (r.Alone+firstEnds)/total)
+		alone := "–"
+		if r.Workers > 1 && r.Alone > 0 {
+			alone = fmt.Sprintf("%.2f", (r.Alone+firstEnds)/total)
+		}
+		fmt.Fprintf(w, "| %s | %d | %s | %d | %s | %.2f | %.0f %% | %.0f | %.0f | %.1f | **%.2f** | %s |\n", c.Title, c.Cores, c.Version, r.Workers, r.Plan,
+			r.Step, 100*r.Waiting/r.Step, r.Bytes/1e6, r.Seconds, t.Start+t.Delivery, first/total, alone)
 	}
 	return nil
 }
