@@ -72,6 +72,7 @@ class Trainer:
     def result(self, run: Result, arguments: list[str]) -> Result | None:
         """Returns the kept result of a run, or trains it."""
         self.kept.touch()
+        result: Result
         for result in map(json.loads, self.kept.read_text().splitlines()):
             if run.items() <= result.items():
                 return result
