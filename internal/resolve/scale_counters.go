@@ -41,10 +41,10 @@ func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
 
 // setLastEpoch lets a job with batch_norm train until its raised learning rate has fallen. Before that, a single update can
 // outdate the running statistics, whatever their momentum: an evaluation then says little about the weights, and must not end the job.
-// It still delivers its best epoch. A job whose rate does not fall by itself relies on early_stop, and keeps it.
+// It still delivers its best epoch. Other schedules do not aim at the last step, so such a job may rely on early_stop, and keeps it.
 func (p *planner) setLastEpoch(d *draft.Draft, batch, steps int) {
 	net := p.base.Spec.Net
-	if net.EarlyStop == nil || len(p.normMomenta()) == 0 || slices.Contains([]string{"", "constant", "plateau"}, net.Schedule.Kind) {
+	if net.EarlyStop == nil || len(p.normMomenta()) == 0 || !slices.Contains([]string{"cosine", "one_cycle"}, net.Schedule.Kind) {
 		return
 	}
 

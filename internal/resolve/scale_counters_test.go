@@ -108,18 +108,22 @@ func TestPlansWithBatchNormTrainUntilTheRateFalls(t *testing.T) {
 	root := scaleRoot(t)
 	const stops = "data.validation: {fraction: 0.1}\nearly_stop: {patience: 1}\n"
 	for sets, want := range map[string]bool{
-		"optimizer={adamw: 0.01}": true,
-		"optimizer={sgd: 0.01}":   true,
-		"schedule=one_cycle":      true,
-		"schedule=constant":       false,
-		"model[1]=relu":           false,
-		"version=0.9":             false,
+		"optimizer={adamw: 0.01}":       true,
+		"optimizer={sgd: 0.01}":         true,
+		"schedule=one_cycle":            true,
+		"schedule=constant":             false,
+		"schedule={step: {every: 500}}": false,
+		"model[1]=relu":                 false,
+		"version=0.9":                   false,
 	} {
 		j := resolved(t, root, tunedLayers+stops, eight, adjustAll, sets)
 		_, epochs := j.Length()
 		patience := nn.Args(j.Spec.Net.EarlyStop.Fields).Int("patience")
 		if j.Spec.GlobalBatch == 128 || (patience >= epochs) != want {
 			t.Errorf("%s: a patience of %d for %d epochs in batches of %d", sets, patience, epochs, j.Spec.GlobalBatch)
+		}
+		if note := j.ScaleNote(); strings.Contains(note, "no longer stops early") != want {
+			t.Errorf("%s: %s", sets, note)
 		}
 	}
 }

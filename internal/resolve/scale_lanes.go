@@ -14,7 +14,8 @@ const (
 )
 
 // withMoreLanes returns a choice with as many lanes for each machine as shorten its expected time.
-// Its machines, its gradients and the records that batch_norm covers stay, and the batch is only rounded.
+// Its machines and gradients stay, and the batch is only rounded. A batch_norm over each lane stays so: it covers
+// fewer records then, but no fewer than setNorm allows.
 func (p *planner) withMoreLanes(c choice) choice {
 	if !p.open("lanes") || c.machines == 1 || c.local || !markOf(p.base.Spec).Version.Table().PlansLanes {
 		return c

@@ -54,6 +54,9 @@ func (p Scaling) Note() string {
 	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma", "patience")...)
 	if s.Net.EarlyStop != nil {
 		for _, field := range changedFields(*c.base.Spec.Net.EarlyStop, *s.Net.EarlyStop, "patience") {
+			if _, all := j.Length(); nn.Args(s.Net.EarlyStop.Fields).Int("patience") >= all {
+				field += " (the job trains all epochs, and no longer stops early)"
+			}
 			chosen = append(chosen, "early_stop."+field)
 		}
 	}
