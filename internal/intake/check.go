@@ -61,7 +61,9 @@ func (f Files) scope(cache string) (*pathscope.Scope, error) {
 // Checked is the result of Check. It must survive gob encoding.
 type Checked struct {
 	// Submit is the command that queues the job.
-	Submit *cluster.Submit
+	cluster.Submit
+	// StartWarnings are the warnings about the start model, which a search of the job repeats.
+	StartWarnings []string
 }
 
 // Check reads the data of a job, and fits its network to them.
@@ -126,7 +128,11 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 	}
 
 	ctx = digest.With(ctx, r.Cache)
-	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r); err != nil && !reader.Scope.Sent() && lacksFiles(ctx, reader, r.Job) {
+	checked, err := pooledSubmission(ctx, offload.ParentPool(ctx), reader, r)
+	if err == nil {
+		return *checked, nil
+	}
+	if !reader.Scope.Sent() && lacksFiles(ctx, reader, r.Job) {
 		if r.Job.DataRoot == "" {
 			err = fmt.Errorf("%w\nthe request has neither data_root nor upload; set data_root to the directory of the files on the cluster's machines, or upload them", err)
 		}
@@ -136,7 +142,7 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 }
 
 // pooledSubmission is submission with the help of a pool, and again without it if that computes wrongly.
-func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r Request) (*cluster.Submit, error) {
+func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r Request) (*Checked, error) {
 	pooled := offload.With(ctx, pool)
 	op, err := submission(pooled, reader, r.Job, r.Cluster)
 	if !offload.Wrong(pooled) {
@@ -151,7 +157,7 @@ func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader,
 // submission checks everything that can be checked before a job starts: the job file, the
 // data, and that the network fits the data. It runs only on the leader, which puts the
 // results into the command, so that the other nodes need not read any file.
-func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, available *survey.Cluster) (*cluster.Submit, error) {
+func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, available *survey.Cluster) (*Checked, error) {
 	spec, err := decode(reader, r)
 	if err != nil {
 		return nil, err
@@ -190,14 +196,14 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if r.Benchmark != nil {
 		settings = slices.Insert(settings, 0, benchmarkSetting)
 	}
-	op := &cluster.Submit{
+	op := &Checked{Submit: cluster.Submit{
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: texts[0], TestManifest: texts[1], ValidationManifest: texts[2],
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, PreferWorkers: spec.Workers.Prefer, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Dealer.EpochRecords(), Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels, Rules: spec.Data.Rules(),
 		Settings: settings, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: unicode15.ToLower(rand.Text()[:5]),
-	}
+	}}
 	if spec.FeedSteps > 0 {
 		op.Fed, op.Baseline = true, nil // the sample gives no baseline
 	}

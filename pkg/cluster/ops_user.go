@@ -95,8 +95,6 @@ type Submit struct {
 	Recommender bool `json:"recommender,omitempty"`
 	// Notes are lines for the job's log about what the checks found.
 	Notes []string `json:"notes,omitempty"`
-	// StartWarnings are the warnings about the start model, which a search of the job repeats. They are not stored.
-	StartWarnings []string `json:"-"`
 	// Search and Trial name the trial that the job trains, if any. If that has a job already,
 	// nothing is queued and Apply returns its id.
 	Search string `json:"search,omitempty"`

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -137,7 +137,7 @@ func TestWorkersThatCannotChangeYetAreNamed(t *testing.T) {
 			g := newGroup(t, 1, func(c *Config) { c.newestLog = version })
 			p := g.program(client.Config{})
 			p.submit(leased)
-			g.nodes["c1"].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+			g.nodes["c1"].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 				op, err := fakePrepare(ctx, r)
 				op.MaxWorkers = 2
 				return op, err

@@ -27,7 +27,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/congestion"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
@@ -90,7 +89,7 @@ type Coordinator struct {
 	restoring atomic.Int32   // restores under way, during which the state is incomplete and nothing is scheduled
 
 	// prepare checks a submitted job; outside tests it is receive in submit_files.go.
-	prepare func(context.Context, *pb.SubmitRequest) (*cluster.Submit, error)
+	prepare func(context.Context, *pb.SubmitRequest) (*intake.Checked, error)
 }
 
 // Run runs a coordinator until ctx ends. A leader then hands its role to another

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -146,15 +147,15 @@ func (g *group) start(id string, l net.Listener) {
 
 // fakePrepare accepts any text as the name of a job. Its token is the name of the file,
 // and it needs 1 GB of memory per letter of the data root.
-func fakePrepare(_ context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func fakePrepare(_ context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	if len(r.JobYaml) == 0 {
 		return nil, errors.New("job.yaml:1:1: no name")
 	}
-	return &cluster.Submit{
+	return &intake.Checked{Submit: cluster.Submit{
 		Name: string(r.JobYaml), Spec: r.JobYaml, TrainManifest: []byte("{}"), Lanes: 4, MinWorkers: 1, MaxWorkers: 4,
 		Epochs: 2, StepsPerEpoch: 10, Records: 40, Token: r.FileName,
 		Memory: 1e9 * float64(len(r.DataRoot)), About: []byte(`{"parameters":7}`),
-	}, nil
+	}}, nil
 }
 
 func (g *group) stop(id string) {

@@ -117,10 +117,11 @@ func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, input stri
 	ctx, releaseCache := s.c.files.HoldShards(ctx)
 	defer releaseCache()
 	r := planned.request
-	op, err := s.checkJob(ctx, r)
+	checked, err := s.checkJob(ctx, r)
 	if err != nil {
 		return nil, err
 	}
+	op := &checked.Submit
 	op.Notes = append(planned.notes, op.Notes...)
 	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
 	if l := s.c.leading.Load(); l != nil {
@@ -173,19 +174,19 @@ func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, input stri
 }
 
 // checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.
-func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	ctx, cancel := progress.WithStallTimeout(ctx, s.c.conf.SubmitTimeout)
 	defer cancel()
 	op, err := s.c.prepare(ctx, r)
-	if err == nil && !r.ValidateOnly && s.c.files.DropDamagedShards(ctx, op) {
+	if err == nil && !r.ValidateOnly && s.c.files.DropDamagedShards(ctx, &op.Submit) {
 		op, err = s.c.prepare(ctx, r)
 	}
 	if l := s.c.leading.Load(); err == nil && l != nil {
-		err = l.fits(op)
+		err = l.fits(&op.Submit)
 	}
 	switch cause := context.Cause(ctx); {
 	case err == nil:
-		return op, s.c.toStatus(s.c.canQueue(ctx, op))
+		return op, s.c.toStatus(s.c.canQueue(ctx, &op.Submit))
 	case errors.Is(cause, progress.ErrStalled):
 		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s reads the job's data: %v; check the disk or network that the data is on", s.c.conf.ID, cause)
 	case cause != nil:

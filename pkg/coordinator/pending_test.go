@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -31,7 +32,7 @@ func (g *group) prepareSlowly() *atomic.Int32 {
 	var count atomic.Int32
 	g.eventually("upgrade of the log", func() bool { return g.nodes[g.leader()].c.fsm.clone().Writes(submissionsVersion) })
 	for _, n := range g.nodes {
-		n.c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+		n.c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			count.Add(1)
 			progress.Report(ctx, "decoding", 1, 2)
 			if err := ctxtime.Sleep(ctx, 10*time.Second); err != nil {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
@@ -36,7 +37,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	defer leave()
 	ctx, release := s.c.files.HoldShards(ctx)
 	defer release()
-	var baseline *cluster.Submit
+	var baseline *intake.Checked
 	err = l.checkListed(ctx, r.Job, func(ctx context.Context) (err error) {
 		baseline, err = s.jobs.checkJob(ctx, r.Job)
 		return err
@@ -47,16 +48,16 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if err := s.c.fsm.clone().AllowsPriority(userOf(ctx).name, baseline.Priority); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	op, warnings, err := hpsearch.Start(ctx, s.c.intake, r, baseline)
+	op, warnings, err := hpsearch.Start(ctx, s.c.intake, r, &baseline.Submit)
 	if err != nil {
 		return nil, refusal(err)
 	}
 	op.Owner, op.Role = userOf(ctx).name, userOf(ctx).Role.String()
-	answer := &pb.SubmitSearchResponse{Warnings: warnings}
+	answer := &pb.SubmitSearchResponse{Warnings: append(warnings, baseline.StartWarnings...)}
 	if r.Job.ValidateOnly {
 		return answer, nil
 	}
-	if err := s.c.files.EnsureRoom(baseline); err != nil {
+	if err := s.c.files.EnsureRoom(&baseline.Submit); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	for _, root := range op.Uploads {
@@ -225,7 +226,11 @@ func (l trialJobs) Check(ctx context.Context, h *cluster.Search, r *pb.SubmitReq
 	if err := l.Fetch(ctx, h, l.c.files.CopyTimeout); err != nil {
 		return nil, err
 	}
-	return (&jobs{c: l.c}).checkJob(peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{secure.ParseRole(h.Role), h.Owner}}), r)
+	checked, err := (&jobs{c: l.c}).checkJob(peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{secure.ParseRole(h.Role), h.Owner}}), r)
+	if err != nil {
+		return nil, err
+	}
+	return &checked.Submit, nil
 }
 
 func (l trialJobs) Queue(ctx context.Context, op cluster.Submit) (job string, err error) {

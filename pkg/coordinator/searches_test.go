@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -97,7 +98,7 @@ func testOnlySettingsFailATrial(t *testing.T, field, want string) {
 	g := newGroup(t, 1)
 	leader, searches := g.nodes[g.leader()].c, pb.NewSearchesClient(g.dial(g.leader()))
 	var broken atomic.Bool
-	leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		if broken.Load() {
 			return nil, errors.New("input/output error")
 		}

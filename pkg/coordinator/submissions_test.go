@@ -14,14 +14,14 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestCheckHasNoTimeLimitWhileItAdvances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 3, func(c *Config) { c.SubmitTimeout = time.Second })
-		g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+		g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			if r.RequestId == "stalls" {
 				return nil, ctxtime.Sleep(ctx, time.Hour)
 			}

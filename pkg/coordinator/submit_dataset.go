@@ -12,7 +12,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -20,7 +19,7 @@ import (
 // receiveNamed checks a submitted job that refers to a named dataset. The job then names the
 // version that it uses, and its data root is that of the version. If it starts from weights, the
 // file was sent with it, and its data root has the files of both.
-func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*cluster.Submit, error) {
+func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	ref := head.Dataset
 	if u := c.fsm.submission(callKey(ctx, r.RequestId)); u != nil && u.Data != "" { // a later version may have been added since
 		ref = u.Data

@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -35,7 +34,7 @@ func (c *Coordinator) mayPrepare() error {
 
 // receive checks a submitted job on the files that it names: those that were sent with it or
 // for a named dataset, or those of this machine that jobs may read.
-func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	if err := c.mayPrepare(); err != nil {
 		return nil, err
 	}
@@ -53,20 +52,20 @@ func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluste
 }
 
 // receiveRead is receive for a request without an Upload message, whose job file has been read.
-func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*cluster.Submit, error) {
+func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	switch {
 	case head.Dataset != "":
 		return c.receiveNamed(ctx, r, head)
 	case blobstore.IsID(r.DataRoot):
 		return c.receiveSent(ctx, r, head, "")
 	}
-	return c.inTurn(ctx, r, head, func(ctx context.Context) (*cluster.Submit, error) {
+	return c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
 		return c.check(ctx, r, c.filesFor(userOf(ctx).Role), head.Labels)
 	})
 }
 
 // inTurn calls check when the queue of preparations allows it.
-func (c *Coordinator) inTurn(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*cluster.Submit, error)) (op *cluster.Submit, err error) {
+func (c *Coordinator) inTurn(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
 	claim := intake.Claim{Owner: userOf(ctx).name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
 	if c.fsm.clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
 		claim.Priority = 0
@@ -81,16 +80,16 @@ func (c *Coordinator) inTurn(ctx context.Context, r *pb.SubmitRequest, head inta
 
 // check checks a job on these files, and returns the command that queues it. Only workers with the
 // required labels help.
-func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*cluster.Submit, error) {
+func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*intake.Checked, error) {
 	defer c.files.PreparingIn(ctx)()
 	workers := c.newEncoders(ctx, required)
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
 		Cluster: c.available(ctx, r, required)})
 	if notes := workers.close(); err == nil {
-		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
-		checked.Submit.Base.InPlace = c.conf.BaseInPlace && files.Local
+		checked.Notes = append(checked.Notes, notes...)
+		checked.Base.InPlace = c.conf.BaseInPlace && files.Local
 	}
-	return checked.Submit, err
+	return &checked, err
 }
 
 // filesFor returns the files of this machine that a user's jobs may read. Errors and models reveal
@@ -107,14 +106,14 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 }
 
 // receiveSent checks a job on files that were sent. It may use the named dataset with a DataRef.
-func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, head intake.Head, dataset string) (*cluster.Submit, error) {
+func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, head intake.Head, dataset string) (*intake.Checked, error) {
 	for repaired := false; ; repaired = true {
 		if err := c.files.FetchOwn(ctx, r.DataRoot); err != nil {
 			return nil, err
 		}
 
 		// The check verifies only the files that it uses. A damaged one may cause any error.
-		op, err := c.inTurn(ctx, r, head, func(ctx context.Context) (*cluster.Submit, error) {
+		op, err := c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
 			return c.checkSent(ctx, r, head.Labels, dataset)
 		})
 		if err == nil || repaired || ctx.Err() != nil || !c.files.Blobs.VerifyList(ctx, r.DataRoot) {
@@ -124,7 +123,7 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, head
 }
 
 // checkSent is receiveSent for files that are here.
-func (c *Coordinator) checkSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*cluster.Submit, error) {
+func (c *Coordinator) checkSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*intake.Checked, error) {
 	copied, notes, err := c.files.CopiedLabels(ctx, r.DataRoot, dataset)
 	if err != nil {
 		return nil, filestore.Evicted(err)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -54,7 +53,7 @@ func TestCheckedShardsSurviveAFullDiskUntilTheyAreStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1)
 		leader, conn := g.nodes[g.leader()].c, g.dial(g.leader())
-		leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+		leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			defer leader.files.Blobs.Reclaim()
 			return leader.receive(ctx, r)
 		}

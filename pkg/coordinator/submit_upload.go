@@ -8,13 +8,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // receiveUpload checks a job whose files an Upload message lists. It turns the request into the
 // one that package client would have made: the list is a file, and its id the data root.
-func (c *Coordinator) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func (c *Coordinator) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	if r.DataRoot != "" {
 		return nil, errors.New("data_root and upload are both set; give data_root for files of the cluster, or upload for files that were sent")
 	}

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 
 	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -20,7 +20,7 @@ func largeText(word string) []byte { return bytes.Repeat([]byte(word), 40_000/le
 
 // submitLarge submits a job whose job file, manifest and description are large.
 func (g *group) submitLarge(requestID string) string {
-	g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		op, err := fakePrepare(ctx, r)
 		op.Spec, op.TrainManifest, op.About = largeText("spec"), largeText("manifest"), largeText("about")
 		return op, err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -22,7 +23,7 @@ func readsBaseLog(c *Config) { c.newestLog = buildinfo.BaseLogVersion }
 // submitNewer submits a job of the edition after the first.
 func (g *group) submitNewer() (string, error) {
 	at := g.leader()
-	g.nodes[at].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	g.nodes[at].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		op, err := fakePrepare(ctx, r)
 		op.MinEdition = edition.First + 1
 		return op, err

@@ -85,7 +85,7 @@ func Start(ctx context.Context, in *intake.Intake, r *pb.SubmitSearchRequest, ba
 	uploads := slices.DeleteFunc([]string{r.Job.DataRoot, baseline.DataRoot}, func(root string) bool { return !blobstore.IsID(root) })
 	return &cluster.StartSearch{RequestID: r.Job.RequestId, Name: baseline.Name, Request: request,
 		Spec: baseline.Spec, MinWorkers: baseline.MinWorkers, Data: baseline.Data, Uploads: slices.Compact(uploads),
-		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize, DefaultPrecision: true}, append(read.Warnings, baseline.StartWarnings...), err
+		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize, DefaultPrecision: true}, read.Warnings, err
 }
 
 // Describe fills in the request and the trials of a search, as users see them.
