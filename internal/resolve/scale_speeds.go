@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
@@ -99,7 +100,7 @@ func roundSpeeds(speeds []float64) (rounded []float64) {
 			exponent += (math.Round(4*math.Log2(ratio)) - 1) / 4
 		}
 		short, _ := strconv.ParseFloat(strconv.FormatFloat(math.Exp2(exponent), 'g', 2, 64), 64) // any formatted number parses
-		rounded = append(rounded, min(max(short, job.MinSpeed), job.MaxSpeed))
+		rounded = append(rounded, min(max(short, defaults.MinSpeed), defaults.MaxSpeed))
 	}
 	return rounded[:1+slices.Index(rounded, rounded[len(rounded)-1])]
 }

@@ -6,9 +6,6 @@ import (
 	"time"
 )
 
-// FollowsVersion is the log version that has Follows.
-const FollowsVersion = 7
-
 // maxGap is how long a job that has ended keeps its place for a successor.
 const maxGap = time.Hour
 

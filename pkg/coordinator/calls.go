@@ -16,6 +16,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// followsVersion is the log version that has cluster.Follows.
+const followsVersion = 7
+
 // callsConfig connects package calls to the leader.
 func (l *leader) callsConfig() calls.Config {
 	c := l.c
@@ -135,6 +138,6 @@ func (s *jobs) accepted(ctx context.Context, op *cluster.Submit, id string, atta
 	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
 	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
 	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
-	s.c.fsm.read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(cluster.FollowsVersion) })
+	s.c.fsm.read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(followsVersion) })
 	return answer, nil
 }

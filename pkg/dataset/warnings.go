@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -172,7 +172,7 @@ func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) 
 		trained[c.Name] = i
 	}
 
-	outside, wide := 0, len(p.Columns) > profile.WideColumns
+	outside, wide := 0, len(p.Columns) > defaults.WideColumns
 	for _, c := range p.Columns {
 		i, ok := trained[c.Name]
 		if !ok {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -25,9 +26,6 @@ type Scale struct {
 	// Planned is the number of machines that the plan uses; 0 until the plan is made.
 	Planned int
 }
-
-// MinSpeed and MaxSpeed bound the values of Scale.Speeds.
-const MinSpeed, MaxSpeed = 0.001, 1000
 
 // DefaultLatency is that of a local network.
 const DefaultLatency = 200 * time.Microsecond
@@ -61,7 +59,7 @@ func scaleFields() []nn.Field {
 		{Name: "network", Type: nn.TypeText, Default: "1Gbit", Summary: "the rate of each machine's link, such as 100Mbit or 2.5Gbit"},
 		{Name: "latency", Type: nn.TypeText, Default: "0.2ms", Summary: "the one-way delay between the machines, half of what ping shows"},
 		{Name: "cores", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "the cores of each machine"},
-		{Name: "speeds", Type: nn.TypeNumbers, Min: bound(MinSpeed), Max: bound(MaxSpeed),
+		{Name: "speeds", Type: nn.TypeNumbers, Min: bound(defaults.MinSpeed), Max: bound(defaults.MaxSpeed),
 			Summary: "for uneven machines: the speed of each, where 1 means cores with AVX-512. The last value also stands for all further machines"},
 		{Name: "adjust", Type: nn.TypeTexts,
 			Summary: "settings that the job names for one machine, and that the plan may change: any of " + strings.Join(AdjustableSettings(), ", ")},

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -28,7 +29,7 @@ func (a *auto) isLinear(records int) bool {
 // Label smoothing keeps it going once the classes are separated, which takes only a few steps.
 func (n *tableNet) setLinear(inputs map[string][]string, targets []profile.Column, spectrum bool) {
 	// A step of Adam moves all weights alike, so the rate falls with their number.
-	rate := 1.5 / float64(max(len(n.columnsOf(n.other)), profile.WideColumns))
+	rate := 1.5 / float64(max(len(n.columnsOf(n.other)), defaults.WideColumns))
 	t := draft.AutoTraining{LastEpoch: true, Steps: maxTableSteps, MinEpochs: 3, MaxEpochs: 12}
 	t.Sizing = draft.Sizing{Batch: 4, MaxBatch: 4096, EnoughSteps: maxTableSteps, Lane: 32}
 
@@ -76,7 +77,7 @@ func (a *auto) isSpectrum(columns []string) bool {
 			means = append(means, c.Numbers.Mean)
 		}
 	}
-	if len(means) < max(len(columns), profile.WideColumns) || a.Value("data.missing_indicator") == true {
+	if len(means) < max(len(columns), defaults.WideColumns) || a.Value("data.missing_indicator") == true {
 		return false
 	}
 

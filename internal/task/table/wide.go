@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -36,7 +37,7 @@ func (a *auto) otherType() string {
 
 	numbers, categories := len(a.columnsOf(profile.Number)), len(a.columnsOf(profile.Category))
 	switch {
-	case max(numbers, categories) < profile.WideColumns:
+	case max(numbers, categories) < defaults.WideColumns:
 		return ""
 	case numbers < categories:
 		return profile.Category

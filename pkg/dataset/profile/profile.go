@@ -117,9 +117,6 @@ type Column struct {
 // MaxOneHot is the number of categories or tags beyond which rare ones should share a feature.
 const MaxOneHot = 100
 
-// A table is wide from WideColumns columns of numbers or of categories on.
-const WideColumns = 100
-
 // Numbers describes the numbers of a column.
 type Numbers struct {
 	Low       float64 `json:"low"`

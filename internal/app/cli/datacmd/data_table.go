@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
@@ -147,7 +148,7 @@ func printProfile(out io.Writer, t *profile.Table) error {
 // summarized returns the columns that get a line. Of a wide table, those are the targets and the first three of each
 // type; the others get one line together.
 func summarized(columns []profile.Column) (shown []profile.Column, rest []string) {
-	if len(columns) <= profile.WideColumns {
+	if len(columns) <= defaults.WideColumns {
 		return columns, nil
 	}
 
