@@ -30,7 +30,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	}
 	if j.Table != nil {
 		for _, w := range TableWarnings(j.Table) {
-			repeats := func(d dataset.Warning) bool { return w.Repeats(d.Kind, d.Field) }
+			repeats := func(d dataset.Warning) bool { return resolve.SameWarning(w, d) }
 			if w.Kind == finding.Spellings { // it sums up those on pairs of classes
 				ofData = slices.DeleteFunc(ofData, repeats)
 			}

@@ -72,24 +72,6 @@ func (m *Manifest) ColumnsOf(input string) []Column {
 	return slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(c Column) bool { return !has[c.Name] })
 }
 
-// FeatureNames is InputNames for one input of a table. It returns nil for a pretrained tokenizer, and for tokens without a name.
-func (m *Manifest) FeatureNames(input string) (names []string) {
-	columns := m.ColumnsOf(input)
-	switch {
-	case len(columns) == 0 || m.Input.Tokens > 0 || m.Fit.TokenizerOf(input) != nil:
-		return nil
-	case columns[0].Type == "text":
-		return m.Fit.Vocabulary
-	case columns[0].Type == "id":
-		names = append(names, "") // unknown ids
-	}
-
-	for _, c := range columns {
-		names = append(names, c.featureNames()...)
-	}
-	return names
-}
-
 // ClassNames returns the names of the classes that the network distinguishes, or nil if
 // they have none.
 func (m *Manifest) ClassNames() []string {

@@ -68,12 +68,28 @@ func (o *Origin) CanGrow(plan *nn.Plan, data *shard.Manifest) bool {
 	return err == nil && data.Input.Tokens == 0
 }
 
+// featureNames is [shard.Manifest.InputNames] for one input of a table. It returns nil for a pretrained tokenizer, and for tokens without a name.
+func featureNames(m *shard.Manifest, input string) (names []string) {
+	columns := m.ColumnsOf(input)
+	switch {
+	case len(columns) == 0 || m.Input.Tokens > 0 || m.Fit.TokenizerOf(input) != nil:
+		return nil
+	case columns[0].Type == "text":
+		return m.Fit.Vocabulary
+	case columns[0].Type == "id":
+		names = append(names, "") // unknown ids
+	}
+
+	alone := shard.Manifest{Fit: shard.Fit{Columns: columns}}
+	return append(names, alone.InputNames()...)
+}
+
 // resizesOf returns the resizes of a network's tensors by their names, and the number of new features and tokens.
 func resizesOf(plan *nn.Plan, now, then *shard.Manifest) (resizes map[string]resize, added int, err error) {
 	values, nodes := plan.Graph()
 	layouts := make([]*layout, len(values)) // nil for a value that stays
 	for i, f := range plan.Input().AllFeatures() {
-		if names, old := now.FeatureNames(f.Name), then.FeatureNames(f.Name); len(old) > 0 && len(names) > len(old) {
+		if names, old := featureNames(now, f.Name), featureNames(then, f.Name); len(old) > 0 && len(names) > len(old) {
 			layouts[i] = &layout{places(old, names), len(old)}
 			added += len(names) - len(old)
 		}
@@ -88,7 +104,7 @@ func resizesOf(plan *nn.Plan, now, then *shard.Manifest) (resizes map[string]res
 		in := layouts[n.In[0]]
 		switch {
 		case n.Kind == "embedding":
-			resizes[n.ParamNames[0]] = resize{*in, 0, max(slices.Index(now.FeatureNames(plan.Input().AllFeatures()[n.In[0]].Name), unknownToken), 0)}
+			resizes[n.ParamNames[0]] = resize{*in, 0, max(slices.Index(featureNames(now, plan.Input().AllFeatures()[n.In[0]].Name), unknownToken), 0)}
 		case n.Kind == "dense":
 			resizes[n.ParamNames[0]] = resize{*in, 1, zeroRow}
 		case n.Kind == "ensemble_head":

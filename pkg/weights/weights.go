@@ -51,11 +51,12 @@ type Report struct {
 type Error struct {
 	Path string // the field of the job
 	Msg  string
-	Err  error // the cause, or nil; Msg says it already
+
+	cause error // may be nil; Msg says it already
 }
 
-// Unwrap returns the cause.
-func (e *Error) Unwrap() error { return e.Err }
+// Unwrap returns the cause, or nil.
+func (e *Error) Unwrap() error { return e.cause }
 
 // Error joins path and message.
 func (e *Error) Error() string { return e.Path + ": " + e.Msg }
@@ -67,7 +68,7 @@ func bad(path, format string, args ...any) error {
 	return &Error{Path: path, Msg: fmt.Sprintf(format, args...)}
 }
 
-func caused(path string, err error) error { return &Error{Path: path, Msg: err.Error(), Err: err} }
+func caused(path string, err error) error { return &Error{Path: path, Msg: err.Error(), cause: err} }
 
 // Start is Load for data of which nothing is known.
 //

@@ -141,11 +141,6 @@ type Warning struct {
 	Problem string       `json:"problem,omitempty"`
 }
 
-// Repeats reports whether a warning of the job's data, with a kind and a field, says the same.
-func (w Warning) Repeats(kind finding.Kind, field string) bool {
-	return w.Kind != "" && w.Kind == kind && (w.Column == "" || finding.At(field).Column == w.Column)
-}
-
 // Column returns the column with a name, or nil.
 func (t *Table) Column(name string) *Column {
 	for i := range t.Columns {

@@ -103,7 +103,7 @@ func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) 
 func addWarnings(t *profile.Table, warnings []dataset.Warning) {
 	known := t.Warnings
 	for _, w := range warnings {
-		if slices.ContainsFunc(known, func(k profile.Warning) bool { return k.Repeats(w.Kind, w.Field) }) {
+		if slices.ContainsFunc(known, func(k profile.Warning) bool { return resolve.SameWarning(k, w) }) {
 			continue
 		}
 
