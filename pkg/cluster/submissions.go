@@ -19,7 +19,7 @@ import (
 // submissionsVersion is the log version that has submissions and Call.Input.
 const submissionsVersion = 7
 
-// The phases that only a submission has.
+// The phases that only a [Submission] has: its files are being sent, and the leader checks and encodes its data.
 const (
 	Uploading Phase = "uploading"
 	Preparing Phase = "preparing"
@@ -28,7 +28,8 @@ const (
 // maxEndedSubmissions bounds the failed and cancelled submissions that are kept.
 const maxEndedSubmissions = 100
 
-// Submission is never changed, only replaced.
+// Submission is a job whose files are being uploaded or prepared, or that has ended before it was queued.
+// It is never changed, only replaced.
 type Submission struct {
 	ID        string `json:"id,omitempty"`
 	Number    uint64 `json:"number,omitempty"`

@@ -11,7 +11,7 @@ import (
 )
 
 // Grow is Continue for the inputs of a job with start.grow. The columns of a table with a target keep their old
-// features, and get further ones for what those cannot express: see NewValues.
+// features, and get further ones for what those cannot express: see [Spec.NewValues].
 func (s Spec) Grow(m, old *shard.Manifest, targets bool) error {
 	fresh := m.Fit
 	o, ok := s.Options.(*CSV)

@@ -18,6 +18,7 @@ type Problem struct {
 	Message string `json:"message"`          // the error, what was expected, and the nearest valid word
 	Source  string `json:"source,omitempty"` // the line of the file; empty if an override caused the problem
 	// Finding has the field that the problem concerns, its kind and its remedy, as far as they are known.
+	// It serves the commands of lockstep; its type is internal, and may change.
 	Finding finding.Finding `json:"-"`
 }
 
