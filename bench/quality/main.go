@@ -59,7 +59,7 @@ func (o *options) addFlags() {
 	flag.IntVar(&o.slower, "slower", 25, "check: the links are this many times slower than 1 Gbit/s")
 	flag.StringVar(&o.python, "python", "python3", "compare: a Python with torch, transformers and peft")
 	flag.StringVar(&o.programs, "programs", "", "compare: only lockstep, or only ddp")
-	flag.Float64Var(&o.seconds, "seconds", 50, "compare and check: about the CPU seconds of the steps of a cell")
+	flag.Float64Var(&o.seconds, "seconds", 50, "compare: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "a cell on the test bed fails after this long")
 	flag.BoolVar(&o.again, "again", false, "compare and ends: also measure the cells that have a timing; the runs of one commit give medians")
 	flag.StringVar(&o.workers, "workers", "", "compare and ends: only these numbers of workers, such as 1,8")

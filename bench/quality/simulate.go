@@ -17,7 +17,7 @@ import (
 
 const (
 	// simulatedSteps follow the first one.
-	simulatedSteps = 4
+	simulatedSteps = 6
 	// tolerance is the fraction by which a simulated step may differ from that of real workers.
 	tolerance = 0.1
 )
@@ -80,7 +80,7 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 	if err != nil {
 		return err
 	}
-	s, err := newSample(ctx, j, m.slower, sampleSteps(j, m.seconds))
+	s, err := newSample(ctx, j, m.slower, maxSteps) // a shorter one would end during the ring's trials
 	if err != nil {
 		return err
 	}

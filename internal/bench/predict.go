@@ -192,7 +192,7 @@ func (o PredictOptions) predict(eng *tensor.Engine, net ringModel, n network, wo
 	if err := work.measure(o.Runs); err != nil {
 		return PredictResult{}, err
 	}
-	laps := work.fastest.Laps()
+	laps := work.steady.fastest.Laps()
 	if o.Computing > 0 {
 		slower := o.Computing.Seconds() * float64(max(1, o.LocalSteps)) / work.computing(laps).Seconds()
 		for i := range laps {

@@ -89,7 +89,7 @@ type simulatedRank struct {
 	work       work
 	others     []*nn.Batch // of the other ranks
 	filled     bool        // the other ranks' parts of Muon's updates are computed
-	evaluation cores.Trace // of the rank's batch
+	evaluation repeated    // of the rank's batch
 }
 
 func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
@@ -115,8 +115,8 @@ func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
 		return err
 	}
 	r.Init()
-	r.others, r.evaluation.Threads = batches[1:], r.Cores
-	r.work = work{workers: r.Workers, lanes: j.Spec.Lanes, batch: own, recorder: cores.NewRecorder(eng, nil), fastest: cores.Trace{Threads: r.Cores}}
+	r.work = work{workers: r.Workers, lanes: j.Spec.Lanes, batch: own, recorder: cores.NewRecorder(eng, nil)}
+	r.others, r.evaluation.fastest.Threads, r.work.steady.fastest.Threads = batches[1:], r.Cores, r.Cores
 	r.work.loop = trainloop.New(r, nil, trainloop.Source{Lanes: own.Lanes, Read: func([]int, int) (*nn.Batch, error) { return own, nil }})
 	r.work.loop.Measure(r.work.sum)
 	return nil
@@ -181,7 +181,7 @@ func (r *simulatedRank) turn(evaluate bool) error {
 	r.ResetEval()
 	r.work.recorder.Begin()
 	err := r.Evaluate(r.work.batch)
-	r.evaluation.KeepFaster(r.work.recorder.End())
+	r.evaluation.add(r.work.recorder.End())
 	return err
 }
 
@@ -243,7 +243,7 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 			return s, err
 		}
 	}
-	laps := r.work.fastest.Laps()
+	laps := r.work.steady.typicalLaps()
 	step, trying, err := r.work.predict(net, laps)
 	s = Simulation{Step: step.Time.Seconds(), Waiting: step.Waiting.Seconds(), Bytes: float64(step.Sent)}
 
@@ -267,7 +267,7 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 	if first := cmp.Or(j.Validation, j.Test); j.Start != nil && first != nil {
 		batches += float64(first.Manifest.Records) / float64(j.Spec.GlobalBatch)
 	}
-	s.Evaluation = batches * r.evaluation.Laps()[0].Seconds()
+	s.Evaluation = batches * r.evaluation.typicalLaps()[0].Seconds()
 	s.Seconds = float64(float64(c.Steps)*s.Step) + s.WarmUp + s.Verification + s.Evaluation
 	divided := float64(float64(c.Steps)*own*(1+j.Spec.Workers.Verify)) + s.Evaluation
 	s.Alone = float64(float64(r.Workers)*divided) + float64(float64(c.Steps)*update.Seconds())

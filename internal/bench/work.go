@@ -24,7 +24,7 @@ type work struct {
 	ids      []int32
 	recorder *cores.Recorder
 
-	fastest cores.Trace // the shortest times of all steps but the first ones
+	steady repeated // all steps but the first ones
 	// Those of the last step, without their times. Only Muon has gathers.
 	operations, gathers []ringOperation
 	rows                float64         // of a sparse gradient, over those that this worker uses
@@ -50,14 +50,14 @@ func (w *work) step() error {
 		w.operations, w.gathers = nil, nil
 		w.recorder.Begin()
 		o, err := w.loop.Attempt(1, false)
-		attempt := cores.Trace{Threads: w.fastest.Threads, Ops: w.recorder.End()}
+		attempt := cores.Trace{Threads: w.steady.fastest.Threads, Ops: w.recorder.End()}
 		switch {
 		case err != nil:
 			return err
 		case first:
 			w.first[len(w.first)-1] += w.computing(attempt.Laps())
 		case !o.Repeat:
-			w.fastest.KeepFaster(attempt.Ops)
+			w.steady.add(attempt.Ops)
 		}
 		if !o.Repeat {
 			return nil
