@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -99,6 +100,19 @@ func TestPlansAdjustCounters(t *testing.T) {
 	}
 	if j, _, _ := plan("groups=[{match: .*bias, schedule: {cosine: {warmup: 500}}}]"); j.Spec.GlobalBatch != plain.Spec.GlobalBatch {
 		t.Errorf("a group with its own warm-up has a batch of %d", j.Spec.GlobalBatch)
+	}
+}
+
+func TestPlansKeepTheBatchOfAJobThatStartsWithinAnEpoch(t *testing.T) {
+	t.Parallel()
+	j := resolved(t, scaleRoot(t), tunedLayers, "version=0.10")
+	for _, step := range []int{0, 5} {
+		j.Spec.Start.Step = step
+		p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
+		_, keeps := p.Variant(8, 1)
+		if _, grows := p.Variant(8, 4); !keeps || grows != (step == 0) {
+			t.Errorf("from step %d: a plan with the same batch: %t; with a larger one: %t", step, keeps, grows)
+		}
 	}
 }
 
