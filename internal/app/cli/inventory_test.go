@@ -298,7 +298,7 @@ func TestMinusOneInTables(t *testing.T) {
 		if checked.Test != nil {
 			records += checked.Test.Records
 		}
-		if classes := slices.Sorted(slices.Values(checked.Train.Fit.Classes)); !slices.Equal(classes, slices.Sorted(strings.FieldsSeq(c.classes))) || records != c.records || strings.Contains(fmt.Sprint(checked.Warnings), "so such rows are left out") != (records%60 > 0) {
+		if classes := strings.Join(checked.Train.Fit.Classes, " "); classes != c.classes || records != c.records || strings.Contains(fmt.Sprint(checked.Warnings), "so such rows are left out") != (records%60 > 0) {
 			t.Errorf("%v: %d records of %q, with %v", c, records, classes, checked.Warnings)
 		}
 	}
