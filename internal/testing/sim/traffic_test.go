@@ -59,10 +59,10 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 			observe(t, site{workers: workers, rate: c.Bytes}, j.request(t, folder(t)), 100*time.Millisecond, func(r *trial) {
 				r.reaches(int64(s.ignored), 5*time.Minute)
 				from, began := r.step(), time.Now()
-				var parts []float64 // seconds per step, of four steps each
+				var parts []float64 // seconds per step, of two steps each: four bursts cannot touch all of them
 				for r.step() < from+steps {
 					first, start := r.step(), time.Now()
-					r.reaches(first+4, 5*time.Minute)
+					r.reaches(first+2, 5*time.Minute)
 					parts = append(parts, time.Since(start).Seconds()/float64(r.step()-first))
 				}
 				c.LocalSteps = s.local
