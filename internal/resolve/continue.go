@@ -53,7 +53,7 @@ func adapt(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error {
 	return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
 }
 
-// anySteps are those of an epoch, for a network whose schedule does not matter.
+// anySteps stands in for the steps of an epoch in a network whose schedule does not matter.
 const anySteps = 1000
 
 // continueFrom codes the data of m as those were that the start weights were trained on, as

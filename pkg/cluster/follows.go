@@ -13,7 +13,7 @@ const maxGap = time.Hour
 type Follows struct {
 	// Job is a Reference in Submit, and an id in Job.
 	Job string `json:"job"`
-	// Epochs and Steps are those of the training before this job.
+	// Epochs and Steps count the training before this job.
 	Epochs int32 `json:"epochs,omitempty"`
 	Steps  int64 `json:"steps,omitempty"`
 

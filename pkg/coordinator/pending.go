@@ -178,7 +178,7 @@ func (s *jobs) endSubmission(ctx context.Context, id string, to cluster.Phase) (
 	}
 }
 
-// awaitJob waits while an id is that of a submission that may still become a job. It returns why that has ended, as a gRPC status.
+// awaitJob waits while the submission with an id may still become a job. If it ends without one, awaitJob returns the reason as a gRPC status.
 func (l *leader) awaitJob(ctx context.Context, id string) error {
 	for {
 		changed := l.c.fsm.changed.next()

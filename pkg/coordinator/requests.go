@@ -12,8 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// requests is what only the leader knows of the requests to submit a job: whether their clients are there, and how far they have
-// come. A new leader learns it anew. Most have a submission in the state; those during an upgrade from release 0.9 have none.
+// requests tracks the requests to submit a job: their progress, and whether their clients are connected. Only the leader knows
+// that. A new leader learns it again. Most have a submission in the state; those during an upgrade from release 0.9 have none.
 type requests struct {
 	preparing sync.WaitGroup // Go is called with mu
 

@@ -17,7 +17,7 @@ type Link struct {
 	Run         string `json:"run,omitempty"`
 	Checkpoints string `json:"checkpoints,omitempty"` // their folder on this machine
 
-	// Epochs and Steps are those of the training up to the end of that job. The caller adds them.
+	// Epochs and Steps count the training up to the end of that job. The caller adds them.
 	Epochs int32 `json:"epochs,omitempty"`
 	Steps  int64 `json:"steps,omitempty"`
 }

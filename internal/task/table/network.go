@@ -184,7 +184,7 @@ func (n *tableNet) addHeads(kind string, targets []profile.Column) {
 	n.Set("outputs", outputs)
 }
 
-// smoothed returns a loss, with label smoothing if it is that of a linear classifier.
+// smoothed adds label smoothing to the loss of a linear classifier.
 func (n *tableNet) smoothed(loss string) any {
 	if n.linear && loss == "cross_entropy" {
 		return object{loss: object{"label_smoothing": 0.1}}

@@ -13,7 +13,7 @@ import (
 type Follows struct {
 	// Run has recorded the job before. That is this run, except on a cluster, whose runs have the ids of their jobs.
 	Run string `json:"run"`
-	// Epochs and Steps are those of the training before the job.
+	// Epochs and Steps count the training before the job.
 	Epochs int32 `json:"epochs"`
 	Steps  int64 `json:"steps"`
 }

@@ -256,7 +256,7 @@ func (g *rawGraph) monthTurns(day string) (years, fraction string) {
 	}
 	table := g.ints(firstDays...)
 
-	// The nearest first day of a month is that of this month or of the next.
+	// Rounding gives this month or the next; the table of first days decides.
 	nearest := g.op("Div", g.op("Mul", g.op("Add", day, g.ints(15)), g.ints(cycleMonths)), g.ints(cycleDays))
 	month := g.op("Sub", nearest, g.cast(g.op("Less", day, g.op("Gather", table, nearest)), pb.TensorProto_INT64))
 	first, next := g.op("Gather", table, month), g.op("Gather", table, g.op("Add", month, g.ints(1)))
