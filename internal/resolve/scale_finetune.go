@@ -37,7 +37,7 @@ func tunesWellWithMuon(s *job.Spec) bool {
 	if model == nil || model.Network == nil || model.Network.Kind != pretrained.TextEncoder {
 		return false
 	}
-	if s.Start.Weights != "" || s.Has("local_steps") || slices.ContainsFunc(s.Net.Groups, hasOwnRules) {
+	if continues := s.Start.Weights != "" || model.Output == pretrained.Labels; continues || s.Has("local_steps") || slices.ContainsFunc(s.Net.Groups, hasOwnRules) {
 		return false
 	}
 	return s.Net.Loss.Kind == "cross_entropy" && s.Data.Format != "language"

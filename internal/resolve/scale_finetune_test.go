@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // slowEight is a cluster on which the tiny encoder waits for the links, as a real one does at 1 Gbit/s.
@@ -83,6 +84,17 @@ func TestOtherFineTuningKeepsItsOptimizer(t *testing.T) {
 		j := resolved(t, root, tuningJob(), slowEight, "epochs=400", set)
 		if net := j.Spec.Net; net.Optimizer.Kind != "adamw" || (net.GradientBits == 4) != wantInt4 {
 			t.Errorf("%s: %s", set, planSummary(j))
+		}
+	}
+}
+
+func TestTrainedClassifiersGetNoMuon(t *testing.T) {
+	t.Parallel()
+	j := resolved(t, tuningRoot(t), tuningJob())
+	for _, output := range []pretrained.Output{pretrained.Head, pretrained.Labels} {
+		j.Spec.Pretrained[0].Output = output
+		if _, ok := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()}).WithMuon(); ok != (output == pretrained.Head) {
+			t.Errorf("with output %s the plan may choose Muon: %t", output, ok)
 		}
 	}
 }
