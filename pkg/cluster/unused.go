@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
@@ -38,18 +40,40 @@ func (p *planner) unused(j *Job) string {
 	case len(own) >= j.ceiling(p.now):
 		return "the job was measured to be slower on more workers, and tries them again later"
 	}
-	switch free := p.free(j); {
-	case len(free) > 0:
+	if free := p.free(j); len(free) > 0 {
 		_, source := j.link(p.now, p.clusterLink)
 		return p.priced(j).Declines(placement.Offer{Members: p.describe(j, own), Others: p.describe(j, free), Most: min(j.maxMembers(), p.allowed(j))}, source)
-	case slices.ContainsFunc(p.owned[""], func(rank int) bool { return j.capacity(p.ranked[rank]) == 0 }):
+	}
+	return p.unusableReasons(j)
+}
+
+// unusableReasons says why j can use none of the free workers. If the reasons differ, it names the workers of each.
+func (p *planner) unusableReasons(j *Job) string {
+	byReason := map[string][]Worker{}
+	for _, rank := range p.owned[""] {
+		why := p.unusable(j, p.ranked[rank])
+		byReason[why] = append(byReason[why], p.ranked[rank])
+	}
+
+	reasons := slices.Sorted(maps.Keys(byReason))
+	if len(reasons) > 1 {
+		for i, why := range reasons {
+			reasons[i] = fmt.Sprintf("%s (%s)", why, names(byReason[why]))
+		}
+	}
+	return strings.Join(reasons, "; ")
+}
+
+func (p *planner) unusable(j *Job, w Worker) string {
+	switch {
+	case j.capacity(w) == 0:
 		return "too little memory for this job"
-	case slices.ContainsFunc(p.owned[""], func(rank int) bool { return j.freeCapacity(p.ranked[rank]) == 0 }):
-		return "other programs leave too little memory for this job"
-	case !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.ranked[rank].Edition >= j.MinEdition }):
+	case w.Edition < j.MinEdition:
 		return fmt.Sprintf("their release does not compute edition %d; upgrade them", j.MinEdition)
-	case !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.welcome(j, p.ranked[rank]) }):
+	case !p.welcome(j, w):
 		return "drained, or without the labels that the job requires"
+	case j.freeCapacity(w) == 0:
+		return "other programs leave too little memory for this job"
 	}
 	return "kept out of the job after errors or deaths, or for slowing it; see the job's log"
 }

@@ -82,6 +82,8 @@ type Load struct {
 	StepSeconds map[string]float64 `json:"step_seconds,omitempty"`
 	// RingBytesPerSecond is what it sends to the next worker of the ring.
 	RingBytesPerSecond float64 `json:"ring_bytes_per_second"`
+	// AvailableMemoryBytes is what it uses or could get now, beside other programs; 0 if it is unknown.
+	AvailableMemoryBytes int64 `json:"available_memory_bytes,omitempty"`
 }
 
 // Disk describes the file system of a node's data directory.
@@ -120,7 +122,7 @@ func loadOf(l *pb.Load) *Load {
 	if l == nil {
 		return nil
 	}
-	return &Load{l.GetRecordsPerSecond(), l.GetMemoryBytes(), l.GetStepSeconds(), l.GetRingBytesPerSecond()}
+	return &Load{l.GetRecordsPerSecond(), l.GetMemoryBytes(), l.GetStepSeconds(), l.GetRingBytesPerSecond(), l.GetAvailableMemoryBytes()}
 }
 
 func diskOf(d *pb.Disk) *Disk {

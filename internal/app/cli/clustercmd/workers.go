@@ -26,7 +26,7 @@ func NewWorkers() *cobra.Command {
 		Long: `Show each worker's throughput and the breakdown of its step time.
 
   RECORDS/S  throughput of the worker's lanes
-  MEMORY     used, and what the worker may use
+  MEMORY     used, what the worker may use, and what other programs leave it if that is under half
   RING       speed at which gradients go to the next worker
   STEP       time of one step, how far a long one has come, and the fraction for
     DATA       waiting for records from the disk
@@ -95,6 +95,9 @@ func loadCells(w jobjson.Worker) []string {
 	cells[1] = roughSize(float64(l.MemoryBytes))
 	if w.MemoryLimit > 0 {
 		cells[1] += " of " + roughSize(float64(w.MemoryLimit))
+	}
+	if left := l.AvailableMemoryBytes; left > 0 && left < w.MemoryLimit/2 {
+		cells[1] += ", only " + roughSize(float64(left)) + " available"
 	}
 	step := 0.0
 	for part, seconds := range l.StepSeconds {

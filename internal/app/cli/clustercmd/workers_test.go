@@ -32,6 +32,15 @@ w3      (lost)    0      -          -                -          -      -     -  
 	}
 }
 
+func TestListWorkersShowsScarceMemory(t *testing.T) {
+	for available, want := range map[int64]string{0: "50 MB of 16 GB", 12e9: "50 MB of 16 GB", 1e8: "50 MB of 16 GB, only 100 MB available"} {
+		nodes := jobjson.NodesOf(&pb.NodesResponse{Workers: []*pb.Worker{{MemoryLimitBytes: 16e9, Load: &pb.Load{MemoryBytes: 5e7, AvailableMemoryBytes: available}}}})
+		if got := loadCells(nodes.Workers[0])[1]; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestListWorkersWithLongSteps(t *testing.T) {
 	nodes := jobjson.NodesOf(&pb.NodesResponse{Workers: []*pb.Worker{
 		{Id: "w1", Alive: true, JobId: "a", Load: &pb.Load{RecordsPerSecond: 0.004, StepSeconds: map[string]float64{"forward": 250}}},
