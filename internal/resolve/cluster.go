@@ -180,6 +180,7 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 // timeNotes gives the machines and the time of a job with and without a plan, and with LoRA if that is much sooner.
 // The times count on the measured speeds, while a plan gets those of planned.
 func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []string {
+	const hardlySooner = 0.95
 	s := planned
 	s.Speeds = measuredSpeeds(c, s.Machines)
 	now := j.asItIs(s)
@@ -199,6 +200,10 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 			all = *all.adjusted
 		}
 		all.seconds = newPlanner(j, s).seconds(all.job.Cost(), all.machines)
+		if all.seconds > hardlySooner*now.seconds {
+			note += "; a plan would hardly be sooner"
+			break
+		}
 		note += "; with " + with + ", " + all.duration() + j.earlyStopNote()
 		if now.seconds >= muchSooner*all.seconds {
 			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", now.seconds/all.seconds)

@@ -93,6 +93,15 @@ func TestClusterNotesRecommendAPlanOnce(t *testing.T) {
 	}
 }
 
+func TestClusterNotesRecommendNoPlanThatGainsNothing(t *testing.T) {
+	spec := decode(t, tunedLayers, "epochs=20000")
+	workers := &survey.Cluster{Memory: make([]int64, 2), Cores: 1, BitsPerSecond: 1e3, Source: survey.Probed}
+	notes := resolve.ClusterNotes(resolveScaled(t, scaleRoot(t), spec), spec, workers)
+	if len(notes) != 1 || !strings.HasSuffix(notes[0], "a plan would hardly be sooner") {
+		t.Errorf("got %q", notes)
+	}
+}
+
 // serverAndDesktops has a worker with four times the speed of the others.
 func serverAndDesktops() survey.Cluster {
 	return survey.Cluster{Memory: make([]int64, 4), Cores: 1, Speeds: []float64{44e9, 11.5e9, 11e9, 10.5e9}, BitsPerSecond: 10e9, Source: survey.Probed}

@@ -103,7 +103,7 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 		return nil, err
 	}
 	if j.Resolved.Scale != nil {
-		warnings = append(warnings, "with scale, each trial is planned by itself, so their batches and lengths may differ; without it, trials share the machines")
+		warnings = append(warnings, "with scale, each trial is planned by itself, so their batches, lengths and optimizers may differ; without it, trials share the machines")
 	}
 	var settings []string
 	for _, f := range s.Fields {

@@ -35,7 +35,7 @@ func TestLimit(t *testing.T) {
 		{"global_batch", 1, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.Loss.Kind = 20e9, "contrastive" }},
 		{"local_steps", 32, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.GradientBits = 200e6, 8 }},
 		{"local_steps", 1, func(_ *job.Spec, c *cost.Job) { c.Bytes = 20e9 }},
-		{"local_steps", 1, func(s *job.Spec, c *cost.Job) { // the quality of LoRA is measured only for language models
+		{"global_batch", 1, func(s *job.Spec, c *cost.Job) { // its quality with LoRA or local steps is not measured
 			c.Bytes, s.Pretrained = 20e9, []job.Pretrained{{Options: pretrained.Options{Mode: pretrained.Full}}}
 		}},
 		{"mode", 1, func(s *job.Spec, c *cost.Job) {

@@ -75,6 +75,8 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"
 	case draft.BatchDefinesLoss(spec): // which cannot take local steps
 		return "global_batch", size + "; a larger global_batch needs fewer of them"
+	case len(spec.Pretrained) > 0 && c.LocalSteps == 0: // the quality of local steps is measured only from scratch
+		return "global_batch", size + "; --machines plans fewer of them, with a larger global_batch"
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"
 	}
