@@ -17,10 +17,15 @@ import (
 // batches and less communication, scale_quality.go, scale_muon.go and scale_finetune.go say what they need to learn as
 // well, and this file turns a variant into settings. docs/reference/defaults.md states the rules.
 
+// namedSettings says which of job.AdjustableSettings a job names.
+func namedSettings(spec *job.Spec) map[string]bool {
+	return map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
+		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": spec.Has("optimizer")}
+}
+
 // openSettings returns those of job.AdjustableSettings that a job does not name, or lists in scale.adjust.
 func openSettings(spec *job.Spec) []string {
-	named := map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
-		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": spec.Has("optimizer")}
+	named := namedSettings(spec)
 	return slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool {
 		return named[name] && (spec.Scale == nil || !slices.Contains(spec.Scale.Adjust, name))
 	})
@@ -38,6 +43,19 @@ func listAdjustable(spec *job.Spec) (*job.Spec, error) {
 	d := &draft.Draft{Spec: spec}
 	d.Replace("scale.adjust", open)
 	return d.Apply()
+}
+
+// TrimAdjust leaves in scale.adjust only the settings that a completed job names. Its plan stays the same, and a setting
+// that a user adds to its file is kept.
+func TrimAdjust(spec *job.Spec) (*job.Spec, error) {
+	if !spec.Has("scale.adjust") {
+		return spec, nil
+	}
+	named, trimmed := namedSettings(spec), job.Setting{Path: "scale.adjust"}
+	if kept := slices.DeleteFunc(slices.Clone(spec.Scale.Adjust), func(name string) bool { return !named[name] }); len(kept) > 0 {
+		trimmed.Value = kept
+	}
+	return spec.With(trimmed)
 }
 
 // variant is one way to train a job on several machines.

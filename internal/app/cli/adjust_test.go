@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -17,5 +18,27 @@ func TestAdjustFreesThePlan(t *testing.T) {
 		if strings.Contains(out, "scale: on ") != strings.Contains(out, "all rows are for the planned job") {
 			t.Errorf("%s: a speedup and its explanation belong together:\n%s", flag, out)
 		}
+	}
+}
+
+func TestInitLetsAPlanAdjustOnlyWhatItWrites(t *testing.T) {
+	tier.From(t, tier.CI)
+	model := hubtest.Folder(t, "bert")
+	t.Chdir(t.TempDir())
+	write(t, "texts.csv", hubtest.Texts(4000))
+	training := func(arguments string) string {
+		_, text, _ := strings.Cut(typedLine(t, "validate --resolved "+arguments), "\nmodel:")
+		return text
+	}
+	const scale = " --machines 4 --set scale.cores=1"
+	for name, data := range map[string]string{"tuned.yaml": "texts.csv --target category --set data.columns.text=text --model " + model, "table.yaml": "texts.csv --target category"} {
+		typedLine(t, "init "+data+scale+" --out "+name)
+		if got, want := training(name), training(data+scale); got != want || !strings.Contains(got, "planned") {
+			t.Errorf("%s resolves to\n%s\nand its command to\n%s", name, got, want)
+		}
+	}
+
+	if got := training("tuned.yaml --set optimizer=adamw --set global_batch=4"); !strings.Contains(got, "adamw") || !strings.Contains(got, "global_batch: 4\n") {
+		t.Errorf("the plan has changed settings that were added to the file:\n%s", got)
 	}
 }

@@ -75,6 +75,9 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if spec, err = movedTo(spec, root, filepath.Dir(out)); err != nil {
 		return err
 	}
+	if spec, err = resolve.TrimAdjust(spec); err != nil {
+		return err
+	}
 	spec = resolve.Versioned(spec)
 	comments := jobComments(f.Table)
 	maps.Copy(comments, tasks.Of(spec).Comments)
@@ -132,6 +135,7 @@ func jobComments(table *profile.Table) map[string]string {
 		"model":                  "`lockstep layers` explains each layer. The last takes its size from the target.",
 		"schedule":               "warmup is in steps, and at most the fraction max_warmup of the job",
 		"optimizer":              "Training. The model is bit-identical on 1 to `lanes` workers.",
+		"scale":                  "The plan for these machines keeps the settings that this file names, except those in adjust.",
 	}
 	if table == nil {
 		return comments
