@@ -55,7 +55,7 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.simulations, "simulations", "bench/results/simulation.jsonl", "file in which the simulations are kept")
 	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large jobs")
 	flag.IntVar(&o.cores, "cores", 8, "the cores of the machines of the large jobs")
-	flag.IntVar(&o.batch, "batch", 64, "check: the global batch")
+	flag.IntVar(&o.batch, "batch", 16, "check: the global batch")
 	flag.IntVar(&o.slower, "slower", 25, "check: the links are this many times slower than 1 Gbit/s")
 	flag.StringVar(&o.python, "python", "python3", "compare: a Python with torch, transformers and peft")
 	flag.StringVar(&o.programs, "programs", "", "compare: only lockstep, or only ddp")

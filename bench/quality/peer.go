@@ -55,7 +55,7 @@ type peerRank struct{ Namespace, Procs string }
 func (s *sample) peerJob() (p peerJob, err error) {
 	j := s.short
 	in, target := j.Plan.Input().AllFeatures()[0], j.Plan.Input().AllTargets()[0]
-	p = peerJob{Steps: len(s.work) - s.warmUp(), Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
+	p = peerJob{Steps: len(s.work) - s.warmUp, Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
 		Optimizer: j.Spec.Net.Optimizer, Shape: in.Shape, Tokens: in.Tokens, Classes: target.Classes}
 	if p.Optimizer.Kind == "muon" { // which costs less
 		p.Optimizer = nn.Node{Kind: "adamw", Fields: p.Optimizer.Fields}

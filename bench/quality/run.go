@@ -120,7 +120,7 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	allCores := oneCore * float64(s.cores)
 	var steps, waiting, sent []float64
-	for n := max(s.warmUp(), tr.oldest) + 1; n <= len(s.work); n++ {
+	for n := max(s.warmUp, tr.oldest) + 1; n <= len(s.work); n++ {
 		step, unit := tr.steps[n], allCores*s.work[n-1]
 		if step.discarded > 0 {
 			continue

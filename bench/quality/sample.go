@@ -22,10 +22,9 @@ type sample struct {
 	work []float64
 	// length is the mean number of tokens of such records.
 	length float64
+	// warmUp is the number of steps before the steady ones. In them the width of quantized gradients settles, and the ring tries its algorithms.
+	warmUp int
 }
-
-// warmUp returns the number of steps before the steady ones. In them the width of quantized gradients settles, and the ring tries its algorithms.
-func (s *sample) warmUp() int { return (len(s.work) + 1) / 2 }
 
 // sampleSteps returns the steps of a sample that takes about some CPU seconds. It does not depend on the machine.
 func sampleSteps(j *prepare.Job, seconds float64) int {
@@ -43,7 +42,7 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int, set ...job
 	if err != nil {
 		return nil, err
 	}
-	s := &sample{cores: cores}
+	s := &sample{cores: cores, warmUp: (steps + 1) / 2}
 	if s.short, err = prepare.Resolve(ctx, spec, j.Root); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -18,6 +19,8 @@ import (
 const (
 	// simulatedSteps follow the first one.
 	simulatedSteps = 6
+	// checkedSteps of real workers follow their trials of groupings.
+	checkedSteps = 11
 	// tolerance is the fraction by which a simulated step may differ from that of real workers.
 	tolerance = 0.1
 )
@@ -80,10 +83,15 @@ func (m *matrix) predictTwo(ctx context.Context, p plans) error {
 	if err != nil {
 		return err
 	}
-	s, err := newSample(ctx, j, m.slower, maxSteps) // a shorter one would end during the ring's trials
+	trials := overlap.TrialSteps(1 + (j.Plan.Trained()-1)/cost.BucketSize(j.Plan.Trained()))
+	if trials+checkedSteps >= j.StepsPerEpoch() {
+		return fmt.Errorf("an epoch needs more than %d steps; lower -batch", trials+checkedSteps)
+	}
+	s, err := newSample(ctx, j, m.slower, trials+checkedSteps)
 	if err != nil {
 		return err
 	}
+	s.warmUp = trials
 	t, err := m.run(ctx, p, s, cell{Program: whole, Workers: workers})
 	if err != nil {
 		return err

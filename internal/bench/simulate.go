@@ -64,9 +64,10 @@ func Simulate(ctx context.Context, setups []Setup, steps int) (results []Simulat
 		ranks = append(ranks, r)
 	}
 
+	const evaluations = 3 // whose median is not the first, which maps memory
 	for step := range 1 + steps {
 		for _, r := range ranks {
-			if err := errors.Join(r.turn(step >= steps-1), ctx.Err()); err != nil {
+			if err := errors.Join(r.turn(step > steps-evaluations), ctx.Err()); err != nil {
 				return nil, err
 			}
 		}
