@@ -28,8 +28,13 @@ type work struct {
 	// Those of the last step, without their times. Only Muon has gathers.
 	operations, gathers []ringOperation
 	rows                float64         // of a sparse gradient, over those that this worker uses
+	packed              [][]float64     // by bucket, as in ringOperation
 	first               []time.Duration // the steps that begin with a probe, or map memory
 }
+
+// packedSteps is the steady step whose gradient is packed: the first that has the ids of the other workers. Later
+// gradients vanish, because the network learns the one batch by heart.
+const packedSteps = 2
 
 // measure takes the first steps, and then some more.
 func (w *work) measure(runs int) (err error) {
@@ -98,13 +103,19 @@ func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 	})
 	note(len(l.Stats()), true)
 
-	w.recorder.Without(func() {
-		for i, at := range noted {
-			if buckets[i].Bits > 0 && w.workers > 1 {
-				w.operations[at].Packed = w.pack(buckets[i])
+	if len(w.steady.seconds) < packedSteps {
+		w.packed = make([][]float64, len(noted))
+		w.recorder.Without(func() {
+			for i := range noted {
+				if buckets[i].Bits > 0 && w.workers > 1 {
+					w.packed[i] = w.pack(buckets[i])
+				}
 			}
-		}
-	})
+		})
+	}
+	for i, at := range noted {
+		w.operations[at].Packed = w.packed[i]
+	}
 	return err
 }
 
@@ -119,8 +130,8 @@ func (w *work) addIDs(words []int32) {
 }
 
 // pack returns ringOperation.Packed for a bucket. The gradients of the other workers count as independent and alike, so
-// a sum of k is √k times as large. The bucket gets that size too, because the exponents of the trainer follow it.
-// They take ten steps to give the mean block the width that package nn aims at, so the partial sums are counted with that.
+// a sum of k is √k times as large. The exponents of a trainer take ten steps to give the mean block the width that
+// package nn aims at, so all sums are counted with that.
 func (w *work) pack(b nn.Bucket) (sizes []float64) {
 	n, rows := float64(w.workers), 1.0
 	if b.Sparse {
@@ -131,16 +142,17 @@ func (w *work) pack(b nn.Bucket) (sizes []float64) {
 		width := bitpack.Width(block)
 		widths, blocks = widths+width, blocks+min(width, 1)
 	}
+	var missing float64 // bits, over the blocks
 	for k := 1.0; k <= n; k++ {
 		aim := float64(min(b.Bits, 14)) - 0.5 + float64(math.Log2(float64(w.lanes)*k/n)/2)
-		missing := float64(aim*float64(blocks)) - float64(widths)
+		missing = float64(aim*float64(blocks)) - float64(widths)
 		sizes = append(sizes, max(bytes+float64(missing*bitpack.Block/8), 0)*math.Pow(rows, math.Log(k)/math.Log(n)))
 	}
 
+	rounded, settled := make([]int32, len(b.Int)), math.Exp2(missing/float64(max(blocks, 1)))
 	for i, x := range b.Int {
-		b.Int[i] = int32(math.Round(float64(x) * math.Sqrt(n)))
+		rounded[i] = int32(math.Round(float64(x) * settled))
 	}
-	rounded := slices.Clone(b.Int)
 	bitpack.Round(rounded, b.Bits)
 	return append(sizes, rows*float64(len(bitpack.Append(nil, rounded))))
 }
