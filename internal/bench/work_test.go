@@ -58,10 +58,28 @@ func testPackedTraffic(t *testing.T, units int) {
 	}
 }
 
+// The measured rank repeats one batch, so its gradient vanishes. Real ones do not.
+func TestPackedTrafficDoesNotShrinkWithTheSteps(t *testing.T) {
+	var m model
+	m.add("dense", fields{"units": 256})
+	m.add("relu", nil)
+	m.add("dense", fields{"units": 10})
+	n := newNetwork("dense", m, classified(nn.Value{Shape: []int{256}}, 10), 16)
+	n.spec.Optimizer = nn.Node{Kind: "adam", Fields: fields{"lr": 0.01}}
+	if early, late := predictedAfter(t, n, "int4", 2, 2), predictedAfter(t, n, "int4", 2, 8); early != late {
+		t.Errorf("%+v become %+v", early, late)
+	}
+}
+
 // traffic is what a worker sends in a step.
 type traffic struct{ bytes, messages int }
 
 func predicted(t *testing.T, n network, gradients string, workers int) traffic {
+	t.Helper()
+	return predictedAfter(t, n, gradients, workers, 1)
+}
+
+func predictedAfter(t *testing.T, n network, gradients string, workers, runs int) traffic {
 	t.Helper()
 	eng, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
@@ -72,7 +90,7 @@ func predicted(t *testing.T, n network, gradients string, workers int) traffic {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.measure(1); err != nil {
+	if err := w.measure(runs); err != nil {
 		t.Fatal(err)
 	}
 	got, err := ringModel{Workers: workers}.Predict(w.operations, 0)
