@@ -47,8 +47,9 @@ func (p *planner) unused(j *Job) string {
 	return p.unusableReasons(j)
 }
 
-// unusableReasons says why j can use none of the free workers. If the reasons differ, it names the workers of each.
+// unusableReasons says why j can use none of the free workers. If the reasons differ, it names some workers of each.
 func (p *planner) unusableReasons(j *Job) string {
+	const maxNames = 5
 	byReason := map[string][]Worker{}
 	for _, rank := range p.owned[""] {
 		why := p.unusable(j, p.ranked[rank])
@@ -58,10 +59,14 @@ func (p *planner) unusableReasons(j *Job) string {
 	reasons := slices.Sorted(maps.Keys(byReason))
 	if len(reasons) > 1 {
 		for i, why := range reasons {
-			reasons[i] = fmt.Sprintf("%s (%s)", why, names(byReason[why]))
+			workers, more := byReason[why], ""
+			if len(workers) > maxNames {
+				workers, more = workers[:maxNames], fmt.Sprintf(" and %d more", len(workers)-maxNames)
+			}
+			reasons[i] = names(workers) + more + ": " + why
 		}
 	}
-	return strings.Join(reasons, "; ")
+	return strings.Join(reasons, ". ")
 }
 
 func (p *planner) unusable(j *Job, w Worker) string {
