@@ -38,7 +38,10 @@ func TestInitLetsAPlanAdjustOnlyWhatItWrites(t *testing.T) {
 		}
 	}
 
-	if got := training("tuned.yaml --set optimizer=adamw --set global_batch=4"); !strings.Contains(got, "adamw") || !strings.Contains(got, "global_batch: 4\n") {
-		t.Errorf("the plan has changed settings that were added to the file:\n%s", got)
+	if tuned, table := readText(t, "tuned.yaml"), readText(t, "table.yaml"); strings.Contains(tuned, "adjust:") || !strings.Contains(table, "epochs, optimizer]") {
+		t.Errorf("only the job of the table names its training, which the plan may adjust:\n%s\n%s", tuned, table)
+	}
+	if got := training("tuned.yaml --set global_batch=4"); !strings.Contains(got, "global_batch: 4\n") {
+		t.Errorf("the plan has changed a setting that was added to the file:\n%s", got)
 	}
 }
