@@ -201,7 +201,7 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 		}
 		all.seconds = newPlanner(j, s).seconds(all.job.Cost(), all.machines)
 		if all.seconds > hardlySooner*now.seconds {
-			note += "; a plan would hardly be sooner"
+			note += "; a plan would save little time"
 			break
 		}
 		note += "; with " + with + ", " + all.duration() + j.earlyStopNote()

@@ -97,7 +97,7 @@ func TestClusterNotesRecommendNoPlanThatGainsNothing(t *testing.T) {
 	spec := decode(t, tunedLayers, "epochs=20000")
 	workers := &survey.Cluster{Memory: make([]int64, 2), Cores: 1, BitsPerSecond: 1e3, Source: survey.Probed}
 	notes := resolve.ClusterNotes(resolveScaled(t, scaleRoot(t), spec), spec, workers)
-	if len(notes) != 1 || !strings.HasSuffix(notes[0], "a plan would hardly be sooner") {
+	if len(notes) != 1 || !strings.HasSuffix(notes[0], "a plan would save little time") {
 		t.Errorf("got %q", notes)
 	}
 }

@@ -59,7 +59,7 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 			observe(t, site{workers: workers, rate: c.Bytes}, j.request(t, folder(t)), 100*time.Millisecond, func(r *trial) {
 				r.reaches(int64(s.ignored), 5*time.Minute)
 				from, began := r.step(), time.Now()
-				var parts []float64 // seconds per step, of two steps each: four bursts cannot touch all of them
+				var parts []float64 // seconds per step, of two steps or one round each; the shortest has had no burst
 				for r.step() < from+steps {
 					first, start := r.step(), time.Now()
 					r.reaches(first+2, 5*time.Minute)
