@@ -32,8 +32,8 @@ type work struct {
 	first               []time.Duration // the steps that begin with a probe, or map memory
 }
 
-// packedSteps is the steady step whose gradient is packed: the first that has the ids of the other workers. Later
-// gradients vanish, because the network learns the one batch by heart.
+// packedSteps is the last of the steady steps whose gradient is packed. Later gradients
+// vanish, because the network learns the one batch by heart.
 const packedSteps = 2
 
 // measure takes the first steps, and then some more.
@@ -151,7 +151,7 @@ func (w *work) pack(b nn.Bucket) (sizes []float64) {
 
 	rounded, settled := make([]int32, len(b.Int)), math.Exp2(missing/float64(max(blocks, 1)))
 	for i, x := range b.Int {
-		rounded[i] = int32(math.Round(float64(x) * settled))
+		rounded[i] = int32(max(-1<<30, min(math.Round(float64(x)*settled), 1<<30)))
 	}
 	bitpack.Round(rounded, b.Bits)
 	return append(sizes, rows*float64(len(bitpack.Append(nil, rounded))))

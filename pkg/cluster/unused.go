@@ -63,10 +63,10 @@ func (p *planner) unusableReasons(j *Job) string {
 			if len(workers) > maxNames {
 				workers, more = workers[:maxNames], fmt.Sprintf(" and %d more", len(workers)-maxNames)
 			}
-			reasons[i] = names(workers) + more + ": " + why
+			reasons[i] = "for " + names(workers) + more + ", " + why
 		}
 	}
-	return strings.Join(reasons, ". ")
+	return strings.Join(reasons, "; ")
 }
 
 func (p *planner) unusable(j *Job, w Worker) string {

@@ -39,7 +39,7 @@ func TestInitLetsAPlanAdjustOnlyWhatItWrites(t *testing.T) {
 	}
 
 	if tuned, table := readText(t, "tuned.yaml"), readText(t, "table.yaml"); strings.Contains(tuned, "adjust:") || !strings.Contains(table, "epochs, optimizer]") {
-		t.Errorf("only the job of the table names its training, which the plan may adjust:\n%s\n%s", tuned, table)
+		t.Errorf("only the table's file should have scale.adjust:\n%s\n%s", tuned, table)
 	}
 	if got := training("tuned.yaml --set global_batch=4"); !strings.Contains(got, "global_batch: 4\n") {
 		t.Errorf("the plan has changed a setting that was added to the file:\n%s", got)
