@@ -26,7 +26,7 @@ func TestUnequalMachinesAreFound(t *testing.T) {
 	for label, wanted := range map[string][]string{
 		"equal": {"50 Mbit/s (probed)", "{machines: 2, network: 50Mbit"},
 		"link":  {"10 Mbit/s (probed)", "{machines: 2, network: 10Mbit"},
-		"cpu":   {"1 worker far below the median speed: weak (", "{machines: 1, "},
+		"cpu":   {"1 worker far below the median speed: weak (", "{machines: 2, ", "speeds: ["},
 	} {
 		_, notes := lockstep("validate", jobFile, "--resolved", "--machines", "all", "--set", "workers.labels="+label)
 		t.Logf("%s: %s", label, notes)
@@ -35,6 +35,10 @@ func TestUnequalMachinesAreFound(t *testing.T) {
 				t.Errorf("%s: --machines all does not say %q", label, want)
 			}
 		}
+	}
+	_, notes := lockstep("validate", jobFile, "--machines", "all", "--resolved", "--set", "workers.labels=cpu", "--set", `version="0.9"`)
+	if !strings.Contains(notes, "{machines: 1, ") {
+		t.Errorf("a job of version 0.9 does not leave out the slow worker: %s", notes)
 	}
 
 	// measure returns the trial on both workers with a label.
