@@ -63,7 +63,7 @@ func (p *planner) unusableReasons(j *Job) string {
 			if len(workers) > maxNames {
 				workers, more = workers[:maxNames], fmt.Sprintf(" and %d more", len(workers)-maxNames)
 			}
-			reasons[i] = "for " + names(workers) + more + ", " + why
+			reasons[i] = names(workers) + more + " (" + why + ")"
 		}
 	}
 	return strings.Join(reasons, "; ")
