@@ -77,13 +77,15 @@ func (c *fadingConn) Close() error {
 	return c.Conn.Close()
 }
 
+const crowdLatency = 100 * time.Microsecond
+
 // newCrowd returns once the jobs run, each on four workers.
 func newCrowd(t *testing.T, workers, jobs int) *crowd {
 	dir := t.TempDir()
 	if err := errors.Join(secure.GenerateCA(dir, time.Now()), secure.Issue(dir, "machine", nil, time.Now())); err != nil {
 		t.Fatal(err)
 	}
-	c := &crowd{network: simnet.New(100 * time.Microsecond), connected: make([]atomic.Bool, workers)}
+	c := &crowd{network: simnet.New(crowdLatency), connected: make([]atomic.Bool, workers)}
 	c.lab = c.network.Port("lab")
 	c.group = startGroup(t, c.network.Port("127.0.0.1"), 3, func(conf *Config) {
 		conf.Security, conf.ElectionTimeout, conf.HeartbeatInterval, conf.WorkerTTL, conf.ReconnectGrace = secure.Files(dir, "machine"), 0, 0, 0, 0
@@ -224,8 +226,14 @@ func TestFewWorkersDoNotQueue(t *testing.T) {
 		c.crash(old)
 		l := c.nodes[c.leader()].c.leading.Load()
 		c.eventually("settled leader", func() bool { return l.view(time.Now()).Settled })
-		if took := time.Since(l.since); took > 2*time.Second || !c.allConnected() || c.dials.Load() > 2*workers {
+		if took := time.Since(l.since); took > 2*time.Second || c.dials.Load() > 2*workers {
 			t.Errorf("settled %s after the election, with %d connections", took, c.dials.Load())
+		}
+
+		time.Sleep(crowdLatency) // the last welcome may still be on its way
+		synctest.Wait()
+		if !c.allConnected() {
+			t.Error("the leader settled before all workers had a session")
 		}
 	})
 }
