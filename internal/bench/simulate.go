@@ -268,7 +268,7 @@ func (r *simulatedRank) simulate(ctx context.Context) (s Simulation, err error) 
 	if first := cmp.Or(j.Validation, j.Test); j.Start != nil && first != nil {
 		batches += float64(first.Manifest.Records) / float64(j.Spec.GlobalBatch)
 	}
-	s.Evaluation = batches * r.evaluation.typicalLaps()[0].Seconds()
+	s.Evaluation = float64(batches * r.evaluation.typicalLaps()[0].Seconds())
 	s.Seconds = float64(float64(c.Steps)*s.Step) + s.WarmUp + s.Verification + s.Evaluation
 	divided := float64(float64(c.Steps)*own*(1+j.Spec.Workers.Verify)) + s.Evaluation
 	s.Alone = float64(float64(r.Workers)*divided) + float64(float64(c.Steps)*update.Seconds())

@@ -95,9 +95,9 @@ func measuredSpeeds(c survey.Cluster, n int) (speeds []float64) {
 // slow machine's time, and too much work for it delays all, while too little costs only its own part.
 func roundSpeeds(speeds []float64) (rounded []float64) {
 	for _, speed := range speeds {
-		exponent := math.Round(2*math.Log2(speeds[0])) / 2
+		exponent := float64(math.Round(2*math.Log2(speeds[0])) / 2)
 		if ratio := speed / speeds[0]; ratio < placement.SimilarSpeed {
-			exponent += (math.Round(4*math.Log2(ratio)) - 1) / 4
+			exponent += float64((math.Round(4*math.Log2(ratio)) - 1) / 4)
 		}
 		short, _ := strconv.ParseFloat(strconv.FormatFloat(math.Exp2(exponent), 'g', 2, 64), 64) // any formatted number parses
 		rounded = append(rounded, min(max(short, defaults.MinSpeed), defaults.MaxSpeed))

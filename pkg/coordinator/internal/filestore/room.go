@@ -130,7 +130,7 @@ func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
 	fresh, files := s.Blobs.Unreserved(list)
 	var shards float64
 	for _, f := range fresh.Files {
-		shards += float64(f.Size) * filekind.TableGrowth(f.Path)
+		shards += float64(float64(f.Size) * filekind.TableGrowth(f.Path))
 	}
 	if shards == 0 || s.conf.SharedCache {
 		return true
