@@ -76,7 +76,7 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 	case draft.BatchDefinesLoss(spec): // which cannot take local steps
 		return "global_batch", size + "; a larger global_batch needs fewer of them"
 	case len(spec.Pretrained) > 0 && c.LocalSteps == 0: // the quality of local steps is measured only from scratch
-		return "global_batch", size + "; a larger global_batch needs fewer of them; --machines with --adjust chooses it"
+		return "global_batch", size + "; a larger global_batch needs fewer of them, and --machines with --adjust chooses one"
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"
 	}
