@@ -38,7 +38,7 @@ func ThisMachine() (Machine, error) {
 	}
 	w := speed.Measure(engines[0])
 	m.Speed, m.Int8Speedup, m.Int8MixedSpeedup, m.MixedSpeedup = w.Speed, w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup
-	if m.Speed == 0 { // the clock is too coarse
+	if m.Speed == 0 { // the clock stands still
 		m.Speed = cost.TypicalSpeed
 	}
 	m.Cores = float64(m.Threads) * efficiency(engines, m.Speed)

@@ -4,6 +4,7 @@
 package speed
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -14,9 +15,14 @@ import (
 // size is N and K of the timed products.
 const size = cost.ProbeWidth
 
-// Measure returns the worker that computes with eng, with those of its threads that run. It takes about 60 ms.
+// Measure returns the worker that computes with eng, with those of its threads that run. It takes about 60 ms, and longer on Windows.
 // The speeds are 0 if the clock stands still, as under testing/synctest.
 func Measure(eng *tensor.Engine) cost.Worker {
+	watch := fine(time.Now)
+	if runtime.GOOS == "windows" {
+		watch = coarse(time.Now)
+	}
+
 	threads := machine.Running(eng.Threads())
 	a, b, c := make([]float32, threads*size*size), make([]float32, size*size), make([]float32, threads*size*size)
 	for _, x := range [][]float32{a, b} {
@@ -27,13 +33,13 @@ func Measure(eng *tensor.Engine) cost.Worker {
 	frozen := tensor.NewInt8Matrix(size, size)
 	eng.QuantizeInt8(frozen, b, 0, size)
 	few := product{size / 4, func() { eng.Gemm(c, a, b, tensor.Gemm{M: threads * size / 4, N: size, K: size}) }}
-	w := cost.Worker{Threads: threads, Speed: fastest(0, few)[0]}
+	w := cost.Worker{Threads: threads, Speed: watch.fastest(0, few)[0]}
 	if w.Speed == 0 {
 		return w
 	}
 	rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size))            // 3 ms in float32, so that slow kernels do not delay a worker
 	many := tensor.Gemm{M: threads * rows, N: size, K: size, TransB: true} // as in a forward pass
-	speeds := fastest(60*time.Millisecond, few,
+	speeds := watch.fastest(60*time.Millisecond, few,
 		product{rows, func() { eng.GemmInt8(c, a, frozen, many) }},
 		product{rows, func() { eng.GemmInt8Mixed(c, a, frozen, many) }},
 		product{rows, func() { eng.GemmMixed(c, a, b, many) }})
@@ -48,17 +54,41 @@ type product struct {
 	multiply func()
 }
 
+// stopwatch times a product by running it minRuns to maxRuns times, until the clock moves during a run.
+type stopwatch struct {
+	now              func() time.Time
+	minRuns, maxRuns int
+}
+
+// fine returns a stopwatch for a clock that can time a single run.
+func fine(now func() time.Time) stopwatch { return stopwatch{now, 1, 1} }
+
+// coarse returns a stopwatch for a clock that ticks every 0.5 to 16 ms. Its times are at most one run in eight too short.
+func coarse(now func() time.Time) stopwatch { return stopwatch{now, 8, 1000} }
+
+// seconds returns the time of one run, or 0 if the clock stands still.
+func (s stopwatch) seconds(p product) float64 {
+	begin := s.now()
+	for runs, before := 1, begin; runs <= s.maxRuns; runs++ {
+		p.multiply()
+		after := s.now()
+		if runs >= s.minRuns && after.After(before) {
+			return after.Sub(begin).Seconds() / float64(runs)
+		}
+		before = after
+	}
+	return 0
+}
+
 // fastest returns the operations per second of a thread in each product. The fastest of several runs counts, so
 // other programs disturb it little. The products take turns, so a busy spell slows all of them or none.
-func fastest(budget time.Duration, products ...product) []float64 {
+func (s stopwatch) fastest(budget time.Duration, products ...product) []float64 {
 	const minRounds, maxRounds = 3, 100
 	speeds := make([]float64, len(products))
-	for round, start := 0, time.Now(); round < maxRounds && (round < minRounds || time.Since(start) < budget); round++ {
+	for round, start := 0, s.now(); round < maxRounds && (round < minRounds || s.now().Sub(start) < budget); round++ {
 		for i, p := range products {
-			begin := time.Now()
-			p.multiply()
-			seconds := time.Since(begin).Seconds()
-			if seconds <= 0 {
+			seconds := s.seconds(p)
+			if seconds == 0 {
 				return speeds
 			}
 			speeds[i] = max(speeds[i], float64(2*p.rows*size*size)/seconds)

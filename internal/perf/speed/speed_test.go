@@ -14,7 +14,7 @@ import (
 func TestTheFastestRunCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := 0
-		got := fastest(30*time.Millisecond, product{10, func() {
+		got := fine(time.Now).fastest(30*time.Millisecond, product{10, func() {
 			runs++
 			time.Sleep(time.Duration(1+runs%3) * time.Millisecond)
 		}})[0]
@@ -36,11 +36,27 @@ func TestABusySpellKeepsTheRatio(t *testing.T) {
 					time.Sleep(d)
 				}}
 			}
-			got := fastest(60*time.Millisecond, takes(2*time.Millisecond), takes(time.Millisecond))
+			got := fine(time.Now).fastest(60*time.Millisecond, takes(2*time.Millisecond), takes(time.Millisecond))
 			if ratio := got[1] / got[0]; math.Abs(ratio-2) > 1e-9 {
 				t.Errorf("busy from %d to %d ms: the ratio is %g, want 2", busy[0], busy[1], ratio)
 			}
 		})
+	}
+}
+
+// Windows has such clocks. One tick must not count as the time of one product.
+func TestACoarseClockTimesShortProducts(t *testing.T) {
+	for _, tick := range []time.Duration{500 * time.Microsecond, time.Millisecond, 15625 * time.Microsecond} {
+		for _, takes := range []time.Duration{50 * time.Microsecond, 700 * time.Microsecond, 3 * time.Millisecond, 10 * time.Millisecond, 40 * time.Millisecond} {
+			now := time.Time{}.Add(tick - time.Microsecond)
+			watch := coarse(func() time.Time { return now.Truncate(tick) })
+
+			got := watch.fastest(0, product{1, func() { now = now.Add(takes) }})[0]
+
+			if ratio := got / (2 * size * size / takes.Seconds()); math.Abs(ratio-1) > 1.0/7 {
+				t.Errorf("a product of %s, ticks of %s: the speed is %.2f times the true one", takes, tick, ratio)
+			}
+		}
 	}
 }
 
@@ -78,7 +94,7 @@ func TestEveryProductIsMeasured(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer eng.Close()
-	if w := Measure(eng); min(w.Speed, w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup) <= 0 && runtime.GOOS != "windows" { // whose clock is too coarse
+	if w := Measure(eng); min(w.Speed, w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup) <= 0 {
 		t.Errorf("%+v", w)
 	}
 }
