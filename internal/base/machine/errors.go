@@ -16,6 +16,7 @@ const (
 	TooManyLinks           // to one file: ext4 allows 65,000, and NTFS 1,024
 	Unreadable             // the disk has lost the data
 	FileBusy               // on Windows: the file may be open elsewhere, which prevents renaming and deleting it
+	InvalidName            // on Windows: no file can have that name, as with * or ? in it
 )
 
 // KindOf returns the kind of an error of the system, which may be wrapped.

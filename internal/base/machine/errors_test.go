@@ -17,6 +17,7 @@ func TestKindOf(t *testing.T) {
 		kinds[syscall.Errno(1142)] = TooManyLinks
 		kinds[syscall.Errno(23)] = Unreadable
 		kinds[syscall.Errno(32)] = FileBusy
+		kinds[syscall.Errno(123)] = InvalidName
 	} else {
 		kinds[syscall.EACCES] = OtherError
 	}

@@ -18,6 +18,8 @@ func nativeKind(code syscall.Errno) ErrorKind {
 	case windows.ERROR_SHARING_VIOLATION, windows.ERROR_DELETE_PENDING,
 		windows.ERROR_ACCESS_DENIED: // also the answer to replacing an open file, and to opening one that is being deleted
 		return FileBusy
+	case windows.ERROR_INVALID_NAME:
+		return InvalidName
 	}
 	return OtherError
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
@@ -69,6 +70,14 @@ func (s *Scope) Open(path string) (*os.File, error) {
 // OpenUnverified is Open for data files, of which a job that finds its dataset in a cache reads little or nothing. Call
 // Verify before their records are used.
 func (s *Scope) OpenUnverified(path string) (*os.File, error) {
+	f, err := s.open(path)
+	if machine.KindOf(err) == machine.InvalidName { // such as a pattern, which is absent on every other system
+		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
+	}
+	return f, err
+}
+
+func (s *Scope) open(path string) (*os.File, error) {
 	const flags = os.O_RDONLY | syscall.O_NONBLOCK // opening a named pipe would wait for a writer
 	if err := s.checkPrivate(path); err != nil {
 		return nil, err

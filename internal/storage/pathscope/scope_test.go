@@ -18,6 +18,18 @@ func write(t *testing.T, path string) {
 	}
 }
 
+// Windows refuses such names instead of not finding them.
+func TestAPatternIsAnAbsentFile(t *testing.T) {
+	dir := t.TempDir()
+	for _, s := range []*Scope{nil, Below(dir)} {
+		for _, name := range []string{"*.csv", "part-?/a.csv"} {
+			if _, err := s.Stat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	}
+}
+
 // Only files below an allowed directory can be read, whichever way a job names them.
 func TestWithin(t *testing.T) {
 	dir := t.TempDir()
