@@ -12,11 +12,13 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestBrowserCancelsAJob(t *testing.T) {
+	tier.Browser(t) // a later skip would leave the run open
 	s := runs.Store{Dir: t.TempDir()}
 	r, err := s.Begin(runs.Run{ID: "a"})
 	if err != nil {
@@ -46,6 +48,7 @@ func TestBrowserCancelsAJob(t *testing.T) {
 
 // The web UI of the cluster says what a worker does, and to whom it sends in the ring.
 func TestBrowserShowsTheCluster(t *testing.T) {
+	tier.Browser(t) // a later skip would leave the run open
 	s := runs.Store{Dir: t.TempDir()}
 	r, err := s.Begin(runs.Run{ID: "a"})
 	if err != nil {

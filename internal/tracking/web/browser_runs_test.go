@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -45,6 +46,7 @@ func TestBrowserListsOwnersAndStates(t *testing.T) {
 }
 
 func TestBrowserHidesEarlierCheckpoints(t *testing.T) {
+	tier.Browser(t) // a later skip would leave the run open
 	var events []*pb.Event
 	log := func(format string, args ...any) {
 		events = append(events, &pb.Event{At: timestamppb.New(time.Unix(int64(len(events)), 0)), Message: fmt.Sprintf(format, args...)})

@@ -26,8 +26,8 @@ const Tolerance = 1e-4
 
 // Runtime collects networks with their inputs, and runs them together.
 type Runtime struct {
-	script, dir string
-	cases       []record
+	node, script, dir string
+	cases             []record
 }
 
 // record is one case that run.js reads.
@@ -58,7 +58,7 @@ func New(t *testing.T) *Runtime {
 	if _, err := os.Stat(filepath.Join(home, "node_modules", "onnxruntime-node")); err != nil {
 		tier.Missing(t, "onnxruntime is missing: npm install --prefix internal/format/onnx/onnxtest --ignore-scripts --no-package-lock")
 	}
-	return &Runtime{script: filepath.Join(home, "run.js"), dir: t.TempDir()}
+	return &Runtime{node: tier.Program(t, "node", "Debian: nodejs"), script: filepath.Join(home, "run.js"), dir: t.TempDir()}
 }
 
 // Numbers adds a network that reads float32.
@@ -92,7 +92,7 @@ func (r *Runtime) Run(t *testing.T) map[string][]float32 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said, err := exec.CommandContext(t.Context(), "node", r.script, r.dir).CombinedOutput(); err != nil {
+	if said, err := exec.CommandContext(t.Context(), r.node, r.script, r.dir).CombinedOutput(); err != nil {
 		t.Errorf("onnxruntime: %v\n%s", err, said)
 	}
 	out := map[string][]float32{}
