@@ -53,6 +53,7 @@ type reporter struct {
 	changed    bool
 	told       int // the epochs of history that were sent
 	timed      int // steps of this generation
+	untimed    int // records of the steps since the clock last moved
 
 	// The job that the worker has, and the one that waits for the end of its step; empty if none.
 	current, next string
@@ -88,7 +89,7 @@ func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 	}
 	p.job, p.generation, p.span, p.names = t.job, generation, r.span(t.span), t.metrics
 	p.at, p.history = r.at, r.history
-	p.rate, p.last, p.changed, p.told, p.timed, p.passes = 0, time.Now(), true, 0, 0, 0
+	p.rate, p.last, p.changed, p.told, p.timed, p.untimed, p.passes = 0, time.Now(), true, 0, 0, 0, 0
 }
 
 // measured returns how many of the steps before at this worker has measured and still knows.
@@ -190,12 +191,14 @@ func (p *reporter) step(at position, o *nn.Outcome) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.at, p.measuredTo = at, at
+	p.untimed += o.Records
 	if took := now.Sub(p.last); took > 0 {
 		weight := min(max(took.Seconds()/smoothingTime.Seconds(), smoothing), 1)
 		if p.timed++; p.timed <= 2 { // the first step is slower than the others
 			weight = 1
 		}
-		p.rate += float64(weight * (float64(o.Records)/took.Seconds() - p.rate))
+		p.rate += float64(weight * (float64(p.untimed)/took.Seconds() - p.rate))
+		p.untimed = 0
 	}
 	p.last, p.changed, p.passes = now, true, 0
 	n := len(p.names)

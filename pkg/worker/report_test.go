@@ -61,6 +61,25 @@ func TestReporter(t *testing.T) {
 	})
 }
 
+// The clock of Windows may tick only once in many steps.
+func TestRateWithACoarseClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &reporter{}
+		p.begin(&task{job: "j", span: span{Epochs: 1, StepsPerEpoch: 100, Steps: 100}}, 1, &replica{}, true)
+
+		for i := 1; i <= 100; i++ {
+			if i%10 == 0 {
+				time.Sleep(10 * time.Millisecond)
+			}
+			p.step(position{Step: i}, &nn.Outcome{Records: 8})
+		}
+
+		if got := p.take(false).GetRecordsPerSecond(); got != 8000 {
+			t.Errorf("%v records/s, want 8000", got)
+		}
+	})
+}
+
 // draw adds the steps of a report to the curve of the job, as coordinators do: those of former
 // generations do not count, nor those that are not newer than the last.
 func (s *simulation) draw(m *pb.Progress) {
