@@ -62,6 +62,13 @@ func TestAllReduce(t *testing.T) {
 	}
 }
 
+// Such a sum is shorter than a tick of time.Now on Windows.
+func TestASmallSumIsTimed(t *testing.T) {
+	if r := allReduce(t, bench.AllReduceOptions{World: 2, Bytes: 4 << 10}); r.Seconds <= 0 || r.TCPSeconds <= 0 {
+		t.Errorf("record %+v", r)
+	}
+}
+
 // TestAllReduceOverSlowLinks: no sum is faster than its links.
 func TestAllReduceOverSlowLinks(t *testing.T) {
 	link := netem.Link{Rate: 1e9, Latency: 3 * time.Millisecond}

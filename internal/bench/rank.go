@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
@@ -78,13 +77,13 @@ func (r *benchRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 		if err := r.ring.SumInt32(ctx, together); err != nil { // wait for all ranks
 			return err
 		}
-		begin, cpu := time.Now(), machine.CPUTime()
+		begin, cpu := preciseNow(), machine.CPUTime()
 		if order == "tcp" {
 			err = r.bare.pass(n)
 		} else {
 			err = r.sum(ctx)
 		}
-		took := time.Since(begin)
+		took := preciseNow().Sub(begin)
 		cpu = machine.CPUTime() - cpu
 		if err == nil && order == "check" {
 			err = r.check()

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
@@ -108,7 +107,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 		if err := ring.SumInt32(ctx, together); err != nil { // wait for all ranks
 			return err
 		}
-		begin, cpu, sent, before := time.Now(), machine.CPUTime(), ring.Sent(), r.times.Totals().Time
+		begin, cpu, sent, before := preciseNow(), machine.CPUTime(), ring.Sent(), r.times.Totals().Time
 		for range steps {
 			_, err := r.loop.Update(r.localSteps)
 			if err == nil && r.gradients == noGradients {
@@ -118,7 +117,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 				return err
 			}
 		}
-		took, cpu, now := time.Since(begin), machine.CPUTime()-cpu, r.times.Totals().Time
+		took, cpu, now := preciseNow().Sub(begin), machine.CPUTime()-cpu, r.times.Totals().Time
 		of := func(p timeline.Phase) float64 { return (now[p] - before[p]).Seconds() }
 		fmt.Fprintln(r.out, took.Seconds(), cpu.Seconds(), of(timeline.Ring), of(timeline.Waiting), ring.Sent()-sent)
 	}

@@ -1,0 +1,14 @@
+package bench
+
+import (
+	"time"
+
+	"golang.org/x/sys/windows"
+)
+
+// preciseNow returns the time to a microsecond. Here time.Now may stand still for 16 ms, which is longer than a small sum.
+func preciseNow() time.Time {
+	var now windows.Filetime
+	windows.GetSystemTimePreciseAsFileTime(&now)
+	return time.Unix(0, now.Nanoseconds())
+}
