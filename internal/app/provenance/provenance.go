@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
@@ -73,7 +74,7 @@ func (s Sources) missingFile(p job.Problem) string {
 		}
 		matches, _ := filepath.Glob(path) // a malformed pattern matches nothing
 		_, err := os.Stat(path)
-		missing := errors.Is(err, os.ErrNotExist) || err != nil && strings.ContainsAny(path, "*?") // invalid names on Windows
+		missing := errors.Is(err, os.ErrNotExist) || machine.KindOf(err) == machine.InvalidName
 		if missing && len(matches) == 0 && !strings.Contains(path, "**") {
 			return message
 		}
