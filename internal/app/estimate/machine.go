@@ -25,7 +25,7 @@ type Machine struct {
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
-// ThisMachine measures this machine, in about 0.1 s.
+// ThisMachine measures this machine, in about 0.1 s, and longer on Windows.
 func ThisMachine() (Machine, error) {
 	m := Machine{Threads: machine.Threads(), Memory: machine.Memory()}
 	engines := make([]*tensor.Engine, m.Threads)
