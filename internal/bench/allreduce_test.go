@@ -62,8 +62,8 @@ func TestAllReduce(t *testing.T) {
 	}
 }
 
-// Such a sum is shorter than a tick of time.Now on Windows.
-func TestASmallSumIsTimed(t *testing.T) {
+// Such an all-reduce is shorter than a tick of time.Now on Windows.
+func TestASmallAllReduceIsTimed(t *testing.T) {
 	if r := allReduce(t, bench.AllReduceOptions{World: 2, Bytes: 4 << 10}); r.Seconds <= 0 || r.TCPSeconds <= 0 {
 		t.Errorf("record %+v", r)
 	}

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// preciseNow returns the time to a microsecond. Here time.Now may stand still for 16 ms, which is longer than a small sum.
+// preciseNow returns the time to a microsecond. Here time.Now may stand still for 16 ms, which is longer than a small all-reduce.
 func preciseNow() time.Time {
 	var now windows.Filetime
 	windows.GetSystemTimePreciseAsFileTime(&now)
