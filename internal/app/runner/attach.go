@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/user"
 
 	"google.golang.org/protobuf/proto"
 
@@ -52,15 +50,6 @@ func (t *Target) earlierScale(ctx context.Context, digest string) (id, override 
 		return nil // the survey of the workers follows, and explains a refusal
 	})
 	return id, override, err
-}
-
-// account names the user of this process. It tells users apart where certificates do not. The host is left out, because
-// a container returns under another name.
-func account() string {
-	if u, err := user.Current(); err == nil && u.Username != "" {
-		return u.Username
-	}
-	return fmt.Sprint("uid ", os.Getuid())
 }
 
 // Attaches reports whether a later call may take over the jobs of this connection.
