@@ -20,7 +20,8 @@ def find_program() -> str:
         if found := shutil.which(name):
             return found
     raise Error(
-        f"this call needs the program {named or 'lockstep'} on this machine; run `go install ./cmd/lockstep` in a clone of "
+        f"this call needs the program {named or 'lockstep'} on this machine; "
+        "run `CGO_ENABLED=0 go install ./cmd/lockstep` in a clone of "
         "https://github.com/lockstep-ml/lockstep and put it on the PATH, or name its path in $LOCKSTEP_PROGRAM"
     )
 
