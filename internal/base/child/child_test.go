@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -27,6 +28,8 @@ func act() Task[string, string] {
 		switch what {
 		case "error":
 			return "", errors.New("a bad job")
+		case "temp":
+			return SharedTempDir(), nil
 		case "panic":
 			panic("boom")
 		case "goroutine":
@@ -238,6 +241,13 @@ func TestChildEndsWithItsParent(t *testing.T) {
 	gone()
 	if _, err := os.Stat(temp); err == nil {
 		t.Errorf("%s is left", temp)
+	}
+}
+
+func TestChildKnowsTheTempDirOfItsParent(t *testing.T) {
+	got, err := act().Call(t.Context(), runner(Config{}, time.Hour), "temp")
+	if want := filepath.Clean(SharedTempDir()); err != nil || got != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime/metrics"
 	"sync"
 	"sync/atomic"
@@ -96,10 +97,23 @@ func Serve(tasks ...Handler) int {
 
 // exit ends a child whose parent is gone.
 func exit() {
-	if len(os.Args) > 2 && os.Args[2] == os.TempDir() {
-		_ = os.RemoveAll(os.Args[2]) // nobody is left to tell
+	if hasOwnTempDir() {
+		_ = os.RemoveAll(os.TempDir()) // nobody is left to tell
 	}
 	os.Exit(1)
+}
+
+// hasOwnTempDir reports whether this process is a child whose parent has made a temporary directory for it.
+func hasOwnTempDir() bool {
+	return len(os.Args) > 2 && os.Args[1] == argument && os.Args[2] == os.TempDir()
+}
+
+// SharedTempDir is like os.TempDir, but returns the same directory in a child as in its parent.
+func SharedTempDir() string {
+	if hasOwnTempDir() {
+		return filepath.Dir(os.TempDir())
+	}
+	return os.TempDir()
 }
 
 // server is the child's end of the pipes.

@@ -40,7 +40,7 @@ type Client struct {
 func New(cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
 	if cfg.CacheDir == "" {
-		return nil, errors.New("there is no home folder for the model cache: set HF_HOME")
+		return nil, errors.New("neither the home nor the temporary folder can hold the model cache: set HF_HOME to a writable folder")
 	}
 	endpoint, err := url.Parse(cfg.Endpoint)
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {

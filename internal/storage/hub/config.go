@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/tempcache"
 )
 
 // Config configures a Client. Only CacheDir is required.
@@ -60,8 +62,13 @@ func ConfigFromEnv(getenv func(string) string) Config {
 		stored, _ := os.ReadFile(cmp.Or(path("HF_TOKEN_PATH"), below(home, "token"))) // most users have none
 		token = string(stored)
 	}
+
+	cache := cmp.Or(path("HF_HUB_CACHE"), path("HUGGINGFACE_HUB_CACHE"), below(path("HF_HOME"), "hub"))
+	if cache == "" {
+		cache = orTemporary(below(home, "hub"))
+	}
 	return Config{
-		CacheDir:        cmp.Or(path("HF_HUB_CACHE"), path("HUGGINGFACE_HUB_CACHE"), below(home, "hub")),
+		CacheDir:        cache,
 		Endpoint:        getenv("HF_ENDPOINT"),
 		Token:           strings.TrimSpace(token),
 		FromLogin:       fromLogin,
@@ -69,6 +76,16 @@ func ConfigFromEnv(getenv func(string) string) Config {
 		MetadataTimeout: seconds("HF_HUB_ETAG_TIMEOUT"),
 		StallTimeout:    seconds("HF_HUB_DOWNLOAD_TIMEOUT"),
 	}
+}
+
+// orTemporary returns the default cache, or a temporary one if the default does not exist and cannot be created.
+// A read-only cache stays in use, because container images bring their models in one.
+func orTemporary(cache string) string {
+	if _, err := os.Stat(cache); err == nil || cache != "" && tempcache.Writable(cache) {
+		return cache
+	}
+	temporary, _ := tempcache.Dir("hub") // New reports that there is no cache
+	return temporary
 }
 
 // below joins dir and name, or returns "" if dir is unset.

@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/storage/tempcache"
 )
 
 // ErrAbsent means that nothing is at an address.
@@ -52,10 +53,13 @@ type Copies struct {
 	limit     int64 // replaces the default budget in tests
 }
 
-// DefaultDir returns the folder for the copies of this user.
+// DefaultDir returns the folder for the copies of this user. It is a temporary one if the user has no writable home.
 func DefaultDir() (string, error) {
-	dir, err := os.UserCacheDir()
-	return filepath.Join(dir, "lockstep", "data"), err
+	cache, err := os.UserCacheDir()
+	if dir := filepath.Join(cache, "lockstep", "data"); err == nil && tempcache.Writable(dir) {
+		return dir, nil
+	}
+	return tempcache.Dir("data")
 }
 
 // object is a file on a server.

@@ -137,11 +137,8 @@ func (o exampleOptions) download(ctx context.Context, log io.Writer, datasets []
 		return false, nil
 	}
 	cache, err := remote.DefaultDir()
-	if err != nil { // the user has no home
-		if cache, err = os.MkdirTemp("", "lockstep-example-"); err != nil {
-			return false, err
-		}
-		defer os.RemoveAll(cache)
+	if err != nil {
+		return false, err
 	}
 	for _, d := range datasets {
 		err := exampledata.Fetcher{Cache: cache, Mirror: o.mirror, Log: log}.Fetch(ctx, d, folder)

@@ -1,0 +1,37 @@
+//go:build unix
+
+package tempcache
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Writable reports whether this process can write to a folder, or create it. It changes nothing on the disk.
+func Writable(dir string) bool {
+	err := unix.Access(dir, unix.W_OK|unix.X_OK)
+	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
+		return Writable(parent)
+	}
+	return err == nil
+}
+
+// checkPrivate returns an error unless dir is a folder, not a link, that only this user can write to.
+func checkPrivate(dir string) error {
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return err
+	}
+
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || int(stat.Uid) != os.Geteuid() || !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
+		return fmt.Errorf("%s is not a private folder of this user", dir)
+	}
+	return nil
+}
