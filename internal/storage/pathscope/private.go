@@ -24,7 +24,7 @@ func ForNode(dirs []string, secrets ...string) (*Scope, error) {
 	if s == nil {
 		s = &Scope{anywhere: true}
 	}
-	always := []string{"/proc", os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), os.Getenv("AWS_CONFIG_FILE")}
+	always := []string{"/proc", os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), os.Getenv("AWS_CONFIG_FILE"), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")}
 	if home, err := os.UserHomeDir(); err == nil {
 		always = append(always, filepath.Join(home, ".aws"))
 	}

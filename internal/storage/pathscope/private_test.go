@@ -13,7 +13,7 @@ import (
 func TestPrivateFiles(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
-	for _, name := range []string{"t.csv", "node2/t.csv", "node/sub/log", "tls.key", "ca-key.pem", "aws"} {
+	for _, name := range []string{"t.csv", "node2/t.csv", "node/sub/log", "tls.key", "ca-key.pem", "aws", "web-identity"} {
 		write(t, at(name))
 	}
 	tier.Symlink(t, "node/sub", at("to-folder"))
@@ -24,6 +24,7 @@ func TestPrivateFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", at("aws"))
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", at("web-identity"))
 	t.Chdir(dir)
 	for _, roots := range [][]string{nil, {dir}} {
 		s, err := ForNode(roots, "node", "tls.key", "")
@@ -44,7 +45,7 @@ func TestPrivateFiles(t *testing.T) {
 		}
 		expect(nil, "t.csv", "node2/t.csv", "to-data")
 		expect(fs.ErrNotExist, "absent")
-		expect(ErrOutside, "node", "node/sub/log", "node/absent", "tls.key", "ca-key.pem", "aws", "to-folder/log", "to-folder/absent", "to-file", "to-key", "hard")
+		expect(ErrOutside, "node", "node/sub/log", "node/absent", "tls.key", "ca-key.pem", "aws", "web-identity", "to-folder/log", "to-folder/absent", "to-file", "to-key", "hard")
 		if err := done(); err != nil {
 			t.Error(err)
 		}

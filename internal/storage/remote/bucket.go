@@ -47,9 +47,13 @@ func newBucket(ctx context.Context, address string) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	keys, err := awsKeys(ctx, region)
+	if err != nil {
+		return nil, err
+	}
+
 	name, _ := split(address)
-	b := &bucket{name: name, endpoint: endpoint,
-		keys: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})}
+	b := &bucket{name: name, endpoint: endpoint, keys: keys}
 	if region == "" {
 		if region, err = b.locate(ctx); err != nil {
 			return nil, explain(err)
@@ -244,6 +248,9 @@ func explain(err error) error {
 	said := strings.TrimSuffix(err.Error(), ".")
 	switch minio.ToErrorResponse(err).Code {
 	case minio.AccessDenied, "InvalidAccessKeyId", "SignatureDoesNotMatch":
+		if role := os.Getenv("AWS_ROLE_ARN"); role != "" {
+			return fmt.Errorf("%s; check the permissions of the role %s, or of the keys that take precedence over it", said, role)
+		}
 		return fmt.Errorf("%s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", said)
 	case minio.NoSuchBucket:
 		return fmt.Errorf("%s; is AWS_ENDPOINT_URL set, if the bucket is not with AWS?", said)

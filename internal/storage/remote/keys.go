@@ -1,0 +1,60 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+// awsKeys returns the credentials for S3. Keys in the environment or the profile come first, then the role of
+// a web identity, which Kubernetes gives to the service account of a pod. Without either, requests are anonymous.
+//
+// It does not use credentials.IAM, which falls back to the metadata address of a cloud instance.
+func awsKeys(ctx context.Context, region string) (*credentials.Credentials, error) {
+	keys := credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})
+	tokenFile := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")
+	if tokenFile == "" {
+		return keys, nil
+	}
+	request := &credentials.CredContext{Context: ctx, Client: &http.Client{Timeout: idleTimeout}}
+	if found, err := keys.GetWithContext(request); err != nil || found.AccessKeyID != "" {
+		return keys, err
+	}
+
+	// The provider renews the keys before they expire, and reads the file each time, since Kubernetes rotates the token.
+	// It is not part of the chain, which would hide its errors and send anonymous requests instead.
+	role := &credentials.STSWebIdentity{Client: request.Client, STSEndpoint: stsEndpoint(region), RoleARN: os.Getenv("AWS_ROLE_ARN")}
+	credentials.WithWebIdentityTokenFile(tokenFile)(role)
+	keys = credentials.New(role)
+
+	err := persist(ctx, func() error {
+		_, err := keys.GetWithContext(request)
+		if errors.As(err, new(*url.Error)) {
+			return transportError(err)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("cannot assume the role %q: %w; check AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE and the role's trust policy", role.RoleARN, err)
+	}
+	return keys, nil
+}
+
+// stsEndpoint returns the URL of the service that exchanges a token for temporary keys.
+func stsEndpoint(region string) string {
+	host := "sts.amazonaws.com"
+	if region != "" {
+		host = "sts." + region + ".amazonaws.com"
+	}
+	if strings.HasPrefix(region, "cn-") {
+		host += ".cn"
+	}
+	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"), "https://"+host)
+}
