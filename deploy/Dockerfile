@@ -10,10 +10,12 @@ RUN go mod download
 COPY . .
 ARG VERSION
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=${VERSION}" -o /lockstep ./cmd/lockstep
+RUN deploy/rootfs.sh /rootfs
 
 FROM scratch
-COPY --chown=65532:65532 deploy/rootfs /
+COPY --from=build --chown=65532:65532 /rootfs /
 COPY --from=build /lockstep /lockstep
 USER 65532:65532
+ENV HOME=/home/lockstep
 VOLUME /var/lib/lockstep
 ENTRYPOINT ["/lockstep"]
