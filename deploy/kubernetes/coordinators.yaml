@@ -8,7 +8,7 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true # they must find each other before they are ready
   selector: {app.kubernetes.io/name: lockstep, app.kubernetes.io/component: coordinator}
-  ports: [{name: grpc, port: 7400}]
+  ports: [{name: tls, port: 7400}] # service meshes take a port named grpc for plain text
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -29,7 +29,10 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # its variables begin with LOCKSTEP_, too
       terminationGracePeriodSeconds: 30
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      securityContext: # any user id works; the default is the image's
+        runAsNonRoot: true
+        fsGroup: 65532 # gives that user access to the volumes; delete it where the platform assigns a group, as OpenShift does
+        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -49,7 +52,6 @@ spec:
             - {name: LOCKSTEP_PEERS, value: "lockstep-0=lockstep-0.lockstep:7400,lockstep-1=lockstep-1.lockstep:7400,lockstep-2=lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
             - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB of uploads, shards, checkpoints and models; change it with the volume's size
-            - {name: LOCKSTEP_DATA_CACHE, value: /tmp/prepared} # on the node's disk, since it needs no durability
             - {name: LOCKSTEP_HTTP_HOSTS, value: "$(POD).lockstep.$(NAMESPACE).svc,$(POD).lockstep.$(NAMESPACE).svc.cluster.local"}
             - {name: LOCKSTEP_AUTHORITY, value: /etc/lockstep/authority}
             - {name: LOCKSTEP_TOKEN, value: /etc/lockstep/workers/token}
@@ -57,7 +59,7 @@ spec:
             - {name: LOCKSTEP_TLS_CA, value: /var/lib/lockstep/identity/ca.pem}
             - {name: LOCKSTEP_TLS_CERT, value: /var/lib/lockstep/identity/cert.pem}
             - {name: LOCKSTEP_TLS_KEY, value: /var/lib/lockstep/identity/cert-key.pem}
-          ports: [{name: grpc, containerPort: 7400}]
+          ports: [{name: tls, containerPort: 7400}]
           # The gRPC probes of Kubernetes cannot show a certificate.
           readinessProbe:
             exec: {command: [/lockstep, health, "127.0.0.1:7400"]}
@@ -69,7 +71,7 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           resources:
-            requests: {cpu: 250m, memory: 512Mi, ephemeral-storage: "40Gi"} # the data cache keeps 32 GiB
+            requests: {cpu: 250m, memory: 512Mi, ephemeral-storage: "2Gi"} # temporary files; the data cache is on the volume data
             limits: {memory: 2Gi, ephemeral-storage: "81Gi"} # the volume tmp, and the log
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
@@ -78,14 +80,14 @@ spec:
             - {name: authority, mountPath: /etc/lockstep/authority}
             - {name: token, mountPath: /etc/lockstep/workers}
       volumes:
-        - {name: tmp, emptyDir: {sizeLimit: "80Gi"}} # the data cache, and a dataset of LOCKSTEP_SENT_DATA that is being prepared
+        - {name: tmp, emptyDir: {sizeLimit: "80Gi"}} # temporary files, such as a compressed upload that is being unpacked
         - {name: authority, secret: {secretName: lockstep-authority, defaultMode: 288}} # 0440
         - {name: token, secret: {secretName: lockstep-token, defaultMode: 288}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: 50Gi}} # LOCKSTEP_SENT_DATA, the Raft log and the runs
+        resources: {requests: {storage: 50Gi}} # LOCKSTEP_SENT_DATA, the data cache, the Raft log and the runs
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -17,7 +17,10 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # its variables begin with LOCKSTEP_, too
       terminationGracePeriodSeconds: 120 # a worker hands over its state; one of many GB may need longer
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      securityContext: # any user id works; the default is the image's
+        runAsNonRoot: true
+        fsGroup: 65532 # gives that user access to the volumes; delete it where the platform assigns a group, as OpenShift does
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: worker
           image: lockstep
@@ -30,12 +33,13 @@ spec:
             - {name: LOCKSTEP_LISTEN, value: ":7500"}
             - {name: LOCKSTEP_COORDINATORS, value: "lockstep-0.lockstep:7400,lockstep-1.lockstep:7400,lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
-            # GiB. Change them together with the request. The volume is larger, for the checkpoints and the model of a running job.
-            - {name: LOCKSTEP_CACHE_SIZE, value: "32"} # of all caches together
-            - {name: LOCKSTEP_SENT_DATA, value: "20"} # of that for weights and tokenizers; a larger pretrained model is refused
-            - {name: LOCKSTEP_SHARD_CACHE, value: "12"} # and for shards
+            # GiB, chosen for nodes with 17 GiB of disk. Raise them together with the request for ephemeral-storage.
+            # The volume may grow beyond them, for the checkpoints and the model of a running job.
+            - {name: LOCKSTEP_CACHE_SIZE, value: "8"} # of all caches together
+            - {name: LOCKSTEP_SENT_DATA, value: "5"} # of that for weights and tokenizers; a larger pretrained model is refused
+            - {name: LOCKSTEP_SHARD_CACHE, value: "3"} # and for shards
             - {name: LOCKSTEP_TOKEN, value: /etc/lockstep/workers/token}
-          ports: [{name: grpc, containerPort: 7500}]
+          ports: [{name: tls, containerPort: 7500}]
           # The gRPC probes of Kubernetes cannot show a certificate.
           readinessProbe:
             exec:
@@ -62,7 +66,7 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           resources: # a worker has a thread for each CPU of its limit
-            requests: {cpu: "4", memory: 4Gi, ephemeral-storage: "45Gi"} # the caches, and room for a running job
+            requests: {cpu: "4", memory: 4Gi, ephemeral-storage: "10Gi"} # the caches, and room for a running job
             limits: {cpu: "4", memory: 4Gi, ephemeral-storage: "105Gi"} # both volumes, and the log
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:

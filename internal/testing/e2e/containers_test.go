@@ -51,17 +51,33 @@ func (p pods) checkDisk(t *testing.T, volume string, caches, peak int) {
 }
 
 func TestPodsRequestTheirDisk(t *testing.T) {
-	const dataCache = 32 // GiB; see docs/concepts/storage.md
 	coordinators, workers := manifest(t, "coordinators.yaml", "StatefulSet"), manifest(t, "workers.yaml", "Deployment")
-	coordinators.checkDisk(t, "tmp", dataCache, dataCache+coordinators.gibibytes(t, "LOCKSTEP_SENT_DATA"))
+	coordinators.checkDisk(t, "tmp", 0, coordinators.gibibytes(t, "LOCKSTEP_SENT_DATA"))
+	for _, v := range coordinators.Spec.Template.Spec.Containers[0].Env {
+		if v.Name == "LOCKSTEP_DATA_CACHE" {
+			t.Error("a coordinator's data cache must stay on its own volume, since it can fill the disk of a small node")
+		}
+	}
+
 	caches := workers.gibibytes(t, "LOCKSTEP_CACHE_SIZE")
-	const model = 15                                     // GiB
-	workers.checkDisk(t, "data", caches, caches+3*model) // two checkpoints and the result, beside full caches
+	model := gib(t, "the memory", workers.Spec.Template.Spec.Containers[0].Resources.Limits["memory"]) // no larger one can be trained
+	workers.checkDisk(t, "data", caches, caches+3*model)                                               // two checkpoints and the result, beside full caches
 	if weights := workers.gibibytes(t, "LOCKSTEP_SENT_DATA"); weights <= model {
 		t.Errorf("%d GiB for pretrained weights", weights)
 	}
 	if parts := workers.gibibytes(t, "LOCKSTEP_SENT_DATA") + workers.gibibytes(t, "LOCKSTEP_SHARD_CACHE"); parts > caches {
 		t.Errorf("uploads and shards may take %d GiB of %d", parts, caches)
+	}
+}
+
+func TestPodsFitOnSmallDisks(t *testing.T) {
+	const allocatable = 17 // GiB on a default node of EKS
+	request := func(p pods) int {
+		return gib(t, "the request", p.Spec.Template.Spec.Containers[0].Resources.Requests["ephemeral-storage"])
+	}
+	coordinators, workers := manifest(t, "coordinators.yaml", "StatefulSet"), manifest(t, "workers.yaml", "Deployment")
+	if sum := coordinators.Spec.Replicas*request(coordinators) + request(workers); sum > allocatable {
+		t.Errorf("the coordinators and one worker request %d GiB of disk", sum)
 	}
 }
 
