@@ -381,14 +381,17 @@ type Warning = core.Warning
 // WarningLog collects the warnings of many records. It keeps the first three of each column, ten
 // in all, and counts the rest. The zero value is empty.
 //
+// A few missing values are normal. If many records lack a value that every training record had, as after
+// a failed join, one warning names the column and counts them.
+//
 //	type WarningLog struct {
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Add adds the warnings of a record.
+//	// Add adds the warnings of a record. Call it once for each record, even if that has none.
 //	func (l *WarningLog) Add(warnings ...Warning)
 //
-//	// Warnings returns the warnings that were kept, then one that counts the others, if any.
+//	// Warnings returns the warnings of emptied columns and those that were kept, then one that counts the others, if any.
 //	func (l *WarningLog) Warnings() []Warning
 type WarningLog = core.WarningLog
 

@@ -84,12 +84,13 @@ func (r *result) invalid(field string) error {
 func (r *result) warnings(field string) (messages []string) {
 	var log dataset.WarningLog
 	for i, p := range r.predictions {
-		for _, w := range p.Warnings {
-			if field != "" {
-				w.Message = fmt.Sprintf("%s[%d]: %s", field, i, w.Message)
+		warnings := slices.Clone(p.Warnings)
+		if field != "" {
+			for n, w := range warnings {
+				warnings[n].Message = fmt.Sprintf("%s[%d]: %s", field, i, w.Message)
 			}
-			log.Add(w)
 		}
+		log.Add(warnings...)
 	}
 	for _, w := range log.Warnings() {
 		_, message := w.FieldPath()

@@ -33,6 +33,8 @@ const (
 	Unlabeled  Kind = "unlabeled"   // rows are left out for the label -1
 	NoTarget   Kind = "no_target"   // rows lack the target
 	StartModel Kind = "start_model" // the model that the job starts from may spoil its results
+	NewGap     Kind = "new_gap"     // a new record lacks a value that every training record had
+	Useless    Kind = "useless"     // an input tells nothing, so the remedy is to ignore it
 )
 
 // The kinds of errors.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -13,17 +14,34 @@ const (
 	maxWarningsPerField = 3
 )
 
+// A column counts as emptied if most records lack it, or at least this number and this fraction of them.
+const (
+	minGaps        = 10
+	minGapFraction = 0.1
+)
+
 // WarningLog collects the warnings of many records. It keeps the first three of each column, ten
 // in all, and counts the rest. The zero value is empty.
+//
+// A few missing values are normal. If many records lack a value that every training record had, as after
+// a failed join, one warning names the column and counts them.
 type WarningLog struct {
-	kept     []Warning
-	perField map[string]int
-	omitted  int
+	kept      []Warning
+	perField  map[string]int
+	omitted   int
+	records   int
+	gaps      map[string]int // the number of warnings of kind NewGap, by field
+	firstGaps []Warning      // the first of them for each field
 }
 
-// Add adds the warnings of a record.
+// Add adds the warnings of a record. Call it once for each record, even if that has none.
 func (l *WarningLog) Add(warnings ...Warning) {
+	l.records++
 	for _, w := range warnings {
+		if w.Kind == finding.NewGap {
+			l.addGap(w)
+			continue
+		}
 		if len(l.kept) == maxWarnings || l.perField[w.Field] == maxWarningsPerField || slices.Contains(l.kept, w) {
 			l.omitted++
 			continue
@@ -36,11 +54,40 @@ func (l *WarningLog) Add(warnings ...Warning) {
 	}
 }
 
-// Warnings returns the warnings that were kept, then one that counts the others, if any.
+func (l *WarningLog) addGap(w Warning) {
+	if l.gaps == nil {
+		l.gaps = map[string]int{}
+	}
+	if l.gaps[w.Field] == 0 {
+		l.firstGaps = append(l.firstGaps, w)
+	}
+	l.gaps[w.Field]++
+}
+
+// emptiedColumns returns a warning for each column that many records lack.
+func (l *WarningLog) emptiedColumns() (all []Warning) {
+	for _, w := range l.firstGaps {
+		n := l.gaps[w.Field]
+		if 2*n <= l.records && (n < minGaps || float64(n) < minGapFraction*float64(l.records)) {
+			continue
+		}
+		w.Line = 0
+		w.Message = fmt.Sprintf("column %q is missing in %d of %s, but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps",
+			finding.At(w.Field).Column, n, wording.Plural(l.records, "row"))
+		all = append(all, w)
+	}
+	return all
+}
+
+// Warnings returns the warnings of emptied columns and those that were kept, then one that counts the others, if any.
 func (l *WarningLog) Warnings() []Warning {
-	out := slices.Clone(l.kept)
-	if l.omitted > 0 {
-		out = append(out, Warning{Field: "data", File: out[0].File, Message: wording.Plural(l.omitted, "more warning") + " not shown"})
+	out, omitted := append(l.emptiedColumns(), l.kept...), l.omitted
+	if len(out) > maxWarnings {
+		omitted += len(out) - maxWarnings
+		out = out[:maxWarnings]
+	}
+	if omitted > 0 {
+		out = append(out, Warning{Field: "data", File: out[0].File, Message: wording.Plural(omitted, "more warning") + " not shown"})
 	}
 	return out
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -122,16 +123,16 @@ func (w *warner) warnConstant() {
 		if 2*n < w.others { // as usual among genes, and too many to name
 			return
 		}
-		w.warn("columns", "%d columns have the same value in all training rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
+		w.warnOf(finding.Constant, "columns", "%d columns have the same value in all training rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
 		return
 	}
 	for _, name := range w.constant {
 		if w.Opts.echo {
-			w.warn("columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
+			w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
 				"and the errors do not show it; otherwise use %s", remedy.Column(name, "ignore"))
 			continue
 		}
-		w.warn("columns."+name, "has the same value in all training rows, which tells nothing; use %s", remedy.Column(name, "ignore"))
+		w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows, which tells nothing; use %s", remedy.Column(name, "ignore"))
 	}
 }
 
@@ -224,23 +225,37 @@ func (w *warner) warnInput(col *csvColumn) {
 	number := col.Type == core.ColNumber
 	switch {
 	case w.Opts.echo && col.Name == w.Opts.Target:
+	case col.Type == core.ColCategory && namesSplits(col.Categories):
+		w.warn(field, "names the split of each row (%s), but it is an input, and the rows of all splits are trained on; "+
+			"to hold rows out, move them to a file of their own and use %s; otherwise use %s",
+			wording.ClipList(col.Categories), remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
-		w.warn(field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
+		w.warnOf(finding.Useless, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
 			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
 		return
 	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
 		w.constant = append(w.constant, col.Name)
 	case len(w.targets) == 0:
 	case number && !col.Uneven && col.Present >= core.MinRows:
-		w.warn(field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "counts the rows, which tells nothing about new ones; use %s", remedy.Column(col.Name, "ignore"))
 	case number && !col.Fraction && idName.MatchString(col.Name):
-		w.warn(field, "looks like an id, of which the size means nothing; use %s", remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "looks like an id, of which the size means nothing; use %s", remedy.Column(col.Name, "ignore"))
 	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
-		w.warn(field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "has %d categories in %d rows, too many to learn from; use %s", words, col.Present, remedy.Column(col.Name, "ignore"))
 	}
 	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator && (isDense(col.Type) || !col.Optional) {
-		w.warn(field, "has no value in %d of %d rows; use %s if it tells little", col.Missing, rows, remedy.Column(col.Name, "ignore"))
+		w.warnOf(finding.Useless, field, "has no value in %d of %d rows; use %s if it tells little", col.Missing, rows, remedy.Column(col.Name, "ignore"))
 	}
+}
+
+// namesSplits reports whether the categories of a column are a training split and a held-out one. A few may have
+// other names, as "restval" has in COCO. Beside "bus" and "car", however, "train" is a vehicle.
+func namesSplits(categories []string) bool {
+	counts := map[string]int{}
+	for _, category := range categories {
+		counts[inventory.SplitOf(category)]++
+	}
+	return counts[inventory.Train] > 0 && counts[inventory.Validation]+counts[inventory.Test] > 0 && 4*counts[""] <= len(categories)
 }
 
 // warnRow adds a warning about a column of the current row. Training records get none: the fit
@@ -252,6 +267,27 @@ func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 	w := core.Warning{Field: "data.columns." + col.Name, File: c.Rows.Source.Name, Line: c.Rows.Line}
 	w.Message = fmt.Sprintf("column %q: ", col.Name) + fmt.Sprintf(format, args...)
 	c.RowWarnings = append(c.RowWarnings, w)
+}
+
+// emptyStart is the number of first rows that must all lack a column for a warning, if the fit does not record its gaps.
+const emptyStart = 50
+
+// warnOfGap warns of a missing input in a new record, unless the model has learned from such gaps. Forecasts
+// expect gaps in their future rows, and anomaly scores report them in their own way.
+func (c *RowEncoder) warnOfGap(col *csvColumn) {
+	o := c.Opts
+	if c.training || o.echo || o.isScored() || col.Optional || col.Indicator {
+		return
+	}
+
+	recordsGaps := o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token
+	switch {
+	case recordsGaps:
+		c.warnRow(col, "the value is missing, unlike in any training row")
+		c.RowWarnings[len(c.RowWarnings)-1].Kind = finding.NewGap // a core.WarningLog sums these up
+	case col.Missing == emptyStart && c.rowsSeen == emptyStart:
+		c.warnRow(col, "the value is missing in all of the first %d rows; fill it in, unless it was as rare in the training set", emptyStart)
+	}
 }
 
 // warnOfEmptyRow warns of a new record that lacks all of several inputs, such as a row of units or a remark.
