@@ -240,7 +240,8 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	}
 
 	seen := read.summary
-	seen.Warnings = slices.Concat(withPinnedLength(r.given, seen.Warnings), differences(r.spec, r.start), unreadColumns(r.spec, r.start, seen.Train), read.newValues.warnings())
+	seen.Warnings = slices.Concat(r.forKeptInputs(withPinnedLength(r.given, seen.Warnings)), differences(r.spec, r.start),
+		unreadColumns(r.spec, r.start, seen.Train), r.stillIgnored(ctx, seen.Train), read.newValues.warnings())
 	return &Result{Fitted: j, Summary: seen, Table: r.table, Start: r.start, Scaling: Scaling{j, r.choice}}, nil
 }
 

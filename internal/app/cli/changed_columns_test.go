@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// shopTable returns 100 rows with a column "extra". Tables that start at different rows share no record.
+func shopTable(first int, extra func(row int) string) string {
+	text := "id,price,extra,units\n"
+	for i := range 100 {
+		n := first + i
+		text += fmt.Sprintf("order-%d,%d.%d,%s,%d\n", n, n*37%11, n, extra(i), n*n%53)
+	}
+	return text
+}
+
+func varied(row int) string { return fmt.Sprint(row * 7 % 5) }
+
+// withGaps is varied, except that the last rows of a shopTable are empty.
+func withGaps(gaps int) func(int) string {
+	return func(row int) string {
+		if row >= 100-gaps {
+			return ""
+		}
+		return varied(row)
+	}
+}
+
+// modelOfTable writes the initial model of the automatic job for a table, and returns its path.
+func modelOfTable(t *testing.T, table, flags string) string {
+	t.Helper()
+	write(t, "old.csv", table)
+	typedLine(t, "init old.csv --target units --force --out job.yaml "+flags)
+	return begin(t, "job.yaml")
+}
+
+func TestEmptiedColumnGetsOneWarning(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, c := range []struct {
+		trainingGaps, gaps int
+		flags, want        string
+	}{
+		{0, 100, "", "is missing in 100 of 100 rows"},
+		{0, 30, "", "is missing in 30 of 100 rows"},
+		{0, 30, "--set data.columns.extra=category", "is missing in 30 of 100 rows"},
+		{0, 100, "--set data.columns.extra=text", "in all of the first 50 rows"},
+		{0, 0, "", ""},
+		{0, 3, "", ""},
+		{30, 60, "", ""},
+		{30, 60, "--set data.columns.extra=text", ""},
+	} {
+		path := modelOfTable(t, shopTable(0, withGaps(c.trainingGaps)), c.flags)
+		write(t, "new.csv", shopTable(100, withGaps(c.gaps)))
+		for _, command := range []string{"predict", "eval"} {
+			out := typedLine(t, command+" "+path+" --records new.csv")
+			if strings.Count(out, `column "extra"`) != min(len(c.want), 1) || !strings.Contains(out, c.want) {
+				t.Errorf("%s with %+v:\n%s", command, c, out)
+			}
+		}
+	}
+}
+
+func TestServeWarnsOfAnEmptiedColumn(t *testing.T) {
+	t.Chdir(t.TempDir())
+	url := served(t, modelOfTable(t, shopTable(0, varied), "")) + "/predict"
+	const whole, emptied = `{"price": 3, "extra": 1},`, `{"price": 3, "extra": null},`
+	for _, c := range []struct {
+		records, want string
+	}{
+		{strings.Repeat(whole, 20) + strings.Repeat(emptied, 20), "in 20 of 40 rows"},
+		{emptied, "in 1 of 1 row"},
+		{strings.Repeat(whole, 20) + emptied, ""},
+	} {
+		response, err := http.Post(url, "", strings.NewReader("["+strings.TrimSuffix(c.records, ",")+"]"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var answer struct{ Warnings []string }
+		err = json.NewDecoder(response.Body).Decode(&answer)
+		response.Body.Close()
+		if err != nil || len(answer.Warnings) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(answer.Warnings), c.want) {
+			t.Errorf("got %q and %v, want %q", answer.Warnings, err, c.want)
+		}
+	}
+}
+
+func TestContinuedModelAndConstantColumns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	constant := func(int) string { return "0" }
+	for name, c := range map[string]struct {
+		before, now func(int) string
+		flags       string
+		warns       bool
+	}{
+		"now varies":         {constant, varied, "", true},
+		"ignored on purpose": {constant, varied, "--set data.columns.extra=ignore", false},
+		"still constant":     {constant, constant, "", false},
+		"now constant":       {varied, constant, "", false},
+	} {
+		path := modelOfTable(t, shopTable(0, c.before), "")
+		write(t, "new.csv", shopTable(100, c.now))
+		out := typedLine(t, "validate new.csv --set model="+path+" "+c.flags)
+		if strings.Contains(out, `the columns ["extra"] vary`) != c.warns || strings.Contains(out, "=ignore") != c.warns {
+			t.Errorf("%s:\n%s", name, out)
+		}
+	}
+}
+
+func TestColumnThatNamesTheSplit(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for values, warns := range map[string]bool{
+		"train valid test": true, "Training PublicTest PrivateTest": true, "train val test restval": true,
+		"train bus car": false, "dev test prod": false, "train bus test": false,
+	} {
+		words := strings.Fields(values)
+		write(t, "t.csv", shopTable(0, func(row int) string { return words[row%len(words)] }))
+		if out := typedLine(t, "validate t.csv --target units"); strings.Contains(out, "names the split") != warns {
+			t.Errorf("%s:\n%s", values, out)
+		}
+	}
+}
