@@ -72,7 +72,7 @@ func TestFoldersOfSplits(t *testing.T) {
 		{files: "train/1.png car/1.png test/1.png", want: "[d||]", warning: "include test"},
 		{files: "train/ car/ bus/", want: "[d||]", warning: "d/train counts as one class"},
 		{files: "train/train/1.png train/car/1.png test/train/1.png", want: "[d/train||d/test]"},
-		{files: "train/1.png test/1.png", want: "[d||]", warning: "sort the images into train/CLASS"},
+		{files: "train/1.png test/1.png", want: "d: has the splits test, train, but no training split"},
 		{files: "train/ test/", flags: Auto{Test: "other"}, want: "[d/train||other]", warning: "left out test"},
 		{files: "train/ test/", set: "data.test.fraction=0.5", want: "[d/train||]", warning: "left out test"},
 		{files: "train/ test/", set: "data.train.under=train", want: "[d/train||]"},
@@ -89,7 +89,7 @@ func TestFoldersOfSplits(t *testing.T) {
 		{files: "data/train-0-of-2.csv data/train-1-of-2.csv data/test-0-of-1.csv", flags: y, want: "[d/data/train-[0-9]*.csv||d/data/test-0-of-1.csv]"},
 		{files: "train/a.csv test/a.csv", flags: y, want: "[d/train||d/test]"},
 		{files: "train.csv bus.csv", flags: y, want: "[d||]", warning: "bus.csv beside train.csv"},
-		{files: "X_train.csv y_train.csv X_test.csv", flags: y, want: "[d||]", warning: "several training splits"},
+		{files: "X_train.csv y_train.csv X_test.csv", flags: y, want: "d: has several training splits"},
 		{files: "train.csv valid.csv", flags: Auto{Target: "y", Test: "./d/valid.csv"}, want: "[d/train.csv||d/valid.csv]"},
 		{files: "train.csv test.csv", flags: y, set: "data.time=x data.horizon=1", want: "[d||]"},
 	} {

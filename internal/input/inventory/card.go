@@ -130,9 +130,15 @@ func (f *Folder) splitsOf(files []string) (l Layout, declared bool) {
 	case len(preferred) > 0:
 		return ofConfig(preferred[0], files), true
 	case len(present) > 1 && len(l.Splits) < 2 && l.Ambiguous == "":
-		return Layout{Ambiguous: "has the configurations " + suggest.Shortened(names) + " in its " + cardName + "; name the subfolder or the files of one instead"}, true
+		reason := "has the configurations " + suggest.Shortened(names) + " in its " + cardName + "; name the subfolder or the files of one instead"
+		return unclear(slices.ContainsFunc(present, hasHeldOut), reason), true
 	}
 	return l, false
+}
+
+// hasHeldOut reports whether a config holds files out: by the names of its splits, or else by those of the files.
+func hasHeldOut(splits map[string][]string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(splits)), isHeldOut) || len(byNames("", splits[""]).Splits) > 1
 }
 
 // ofConfig returns the layout for the files of a config, by the names of their splits.
@@ -162,7 +168,7 @@ func ofDeclared(splits map[string][]string, all []string) Layout {
 	for _, name := range names {
 		pattern := patternOf(splits[name], all)
 		if pattern == "" {
-			return Layout{Ambiguous: fmt.Sprintf("has the split %q in its %s, whose files fit no single pattern; move them into a subfolder of that name", name, cardName)}
+			return unclear(hasHeldOut(splits), fmt.Sprintf("has the split %q in its %s, whose files fit no single pattern; move them into a subfolder of that name", name, cardName))
 		}
 		if _, taken := nameOf[pattern]; !taken || SplitOf(name) == Train {
 			nameOf[pattern] = name
@@ -175,7 +181,7 @@ func ofDeclared(splits map[string][]string, all []string) Layout {
 	}
 	l := assign(patterns, func(pattern string) string { return nameOf[pattern] }, true)
 	if len(l.Splits) == 0 && l.Ambiguous == "" {
-		l.Ambiguous = "has the splits " + suggest.Shortened(names) + " in its " + cardName + ", but no single one for training; name the files to train on instead, such as " + patterns[0]
+		return unclear(hasHeldOut(splits), "has the splits "+suggest.Shortened(names)+" in its "+cardName+", but no single one for training; name the files to train on instead, such as "+patterns[0])
 	}
 	return l
 }

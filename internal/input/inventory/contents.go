@@ -57,9 +57,6 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 			f.documents[0], Within(folder, "**/*"+filekind.Extension(f.documents[0])))
 	case c.ImageParts:
 		c.Layout = f.Parts(ctx)
-		if c.Ambiguous != "" {
-			c.Err = errors.New(c.Ambiguous)
-		}
 	case h.Column && !c.Tables && !c.Images && len(f.archives) > 0 && f.firstArchiveHasImages(ctx):
 		c.Err = ErrNoColumns
 	case !c.Tables && !h.Column:
@@ -71,7 +68,13 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 		} else if h.Language {
 			c.Err = c.nameFormats(f.tables)
 			c.Unused = append(c.Unused, withShardsJoined(filter(f.documents, func(name string) bool { return !c.reads(name) }))...)
+		} else if len(c.Splits) == 0 && c.doubt == "" {
+			c.doubt = f.besideTable(ctx, folder)
 		}
+	}
+
+	if c.Ambiguous != "" {
+		c.Err = errors.New(c.Ambiguous)
 	}
 	return c
 }
@@ -130,10 +133,7 @@ func (f *Folder) tableSplits(h Hints) Layout {
 
 // nameFormats gives each split an extension, by which a language model knows how to read it.
 func (l *Layout) nameFormats(files []string) error {
-	if l.Ambiguous != "" {
-		return errors.New(l.Ambiguous)
-	}
-	if len(l.Splits) == 0 {
+	if len(l.Splits) == 0 && l.Ambiguous == "" {
 		l.Splits = map[string]string{Train: ""}
 	}
 
@@ -167,13 +167,12 @@ func (c *Contents) Field(folder, split string) any {
 	}
 }
 
-// Ambiguity returns the warning for a folder that is read as a whole but may have splits, or "".
+// Ambiguity returns the warning for a folder that is read as a whole but may not be meant so, or "".
 func (c *Contents) Ambiguity(folder string) string {
-	why := cmp.Or(c.Ambiguous, c.doubt)
-	if why == "" {
+	if c.doubt == "" {
 		return ""
 	}
-	return "warning: " + folder + " is read as a whole, because it " + why
+	return "warning: " + folder + " is read as a whole, because it " + c.doubt
 }
 
 // Summary says which data are taken for which split, or returns "" if there are none.

@@ -49,16 +49,28 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		trains, several = groups[""], true
 	}
 
+	// Beside other folders, train and test may be classes. With a validation split as well, they hardly are.
+	allSplits := len(groups[Train]) > 0 && len(groups[Validation]) > 0 && len(groups[Test]) > 0 && 2*len(groups[""]) < len(top.folders)
 	switch {
 	case several && len(trains) == 1:
-		return top.imageSplits(trains[0], splitOf, byLabel)
+		l := top.imageSplits(trains[0], splitOf, byLabel)
+		top.folders[trains[0]].unwrapped(nil).noteCopies(&l)
+		return l
 	case several && len(trains) > 1:
 		return severalTrains(trains)
-	case onlySplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
-		return Layout{Ambiguous: fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
-			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", "))}
+	case onlySplits, allSplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
+		related, _ := belongingTo(groups[Train], heldOut, path.Base, false) // train_station and test_tube may be classes
+		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
+			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))
 	}
+
+	configurations := filter(top.classes(), func(name string) bool { return len(top.folders[name].images(byLabel).Splits) > 1 })
+	if 2*len(configurations) > len(top.folders) {
+		return severalConfigurations(configurations)
+	}
+
 	l := Layout{Whole: top.classes()}
+	top.noteCopies(&l)
 	if len(trains) > 0 {
 		l.Doubtful = top.folders[trains[0]].path
 	}
@@ -76,6 +88,19 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		l.Splits = map[string]string{Train: top.path}
 	}
 	return l
+}
+
+// noteCopies warns of a class whose subfolders are most of the other classes. That happens when a dataset is unpacked
+// into its own folder. A subfolder that is named as a split has other warnings.
+func (f *Folder) noteCopies(l *Layout) {
+	classes := f.classes()
+	for _, name := range classes {
+		inner := f.folders[name].unwrapped(classes)
+		shared := filter(inner.classes(), func(class string) bool { return class != name && f.folders[class] != nil })
+		if len(shared) > 1 && 2*len(shared) >= len(classes) && ExactSplitOf(name) == "" {
+			l.note(f.folders[name].path+" looks like a copy of the folder that it lies in, and counts as one more class", "move it out of the folder")
+		}
+	}
 }
 
 // ruleOfSplits returns the rule for the names of the subfolders. Whatever lies beside them, train_imgs and test_imgs are splits if they share a class.

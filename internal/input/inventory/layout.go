@@ -28,9 +28,10 @@ type Layout struct {
 	Unlabeled, Unused []string
 	// Doubtful is a folder that counts as a class but may be the training split, or "".
 	Doubtful string
-	// Ambiguous says why a folder that seems to have splits is read as a whole, and what to do; or it is "".
+	// Ambiguous says why the splits of a folder cannot be kept apart, and what to do; or it is "". Such a folder is
+	// refused whatever it holds, because reading it as a whole would train on its held-out data.
 	Ambiguous string
-	// doubt is Ambiguous for a folder that may well be meant as a whole, so it is never refused.
+	// doubt is like Ambiguous for a folder without held-out data. It may well be meant as a whole, so it only gets a warning.
 	doubt string
 	// notes are further warnings, which follow the path of the folder.
 	notes []finding.Finding
@@ -45,6 +46,18 @@ func (l *Layout) note(problem, remedy string) {
 func (l *Layout) suspect(names []string) {
 	l.note("the training data include "+suggest.Shortened(names)+", which may be meant to be held out",
 		"if so, move that out of the folder, and name it with --test")
+}
+
+// unclear returns the layout of a folder whose training data cannot be singled out, for a reason that follows its path.
+func unclear(hasHeldOut bool, reason string) Layout {
+	if hasHeldOut {
+		return Layout{Ambiguous: reason}
+	}
+	return Layout{doubt: reason}
+}
+
+func severalConfigurations(subfolders []string) Layout {
+	return Layout{Ambiguous: "has configurations with their own splits: " + suggest.Shortened(subfolders) + "; name one of these subfolders instead"}
 }
 
 func severalTrains(names []string) Layout {

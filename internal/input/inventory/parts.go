@@ -52,7 +52,7 @@ func (f *Folder) Parts(ctx context.Context) Layout {
 		l = Layout{}
 	}
 	if len(l.Splits) == 0 && l.Ambiguous == "" {
-		if inner := f.splitsInArchives(ctx); inner.InArchives || inner.Ambiguous != "" {
+		if inner := f.splitsInArchives(ctx); inner.InArchives || inner.Ambiguous+inner.doubt != "" {
 			return inner
 		}
 	}
@@ -83,7 +83,7 @@ func (f *Folder) splitsInArchives(ctx context.Context) Layout {
 
 	l := inner.images(func(split *Folder) bool { return split.hasLabelFiles })
 	if len(l.Splits)+len(l.Unlabeled) < 2 {
-		return Layout{Ambiguous: l.Ambiguous}
+		return Layout{Ambiguous: l.Ambiguous, doubt: l.doubt}
 	}
 	l.InArchives = true
 	return l

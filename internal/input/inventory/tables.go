@@ -109,10 +109,11 @@ func byNames(dir string, files []string) Layout {
 				return false
 			}
 			l := byNames(name, subfolders[name])
-			return len(l.Splits) > 1 || l.Ambiguous != ""
+			isPartition := strings.Contains(l.Splits[Train], "=") && SplitOf(l.Splits[Train]) != Train // such as env=prod beside env=dev
+			return len(l.Splits) > 1 && !isPartition || l.Ambiguous != ""
 		})
 		if len(configurations) > 0 {
-			return Layout{Ambiguous: "has configurations with their own splits: " + suggest.Shortened(configurations) + "; name one of these subfolders instead"}
+			return severalConfigurations(configurations)
 		}
 	}
 
@@ -127,7 +128,7 @@ func byNames(dir string, files []string) Layout {
 	for _, split := range slices.Sorted(maps.Keys(l.Splits)) {
 		wide := l.Splits[split]
 		if l.Splits[split] = narrowed(wide, files); l.Splits[split] == "" {
-			return Layout{Ambiguous: "has the shards " + wide + ", which no pattern tells from other files; move them into a subfolder " + split}
+			return unclear(len(l.Splits) > 1, "has the shards "+wide+", which no pattern tells from other files; move them into a subfolder "+split)
 		}
 	}
 	return l
