@@ -45,6 +45,9 @@ folder with one subfolder of images per class, the data of a language model with
 		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path = args[0]
+			if out == "-" { // the usual name of standard output
+				out = ""
+			}
 			if _, err := os.Stat(out); err == nil && !force {
 				return usererr.Usage(fmt.Errorf("%s exists; name another file with --out, or replace it with --force", out))
 			}
@@ -92,7 +95,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if err := outfile.Replace(out, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {
 		return err
 	}
-	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %[1]s` trains it", out))
+	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellWord(out)))
 }
 
 // movedTo returns a job whose relative paths start from dir instead of root.
