@@ -4,6 +4,7 @@
 //	worker/          belongs to the machine that used it first, whose name is in its file "machine"
 //	worker@lab2/     that of any other machine
 //	nodes/lab2/      the data of a machine's coordinators and workers that run without --data-dir
+//	origins/         which data each model file with a default name is from; see outfile.DerivedModel
 //
 // cluster/ has the rules of worker/. A machine is known by its host name, because cloned disks share a machine ID.
 // One that was renamed can Reclaim its folder, whose file "machine" then has the new name.

@@ -28,8 +28,19 @@ func (f *File) jobName() string {
 
 // ModelName returns the default name of the model file of spec, without its extension. NameByFolder does not change it.
 func (f *File) ModelName(spec *job.Spec) string {
-	if f.IsData() && !f.sets("name") {
+	if f.NamingData() != "" {
 		return autojob.JobName(f.Path)
 	}
 	return spec.Name
+}
+
+// NamingData returns the path or URL of the data after which the model file is named, or "" if the user has named the job.
+func (f *File) NamingData() string {
+	switch {
+	case !f.IsData() || f.sets("name"):
+		return ""
+	case remote.Is(f.Path):
+		return f.Path
+	}
+	return f.localPath()
 }

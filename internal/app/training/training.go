@@ -68,7 +68,8 @@ type Training struct {
 	Follows Link
 	Linked  func(Link)
 
-	began time.Time
+	began   time.Time
+	derived *outfile.DerivedModel // nil unless Out is named after the data
 }
 
 // Result is the result of a training, with the last state of its job.
@@ -103,6 +104,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	root := request.GetDataRoot()
 	if t.Out == "" {
 		t.Out = outfile.DefaultModel(t.File.ModelName(spec), spec, root, t.On.Log)
+		t.derived = derivedModel(t.Out, t.File.NamingData())
 	}
 	if err := t.guard(ctx, t.Out, spec, root); err != nil {
 		return nil, err
@@ -204,7 +206,7 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 			k.End(running, c.Client, j, "")
 			return err
 		}
-		model, err := k.Download(running, outfile.From(c.Client, t.File.Reader.Decoding.Cache, t.WithoutBase), j.GetId(), t.Out)
+		model, err := t.download(running, c, j.GetId(), k)
 		if err == nil {
 			model = cmp.Or(model, t.Out)
 		} else if c.Local != nil && (ctx.Err() == nil || t.Resume.lacksLastStep(j)) {
