@@ -81,11 +81,12 @@ def serving(model: str) -> Iterator[str]:
             server.terminate()
 
 
-def by_the_guide(model: str, rows: pd.DataFrame, monkeypatch: pytest.MonkeyPatch) -> Any:
+def by_the_guide(model: str, rows: pd.DataFrame, monkeypatch: pytest.MonkeyPatch, *, from_csv: bool = False) -> Any:
     run("export", model, "--onnx=houses.onnx", "--raw")
     monkeypatch.setattr(pd, "read_parquet", lambda _: rows)  # which would need pyarrow
     names: dict[str, Any] = {}
-    exec(re.findall(r"^```python\n(.*?)^```", GUIDE.read_text(), re.DOTALL | re.MULTILINE)[0], names)  # noqa: S102
+    for block in re.findall(r"^```python\n(.*?)^```", GUIDE.read_text(), re.DOTALL | re.MULTILINE)[: 1 + from_csv]:
+        exec(block, names)  # noqa: S102
     return names["outputs"]
 
 
@@ -196,3 +197,34 @@ def test_a_pipe_stands_for_a_file() -> None:
     command = [program(), "predict", "new.safetensors", "/dev/stdin"]
     piped = subprocess.run(command, input=Path("new.csv").read_text(), capture_output=True, text=True, timeout=TIMEOUT, check=True)
     assert piped.stdout == run("predict", "new.safetensors", "--records=new.csv")
+
+
+def train_on_garages() -> pd.DataFrame:
+    """Write garages.safetensors, and return 2,500 of its rows. "None" is a category among them, and "" is a gap."""
+    r = np.random.default_rng(0)
+    rows = pd.DataFrame({"area": r.uniform(20, 100, 2500).round(1), "garage": r.choice(["None", "Attached", ""], 2500)})
+    rows.assign(price=rows["area"] - 50 * (rows["garage"] == "None"))[:300].to_csv("garages.csv", index=False)
+    run("train", "garages.csv", "--target=price", *QUICK)
+    return rows
+
+
+def test_the_onnx_guide_reads_a_csv_file_in_batches_as_the_command_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    onnxruntime = pytest.importorskip("onnxruntime")
+    rows = train_on_garages()
+    rows.to_csv("new.csv", index=False)
+    sizes, run_session = [], onnxruntime.InferenceSession.run
+
+    def counted(session: Any, names: Any, inputs: dict[str, Any]) -> Any:
+        sizes.append(len(inputs["area"]))
+        return run_session(session, names, inputs)
+
+    monkeypatch.setattr(onnxruntime.InferenceSession, "run", counted)
+    (values,) = by_the_guide("garages.safetensors", rows, monkeypatch, from_csv=True)
+    assert np.abs(values[:, 0] - by_the_command("garages.safetensors")["value"]).max() < 1e-2
+    assert max(sizes) <= 1024
+
+
+def test_python_warns_of_an_emptied_column() -> None:
+    rows = train_on_garages()[:100]
+    with pytest.warns(UserWarning, match='"area" is missing in 100 of 100 rows'):
+        lockstep.predict("garages.safetensors", rows.assign(area=np.nan))
