@@ -29,7 +29,7 @@ type stored struct {
 }
 
 // newestRelease is the commit whose data the tier ci checks in full. Of earlier ones it takes a sample.
-const newestRelease = "adcd27d"
+const newestRelease = "c14f758"
 
 // inTier leaves the snapshots and backups of earlier releases to the last tier. Their logs have the same jobs.
 func inTier(commit string, sources map[string]string) map[string]string {
@@ -92,6 +92,10 @@ func TestReleasedDataOpens(t *testing.T) {
 				return
 			}
 			t.Run("calls", s.calls)
+			if commit == "adcd27d" {
+				return
+			}
+			t.Run("pending job", s.pendingJob)
 		})
 	}
 }

@@ -103,6 +103,21 @@ func (s stored) calls(t *testing.T) {
 	s.compare(t, "want/parts.json", lockstep(t, "jobs", "parts-2", "--json", "-c", c.addresses[0]))
 }
 
+// pendingJob finishes a job that the release was still preparing when its client and its coordinator were killed.
+func (s stored) pendingJob(t *testing.T) {
+	c := stored{s.path("pending")}.cluster(t, "c1")
+
+	// A coordinator that starts on a copy of its data numbers its jobs by the clock, so the id is not known in advance.
+	var id string
+	c.until("the queued job", func() bool {
+		id = regexp.MustCompile(`words-\d+`).FindString(lockstep(t, "jobs", "--json", "-c", c.addresses[0]))
+		return id != ""
+	})
+
+	c.finish(id)
+	s.compare(t, "want/pending.json", lockstep(t, "jobs", id, "--json", "-c", c.addresses[0]))
+}
+
 // fedJob returns the batches of the fed job, which the release left after 15 steps, and its uninterrupted result.
 func (s stored) fedJob(t *testing.T) (batch func(step int64) []byte, want fedResult) {
 	var files [3][]byte

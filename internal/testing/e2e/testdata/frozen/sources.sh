@@ -231,3 +231,9 @@ short other-categories 'data: {format: csv, train: flats.csv, target: rent, miss
 	'model: [{concat: {from: [kinds, numbers]}}, dense]' 'loss: mse' 'optimizer: adam'
 freeze auto-spectra 'data: {train: spectra.csv, target: y}' 'epochs: 2'
 freeze grown 'data: {train: more-shops.csv}' 'model: shops.safetensors'
+
+# The settings that the plans of release 0.10 choose. These jobs are too small for a plan to choose them.
+gpt planned-speeds 16 8 'version: "0.10"' 'optimizer: adam' 'epochs: 2' 'global_batch: 32' 'scale: {machines: 3, network: 10Gbit, speeds: [1, 1, 0.5]}'
+short fine-tuning-int4 "data: {$words, $held}" 'model: {pretrained: bert}' 'gradients: int4'
+short fine-tuning-muon "data: {$words, $held}" 'model: {pretrained: bert}' 'schedule: {cosine: {hold: 0.6}}' \
+	'optimizer: {muon: {lr: 0.0004, adamw_lr_factor: 0.5, momentum: 0.8, beta1: 0.8, beta2: 0.95}}'

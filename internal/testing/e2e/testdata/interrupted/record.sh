@@ -7,13 +7,14 @@
 #   record.sh PROGRAM 1c41e24 'chats.jsonl --model gpt2' 'pandas.json --target cost' 'sales.csv --target sales --time day --by shop --horizon 3' \
 #     lora.yaml outliers.yaml recommender.yaml
 #   record.sh PROGRAM adcd27d texts.yaml cells.yaml 'marked.jsonl --model gpt2' 'sales.csv --target sales --time day --by shop --horizon 3'
+#   record.sh PROGRAM c14f758 grown.yaml compact.yaml scans.yaml local.yaml 'spectra.csv --target y'
 set -eum
 program=$(realpath "$1") commit=$2 here=$(realpath "$(dirname "$0")") work=$(mktemp -d)
 shift 2
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 export HOME=$work
-python3 -m zipfile -e "$here/../released/models/$commit.zip" .
+unzip -q "$here/../released/models/$commit.zip" # Python would misread file names that are not ASCII
 
 for job in "$@"; do
 	dir=interrupted/${job%%.*}

@@ -18,6 +18,7 @@
 #	           search/ with that search, and jobs/ with an interrupted and a queued one-line job
 #	fed/       from 1c41e24 on: a fed job with its batches, interrupted in checkpoints/, and in c1/ and w1/
 #	calls/     from adcd27d on: c1/ and w1/ with a result that waits for its client, and an interrupted job on preshuffled parts
+#	pending/   from c14f758 on: c1/ with a job that was being prepared, and whose client has left
 #	want/      what the release printed about all these
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
@@ -48,6 +49,8 @@ seventh() { sixth && [ "$commit" != a4b5eab ]; }
 eighth() { seventh && [ "$commit" != 798c5c7 ]; }
 # The first eight have no leases, and do not preshuffle.
 ninth() { eighth && [ "$commit" != 1c41e24 ]; }
+# The first nine store a job only once it is queued.
+tenth() { ninth && [ "$commit" != adcd27d ]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -315,6 +318,24 @@ if ninth; then
 	advance '.[0].checkpoints | length > 1' parts-2
 	kill -9 $worker $coordinator
 	wait
+fi
+
+if tenth; then
+	mkdir -p pending/w1
+	# Preparing this table takes long enough to interrupt it. Its rows repeat, so it adds little to the archive.
+	awk 'BEGIN { print "text,kind"; for (i = 0; i < 200000; i++) print i%2 ? "Win " i%7 ",spam" : "See " i%5 ",ham" }' >data/many.csv
+	many=(data/words.yaml --set data.train=many.csv --set data.length=2 --set epochs=1 --set global_batch=10000)
+	"$lockstep" train "${many[@]}" "${once[@]}" --json | jq '{weights_sha256}' >want/pending.json
+
+	coordinator pending/c1
+	"$lockstep" submit "${many[@]}" --upload always "${at[@]}" &
+	client=$!
+	until "$lockstep" jobs --all --json "${at[@]}" | jq -se 'flatten | any(.state == "preparing")' >/dev/null; do
+		kill -0 $client
+	done
+	kill -9 $client $coordinator
+	wait
+	rm data/many.csv # only the upload remains
 fi
 
 rm -f "$here/$commit.zip"

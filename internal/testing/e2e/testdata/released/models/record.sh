@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; *) release=9 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; adcd27d) release=9 ;; *) release=10 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -352,6 +352,30 @@ if ((release > 8)); then
 	jq -c '.messages |= [.[0], .[1] + {train: false}] + .' chats.jsonl >marked.jsonl
 	train marked "data: {train: marked.jsonl, $held}" 'model: {pretrained: gpt2}' "${short[@]}"
 	record marked-eval.json eval marked.safetensors --records marked.jsonl --json
+fi
+
+if ((release > 9)); then
+	unzip -q "$here/../../frozen/inputs/growing.zip"
+	train grown "data: {train: more-shops.csv, $held}" 'model: shops.safetensors'
+	use grown more-shops.csv
+	train spectra 'data: {train: spectra.csv, target: y}' 'model: auto' "${short[@]}"
+	use spectra spectra.csv
+	layers compact "$flats, target: rent, inputs: {kinds: [city, sold]}, other_columns: numbers, compact: true" \
+		'{concat: {from: [kinds, numbers]}}, dense' 'loss: mse'
+	use compact flats.csv
+
+	# The model is trained on local times, so it must disregard the zones of the new records.
+	awk 'BEGIN { print "seen,cost"; for (i = 0; i < 60; i++) printf "2025-03-%02d %02d:00,%d\n", 1 + i%28, i*7%24, i*7%24 + i%3 }' >local.csv
+	sed 's/:00,/:00-08:00,/' local.csv >zoned.csv
+	train local 'data: {train: local.csv, target: cost}' 'model: auto' "${short[@]}"
+	use local zoned.csv
+
+	unzip -q "$here/../../frozen/inputs/scans.zip"
+	layers scans 'format: images, train: scans, size: 4, decoder: 3, skip_unlabeled: true' 'flatten, dense' 'loss: cross_entropy' 'version: "0.10"'
+	use scans scans
+
+	layers further "$flats, target: rent" '{dense: 4}, tanh, {dense: 1}' 'loss: mse' 'start: {weights: regression.safetensors, epoch: 1}'
+	use further flats.csv
 fi
 
 rm -f "$here/$commit.zip"
