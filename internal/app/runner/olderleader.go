@@ -11,8 +11,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -51,10 +49,6 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	}
 
 	printChoices(c.on.Log, spec, j)
-	if j.Spec.Edition == edition.Newest { // the leader would refuse a field that the user has not written
-		return usererr.Usage(fmt.Errorf("the job needs edition %d, which the leader %s lacks, as it runs lockstep %s; upgrade all coordinators and workers, or read the data as that release does with %s",
-			j.Spec.Edition, leader.GetId(), leader.GetVersion(), remedy.Set("version", (defaults.Newest-1).Release())))
-	}
 	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Number is the release that this source is, or will be. deploy/version.sh reads it.
-const Number = "0.10"
+const Number = "0.11"
 
 // Protocol is the version of the messages in a ring and in a worker's session, which includes the trials of
 // pkg/allreduce and internal/transport/overlap. Releases up to 0.7 call it the edition.

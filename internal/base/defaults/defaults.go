@@ -28,12 +28,13 @@ const (
 	Release08
 	Release09
 	Release010
+	Release011
 
-	Newest = Release010
+	Newest = Release011
 )
 
 // Releases returns the names of the versions, from Release06 on.
-func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10"} }
+func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10", "0.11"} }
 
 // Release returns the name of a version. One that this program does not know counts as Newest.
 func (v Version) Release() string { return Releases()[min(cmp.Or(v, Newest), Newest)-Release06] }

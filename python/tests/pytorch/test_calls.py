@@ -204,7 +204,7 @@ def test_upgrade_of_the_package_without_the_program(monkeypatch: pytest.MonkeyPa
 
 @previous
 @pytest.mark.parametrize("old", ["program", "cluster"])
-def test_upgrade_of_all_parts_is_needed_to_follow_a_change(old: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_upgrade_of_one_part_still_follows_a_change(old: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setenv("LOCKSTEP_PROGRAM", PREVIOUS)
         with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster:
@@ -215,8 +215,9 @@ def test_upgrade_of_all_parts_is_needed_to_follow_a_change(old: str, tmp_path: P
             script = recipes.Script(recipes.RECIPES["table_of_scores"])
             script.data.noise = 0.1
             script.fit(cluster=cluster.addresses["c1"], epochs=7)
-            with pytest.raises(lockstep.Error, match="needs release 0.10"):
-                recipes.Script(recipes.RECIPES["unfreezing"]).fit(cluster=cluster.addresses["c1"])
+            mixed = recipes.Script(recipes.RECIPES["unfreezing"]).fit(cluster=cluster.addresses["c1"])
+
+    assert mixed.weights_sha256 == recipes.Script(recipes.RECIPES["unfreezing"]).fit(**LOCAL).weights_sha256
 
 
 @previous

@@ -237,3 +237,6 @@ gpt planned-speeds 16 8 'version: "0.10"' 'optimizer: adam' 'epochs: 2' 'global_
 short fine-tuning-int4 "data: {$words, $held}" 'model: {pretrained: bert}' 'gradients: int4'
 short fine-tuning-muon "data: {$words, $held}" 'model: {pretrained: bert}' 'schedule: {cosine: {hold: 0.6}}' \
 	'optimizer: {muon: {lr: 0.0004, adamw_lr_factor: 0.5, momentum: 0.8, beta1: 0.8, beta2: 0.95}}'
+
+# Version 0.11.
+short version-11 'version: "0.11"' "data: {$numbers, target: c1}" "$mlp" 'loss: mse' 'optimizer: adam'
