@@ -25,7 +25,8 @@
 // join). Those of workers have the role Worker and name no address, so they pass for a server only
 // with clients that ask for ToWorkers.
 //
-// A temporary cluster has no authority: its nodes and its owner share the one key of Private.
+// A temporary cluster on one machine has no authority: its nodes and its owner share the one key of Private.
+// On several machines, each derives the same authority from a shared secret with FromSecret.
 //
 // # Revocation
 //

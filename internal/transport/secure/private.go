@@ -19,6 +19,13 @@ func Private(dir string, now time.Time) (Config, error) {
 	if err != nil {
 		return Config{}, err
 	}
+	c := Files(dir, "owner")
+	c.CA = c.Cert
+	return c, sign(dir, filepath.Base(c.Cert), filepath.Base(c.Key), temporaryCertificate(nil, now), nil)
+}
+
+// temporaryCertificate returns the template of a certificate for the nodes and the owner of a temporary cluster.
+func temporaryCertificate(hosts []string, now time.Time) *x509.Certificate {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{Organization: []string{"lockstep temporary cluster"}},
 		NotBefore:   now.Add(-caLifetime),
@@ -26,10 +33,8 @@ func Private(dir string, now time.Time) (Config, error) {
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	addHosts(template, nil)
-	c := Files(dir, "owner")
-	c.CA = c.Cert
-	return c, sign(dir, filepath.Base(c.Cert), filepath.Base(c.Key), template, nil)
+	addHosts(template, hosts)
+	return template
 }
 
 // Environ returns the variables that give the files of c to a command or a node; none in plain mode.
