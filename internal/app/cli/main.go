@@ -113,6 +113,9 @@ func interruptionText(err error) string {
 
 // report prints the error for the user and returns the exit code.
 func report(out io.Writer, err error, interrupted bool) int {
+	if code, ok := errors.AsType[usererr.ExitCode](err); ok {
+		return int(code)
+	}
 	if interrupted {
 		fmt.Fprintln(display.Escaping(out), "lockstep:", interruptionText(err))
 		return exitInterrupted

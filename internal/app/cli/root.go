@@ -43,7 +43,8 @@ Then train on a table, fine-tune a model from Hugging Face, or run a job file:
   lockstep train chats.jsonl --model hf://HuggingFaceTB/SmolLM2-135M-Instruct
   lockstep train job.yaml --workers 2
 
-To train a PyTorch module, call lockstep.torch.fit in Python.
+To train a PyTorch module, call lockstep.torch.fit in Python. To train on several
+machines, put ` + "`lockstep run --`" + ` before any of these commands; its help says how.
 
 Every flag can also be set by an environment variable (LOCKSTEP_DATA_ROOT for
 --data-root), or in the YAML file that --config names.`
@@ -84,7 +85,7 @@ func (p Program) root() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add(groupStart, traincmd.NewDemo(p.reader()), traincmd.NewExample(), traincmd.NewTrain(p.reader()), traincmd.NewCV(p.reader()), traincmd.NewTune(p.reader()), runscmd.NewRuns(), runscmd.NewUI(p.reader()))
+	add(groupStart, traincmd.NewDemo(p.reader()), traincmd.NewExample(), traincmd.NewTrain(p.reader()), traincmd.NewCV(p.reader()), traincmd.NewTune(p.reader()), clustercmd.NewRun(p.reader()), runscmd.NewRuns(), runscmd.NewUI(p.reader()))
 	add(groupCluster, clustercmd.NewUp(p.reader()), daemon.Join(p.Kinds), clustercmd.NewToken(), clustercmd.NewWhoami(), clustercmd.NewLeave(), clustercmd.NewNodes(), clustercmd.NewWorkers(), clustercmd.NewCluster(), clustercmd.NewCerts())
 	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)))
 	add(groupJobs, traincmd.NewSubmit(p.reader()), clustercmd.NewJobs(), clustercmd.NewSearches(), clustercmd.NewWatch(p.reader()), clustercmd.NewLogs(), clustercmd.NewCancel(), clustercmd.NewResume(), clustercmd.NewDelete(), clustercmd.NewDownload(), clustercmd.NewTrace())

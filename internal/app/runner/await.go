@@ -37,6 +37,7 @@ func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb
 		stopped = c.stop(ctx, id, cause)
 	case !errors.Is(cause, ErrDetached) || c.Local != nil:
 		stopped = c.stop(ctx, id, nil)
+	case c.on.Launch != nil: // `lockstep run` says how to continue
 	case c.Attaches():
 		pipe.Notify(c.on.Log, "%s stays on the cluster; %s attaches to it, and `lockstep cancel %[1]s` ends it", id, c.on.SameCall())
 	default:
@@ -57,7 +58,7 @@ func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 	defer done()
 	j, err := c.Abandon(late, id, failure)
 	switch {
-	case c.Local != nil:
+	case c.Local != nil, c.on.Launch != nil:
 	case err == nil && c.Attaches():
 		pipe.Notify(c.on.Log, "%s is cancelled; %s continues the job on the cluster", id, c.on.SameCall())
 	case errors.Is(err, client.ErrReplaced):

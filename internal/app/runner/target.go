@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/pipe"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -34,6 +35,8 @@ type Target struct {
 	Session connect.Session
 	Send    Upload
 	Attach  Attach
+	// Launch is set by UseLaunch if that running cluster is the temporary one of `lockstep run`.
+	Launch *launchenv.Cluster
 
 	// Local describes the temporary cluster. With ChooseWorkers, Size sets its number of workers.
 	Local         localcluster.Config
@@ -80,7 +83,7 @@ func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *
 
 // Size fits a temporary cluster to the job of f. It returns the job with its data if it had to read them, or nil.
 func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root string) (resolved *prepare.Job, err error) {
-	if t.Remote {
+	if t.Remote && t.Launch == nil {
 		return nil, nil
 	}
 	ctx, end := display.Reading(ctx, t.Log)
@@ -95,8 +98,10 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	if j == nil {
 		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
 	}
-	if err := t.CountWorkers(ctx, spec, root, j); err != nil {
-		return resolved, err
+	if t.Launch == nil {
+		if err := t.CountWorkers(ctx, spec, root, j); err != nil {
+			return resolved, err
+		}
 	}
 
 	if j == nil && spec.Start.Weights != "" {
@@ -199,6 +204,12 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 
 	if err := c.resolveForOlderLeader(ctx, spec, request); err != nil {
 		return nil, err
+	}
+	if c.on.Launch != nil {
+		var err error
+		if request, err = c.fitToLaunch(ctx, spec, request); err != nil {
+			return nil, err
+		}
 	}
 	c.on.mark(request)
 	request.Detach = true

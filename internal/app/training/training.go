@@ -154,7 +154,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		return r, usererr.Interruption{Cause: errors.New(cmp.Or(advice, "no step is saved yet, so the same command starts from the beginning"))}
 	case err != nil:
 		r = nil
-	case t.On.Remote:
+	case t.On.Remote && t.On.Launch == nil:
 		r.Baselines, err = baselines, runner.ClusterOutcome(j)
 		if t.Supervisor != nil && j.GetState() == pb.JobState_JOB_STATE_CANCELLED {
 			advice = "to continue it with its callback, repeat " + t.On.SameCall() + " instead"
@@ -267,7 +267,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	k.Describe(ctx, c.Client, id)
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
-			return c.Await(ctx, id, t.Observe, k.Update)
+			return c.Await(ctx, id, t.Observe, k.Update, c.ReportIdle(ctx))
 		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
 		t.Resume.drainOnInterrupt(interrupt, ctx, c, id, func(ctx context.Context) {

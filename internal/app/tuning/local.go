@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -52,7 +53,9 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 		warnings = append(warnings, search.StartWarnings(j.Warnings())...)
 	}
 	t.warn(warnings)
-	fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
+	if t.On.Launch == nil {
+		fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
+	}
 	report, err := t.runAsBegun(ctx, request.GetDataRoot())
 	if errors.Is(err, tune.ErrOther) {
 		return nil, usererr.Usage(err)
@@ -160,11 +163,7 @@ func (t *Tuning) digests(ctx context.Context) (map[string]string, error) {
 // train runs one trial as a job of the cluster, and records it as a run.
 func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
 	settings := slices.Concat(t.File.Settings(), trial.Settings)
-	request, err := t.request(ctx, trial)
-	if err != nil {
-		return o, err
-	}
-	answer, err := c.Submit(ctx, request)
+	answer, err := t.submitTrial(ctx, c, trial)
 	if err != nil {
 		return o, err
 	}
@@ -185,8 +184,8 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 	return delivered, runner.Outcome(last)
 }
 
-// request returns the job of a trial with its part of the workers.
-func (t *Tuning) request(ctx context.Context, trial tune.Trial) (*pb.SubmitRequest, error) {
+// submitTrial queues the job of a trial with its part of the workers.
+func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Trial) (*pb.SubmitResponse, error) {
 	root, err := t.File.Root()
 	if err != nil {
 		return nil, err
@@ -197,10 +196,15 @@ func (t *Tuning) request(ctx context.Context, trial tune.Trial) (*pb.SubmitReque
 	}
 	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
 	limits := []string{"workers.min=1", "workers.labels=null", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
+	request := &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}
 	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
-		return &pb.SubmitRequest{JobYaml: resolve.Text(spec), FileName: t.File.Path, DataRoot: root, Overrides: limits}, nil
+		request.JobYaml, request.Overrides = resolve.Text(spec), limits
 	}
-	return &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}, nil
+
+	if t.On.Launch != nil { // its other machines may lack the data
+		return t.On.Send.Submit(ctx, c.Client, spec, request, io.Discard)
+	}
+	return c.Submit(ctx, request)
 }
 
 // label writes the result of a trial to its run, unless that is gone.

@@ -63,11 +63,15 @@ type Tuning struct {
 
 // Run searches, and writes the best job file. With Detach, the result has only the id of the search.
 func (t *Tuning) Run(ctx context.Context) (*Result, error) {
-	if t.On.Remote {
+	if t.clusterSearches() {
 		return t.runOnCluster(ctx)
 	}
 	return t.runLocally(ctx)
 }
+
+// clusterSearches reports whether the coordinators choose the trials. Inside `lockstep run` this process does, as in a
+// local search, because the study file then lets the next launch resume it.
+func (t *Tuning) clusterSearches() bool { return t.On.Remote && t.On.Launch == nil }
 
 // prepare reads the job file and the search, and completes the settings. It returns the job with
 // the request that submits it.
@@ -82,7 +86,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	if t.job.Text, err = t.File.Text(); err != nil {
 		return nil, nil, usererr.Usage(err)
 	}
-	if !t.On.Remote || t.Rate && spec.Data.Name == "" { // a cluster resolves the job itself, and may be the only one with the data
+	if !t.clusterSearches() || t.Rate && spec.Data.Name == "" { // a cluster resolves the job itself, and may be the only one with the data
 		if t.job.Resolved, err = jobfile.Resolve(ctx, spec, request.GetDataRoot(), t.File.Warnings()); err != nil {
 			return nil, nil, err
 		}

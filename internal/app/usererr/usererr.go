@@ -4,6 +4,7 @@ package usererr
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -42,6 +43,11 @@ type hinted struct {
 
 func (e hinted) Error() string { return e.error.Error() + hintIndent + e.todo }
 func (e hinted) Unwrap() error { return e.error }
+
+// ExitCode is the error of a command that passes on the exit code of another program, which has printed its own message.
+type ExitCode int
+
+func (e ExitCode) Error() string { return fmt.Sprint("exit code ", int(e)) }
 
 // Interruption says where an interrupted command has stopped.
 type Interruption struct{ Cause error }

@@ -1,6 +1,7 @@
 """Asks the program about a cluster, with the flags of a training."""
 
 import json
+import os
 import re
 from collections.abc import Mapping
 from typing import Any
@@ -11,6 +12,11 @@ from lockstep._pipe import call
 from lockstep._program import as_flags
 
 _CONNECTION = ("tls_ca", "tls_cert", "tls_key", "proxy", "config")
+
+
+def launched_cluster() -> str | None:
+    """Return the address of the temporary cluster if `lockstep run` has started this script, and otherwise None."""
+    return os.getenv("LOCKSTEP_COORDINATORS") if os.getenv("LOCKSTEP_RUN") else None
 
 
 def address_flags(cluster: Client | str) -> list[str]:

@@ -20,7 +20,7 @@ from lockstep._model import Model, temporary_model
 from lockstep._pipe import Child, Ending, Event, Reply
 from lockstep._program import as_flags
 from lockstep._progress import say, set_status, steps_bar
-from lockstep._queries import address_flags
+from lockstep._queries import address_flags, launched_cluster
 from lockstep._remedy import spell
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
@@ -85,11 +85,13 @@ def train(
         data: a DataFrame of pandas or polars; or the path of a table, a folder of images or a job file.
         target: the column to predict, or several.
         cluster: trains there, to the same hash: "joined" for the cluster of `lockstep join`, host:port, or a Client.
+            Inside `lockstep run`, the default is its cluster.
         overrides: replaces fields of the job, as --set does: {"epochs": 5, "data.validation": frame}.
         out: the model file to write. By default it is temporary, and Model.save keeps it.
         progress: shows a progress bar; by default in a terminal or a notebook.
         flags: those of the command, such as model="hf://owner/name", horizon=14 or anomalies=True. test may be a DataFrame.
     """
+    cluster = launched_cluster() if cluster is None else cluster
     check_machines(cluster, overrides or {}, flags, may_have_scale=not is_frame(data) and target is None)
     return train_with(Hooks(), data, target, cluster, overrides, out, progress, flags)
 
@@ -97,7 +99,7 @@ def train(
 def check_machines(cluster: Client | str | None, overrides: Mapping[str, Any], flags: Mapping[str, Any], *, may_have_scale: bool = False) -> None:
     """Refuse an argument for a plan that lacks another. may_have_scale says that a job file may name the machines."""
     if flags.get("machines") == "all" and cluster is None:
-        raise InvalidJob('machines="all" needs a running cluster; add cluster="joined" or cluster="host:port", or give a number, such as machines=8')
+        raise InvalidJob('machines="all" needs a running cluster; start the script with `lockstep run`, add cluster="joined" or cluster="host:port", or give a number, such as machines=8')
 
     if flags.get("machines") or flags.get("set") or may_have_scale or any(key.partition(".")[0] == "scale" for key in overrides):
         return
@@ -128,6 +130,8 @@ def train_with(
     for name, value in {"target": target, **flags}.items():
         if getattr(value, "shape", ()) and not (name == "test" and is_frame(value)):
             raise TypeError(f"{name}: got a {type(value).__name__}; put the values into the DataFrame, and give the name of their column")
+    if cluster == launched_cluster():  # the command train finds that cluster itself, and still takes its own flags
+        cluster = None
     if cluster is not None:
         flags = _cluster_flags(cluster, flags, temporary or is_frame(data))
     result: dict[str, Any] = {}
@@ -226,7 +230,7 @@ def _run(args: list[str], scratch: str, progress: bool | None, hooks: Hooks) -> 
         _follow(child, reply, progress, hooks, Path(scratch, _EPOCH_FILE))
     except BaseException as cause:
         if os.getpid() == process:  # a hook may have forked
-            _stop(child, reply, _ending(cause, hooks), local=args[0] == "train")
+            _stop(child, reply, _ending(cause, hooks), local=args[0] == "train" and launched_cluster() is None)
         raise
     else:
         yield reply.check().result | {"notes": spell("".join(reply.log)), "warnings": list(reply.warnings)}

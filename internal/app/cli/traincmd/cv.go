@@ -55,6 +55,9 @@ func NewCV(r job.Reader) *cobra.Command {
 		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.File.Path, v.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
+			if err := useLaunch(cmd, &v.On); err != nil {
+				return err
+			}
 			return v.File.WithoutPlaces(v.execute(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()))
 		},
 	}

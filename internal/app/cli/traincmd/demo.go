@@ -32,6 +32,9 @@ everything. In a terminal the web UI with its curves stays open until Ctrl-C.
 Run it again with --workers 1 or --workers 3: the hash is the same.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := t.useLaunch(cmd); err != nil {
+				return err
+			}
 			dir, err := os.MkdirTemp("", "lockstep-demo-")
 			if err != nil {
 				return fmt.Errorf("demo: %w", err)

@@ -53,11 +53,17 @@ func NewSubmit(r job.Reader) *cobra.Command {
 		Args: cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
+			if err := useLaunch(cmd, &on); err != nil {
+				return err
+			}
 			if parent.attached {
 				return parent.submit(cmd, f, on, model, fresh)
 			}
 			if (follow || model != "") && !fresh {
 				on.Attach = runner.AttachUnfinished
+			}
+			if on.Launch != nil && !fresh { // `lockstep run` cancels the jobs of an interrupted launch
+				on.Attach = runner.AttachCancelled
 			}
 
 			cmd.SetContext(digest.With(cmd.Context(), r.Decoding.Cache))
@@ -85,6 +91,11 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				if err != nil {
 					return f.WithoutPlaces(err)
 				}
+				if on.Launch != nil && model == "" {
+					if err := on.Launch.RequestModel(answer.GetJobId()); err != nil {
+						return err
+					}
+				}
 				if f.Completed {
 					printBaselines(ctx, c.Client, answer.GetJobId(), cmd.ErrOrStderr())
 				}
@@ -98,7 +109,9 @@ func NewSubmit(r job.Reader) *cobra.Command {
 						return err
 					}
 				}
-				c.Delivered(ctx, answer.GetJobId())
+				if on.Launch == nil || model != "" { // otherwise `lockstep run` has yet to save the model
+					c.Delivered(ctx, answer.GetJobId())
+				}
 				return nil
 			})
 		},
@@ -133,7 +146,7 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Re
 	case asJSON:
 		return jobview.WatchJSON(ctx, c.Client, id, out)
 	}
-	j, err := jobview.Watch(ctx, c.Client, r, id, out, c.ReportReplaced())
+	j, err := jobview.Watch(ctx, c.Client, r, id, out, c.ReportReplaced(), c.ReportIdle(ctx))
 	if err != nil {
 		return err
 	}

@@ -86,6 +86,9 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
 			t.Others = []outfile.Output{{Flag: "--trace", Path: t.trace}, {Flag: "--epoch-file", Path: t.parent.epochFile}}
+			if err := t.useLaunch(cmd); err != nil {
+				return err
+			}
 			if t.parent.attached {
 				return t.executeAttached(cmd)
 			}
@@ -124,6 +127,22 @@ func (t *trainCommand) addResumeFlags(f *pflag.FlagSet) {
 	f.StringVar(&t.Resume.Dir, "checkpoint-dir", "", "folder for the checkpoints from which interrupted trainings continue, or none (default: a folder of this user)")
 }
 
+// useLaunch trains on the cluster of `lockstep run`, if there is one. That cluster then keeps the checkpoints.
+func (t *trainCommand) useLaunch(cmd *cobra.Command) error {
+	if t.unfinished { // it trains nothing, and reads a checkpoint of this machine
+		return nil
+	}
+	if err := useLaunch(cmd, &t.On); err != nil || t.On.Launch == nil {
+		return err
+	}
+
+	t.Resume.Dir = training.NoCheckpoints
+	if t.parent.attached { // the job must outlive the temporary files of a script
+		t.On.Send = "always"
+	}
+	return nil
+}
+
 // execute trains the job and prints the result.
 func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) error {
 	t.On.Log, t.On.Started, t.Notes = stderr, runscmd.ServeWhileTraining(t.Runs, stderr), stdout
@@ -140,6 +159,9 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	root := request.GetDataRoot()
 	if t.unfinished {
 		return t.printUnfinished(ctx, spec, root, stdout)
+	}
+	if !t.On.Remote {
+		defer warnOfCopy(ctx, spec, root, stderr)()
 	}
 	if err := datacmd.PrintTypes(&t.File, t.Notes); err != nil {
 		return err
@@ -209,7 +231,7 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	if readable && !t.On.Remote { // Python shows neither, and its machine may be too small for the model
+	if readable && (!t.On.Remote || t.On.Launch != nil) { // Python shows neither, and its machine may be too small for the model
 		r.Series = t.measureSeries(ctx, spec, root)
 		r.Retrieval = t.measureRetrieval(ctx, spec, root)
 	}

@@ -112,6 +112,9 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 		show = stderr
 	}
 	t.On.Remote, t.On.Log, t.On.Started = t.File.Path == "" || t.onCluster(flags), stderr, runscmd.ServeWhileTraining(t.Runs, stderr)
+	if err := useLaunch(cmd, &t.On); err != nil {
+		return err
+	}
 	t.Finished = func(trial tune.Trial) { fmt.Fprintln(show, display.OneLine(t.line(trial))) }
 	switch {
 	case t.File.Path == "":
@@ -120,7 +123,7 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	case jobfile.IsTable(t.File.Path):
 		return usererr.Usage(usererr.Hint(fmt.Errorf("tune needs a job file, but %s is data", t.File.Path),
 			"`lockstep init` writes the job file; it takes the same data and flags as train"))
-	case t.On.Remote:
+	case t.On.Remote && t.On.Launch == nil:
 		for _, name := range localFlags(flags) {
 			display.Warn(stderr, fmt.Sprintf("lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine", name))
 		}

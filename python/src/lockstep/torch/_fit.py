@@ -14,6 +14,7 @@ from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._model import Model
 from lockstep._progress import steps_bar
+from lockstep._queries import launched_cluster
 from lockstep._scratch import scratch
 from lockstep._train import check_machines, train_with
 from lockstep._warnings import warn
@@ -93,6 +94,7 @@ def fit(
     splits = {"train": data, "validation": validation, "test": test}
     recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size
     callbacks = flags.pop("_callbacks", None) or callbacks_of(on_epoch, on_step, on_step_every)
+    cluster = launched_cluster() if cluster is None else cluster
     check_machines(cluster, overrides or {}, flags)
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):

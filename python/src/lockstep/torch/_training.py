@@ -76,7 +76,7 @@ class Training:
 
         self.module = unwrapped(self.module)
         if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
-            warn("each process that calls fit trains a whole job of its own; start one process, and add cluster= for more machines")
+            warn("each process that calls fit trains a whole job of its own; to train once on all machines, put `lockstep run --` before `python`, and remove init_process_group")
 
     def choose_precision(self, autocasts: bool, precisions: Mapping[str, Mapping[str, Any]], obstacle: str | None) -> dict[str, Any]:
         """Return the field precision and those that go with it, where the job needs them. From now on they count as overrides.

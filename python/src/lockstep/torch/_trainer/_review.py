@@ -65,7 +65,7 @@ def check(trainer: Any) -> None:
             raise InvalidJob(f"the Trainer's argument {argument} is not supported; remove it")
 
     if args.world_size > 1:
-        raise InvalidJob(f"the Trainer runs in {args.world_size} processes; start one, and add cluster= for more machines")
+        raise InvalidJob(f"the Trainer runs in {args.world_size} processes; to train once on all machines, put `lockstep run --` before `python`")
     if args.device.type != "cpu":
         raise InvalidJob(f"the Trainer has its model on {args.device}; add use_cpu=True to its arguments")
 

@@ -1,0 +1,92 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+const (
+	// ctrlCGrace is how long the command has to react to Ctrl-C before it also gets SIGTERM.
+	ctrlCGrace = 10 * time.Second
+	// commandGrace is how long it has to exit after SIGTERM before it is killed.
+	commandGrace = time.Minute
+)
+
+// runCommand runs the user's command with further variables, and returns its exit code as a shell would report it.
+// When ctx ends, it stops the command and waits for it.
+func runCommand(ctx context.Context, command, variables []string) (int, error) {
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	inherited := slices.DeleteFunc(launchenv.WithoutRank(os.Environ()), func(v string) bool { return strings.HasPrefix(v, SecretVariable+"=") })
+	cmd.Env = slices.Concat([]string{"LOCKSTEP_RECONNECT_TIMEOUT=" + launchenv.ReconnectTimeout.String()}, inherited, variables)
+
+	// In a terminal the command must stay in the foreground process group, so that it can read input and gets Ctrl-C.
+	// Elsewhere it gets a group of its own, so that a signal also reaches the processes that a script has started.
+	grouped := !hasTerminal()
+	cmd.SysProcAttr = childAttributes(grouped)
+
+	// Linux signals the child when the thread that has started it ends, so that thread must last.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := cmd.Start(); err != nil {
+		return 0, fmt.Errorf("start the command: %w", err)
+	}
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // the exit code says it all
+	}()
+
+	select {
+	case <-exited:
+	case <-ctx.Done():
+		stopCommand(cmd.Process, grouped, errors.Is(context.Cause(ctx), client.ErrDetached), exited)
+	}
+	if grouped {
+		sendSignal(cmd.Process, true, syscall.SIGTERM) // for what the command has left in the background
+	}
+
+	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return 128 + int(status.Signal()), nil
+	}
+	return cmd.ProcessState.ExitCode(), nil
+}
+
+// stopCommand sends ever stronger signals until exited is closed. terminated skips the stage for Ctrl-C.
+func stopCommand(process *os.Process, grouped, terminated bool, exited <-chan struct{}) {
+	exitsWithin := func(grace time.Duration) bool {
+		select {
+		case <-exited:
+			return true
+		case <-time.After(grace):
+			return false
+		}
+	}
+
+	if !terminated {
+		// A terminal has already sent Ctrl-C to the command, and a second one would mean "stop without saving".
+		if grouped {
+			sendSignal(process, true, syscall.SIGINT)
+		}
+		if exitsWithin(ctrlCGrace) {
+			return
+		}
+	}
+
+	sendSignal(process, grouped, syscall.SIGTERM)
+	if !exitsWithin(commandGrace) {
+		sendSignal(process, grouped, syscall.SIGKILL)
+		<-exited
+	}
+}

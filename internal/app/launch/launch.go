@@ -1,0 +1,159 @@
+// Package launch implements `lockstep run`. It forms a temporary cluster from the machines that it is started on, runs
+// one command that uses the cluster, and takes the cluster down.
+//
+// # Roles
+//
+// The first rank runs the coordinator and the command. Every rank is also a member, which runs one worker. With
+// --hosts there is no launcher: the first rank starts the members itself over ssh, and has no worker of its own.
+//
+// Each member has one connection to the first rank, its link:
+//
+//	member                                     first rank
+//	   | ---- hello: rank, machine, cores -------> |  waits for all ranks, or until a deadline
+//	   | <--- start: name, threads, secret ------- |  runs the command once the workers are connected
+//	   | <--- end: exit code --------------------- |  the command has ended, or a signal has arrived
+//	   | ---- closes the link -------------------> |  the worker has handed over its state; the coordinator stops
+//
+// # Finding the first rank
+//
+// A member needs the address of the first rank, and the secret from which all derive their certificates. It gets them
+// from a file in a shared folder (meeting.go), from the user, or through ssh (ssh.go).
+//
+// # Signals
+//
+// Schedulers send SIGTERM to all processes of a job at once, but the coordinator must outlive the workers, which
+// hand their state to it. It therefore runs inside the process of the first rank, where no signal reaches it directly.
+// Workers are child processes, so that a worker can crash and restart without ending its rank.
+//
+// # Continuing
+//
+// The coordinator keeps its data in a folder whose name depends on the command (state.go). If the command does not
+// succeed, the folder stays, and the next launch of the same command finds its jobs and their checkpoints there.
+package launch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// SecretVariable names the environment variable with the secret of ranks that share no folder. It has no flag,
+// because other users of a machine can read command lines.
+const SecretVariable = "LOCKSTEP_SECRET"
+
+// minSecret is the smallest number of bytes in a secret.
+const minSecret = 16
+
+// defaultPort is the first port if the ranks share no folder, and so cannot learn a free one.
+const defaultPort = 7400
+
+// Config describes a launch, as one rank sees it.
+type Config struct {
+	// Command is the program to run, with its arguments.
+	Command []string
+	// Task is this rank.
+	Task launchenv.Task
+	// Hosts lists the destinations for ssh, each of which runs a worker. "localhost" needs no ssh.
+	Hosts []string
+	// Dir is the folder in which the ranks meet, and in which the first rank keeps the state.
+	Dir string
+	// Address is the host, or host:port, at which the others reach the first rank. By default the first rank chooses it.
+	Address string
+	// Secret, if it is set, lets the ranks meet at Address without a shared folder.
+	Secret string
+	// FirstPort is the port of the links. The coordinator takes the next one, and the workers those after it, in the
+	// order of their ranks. With 0, all take free ports.
+	FirstPort int
+	// Threads is the number of threads of each worker. With 0, the workers of a machine divide its cores.
+	Threads int
+	// Wait is how long the ranks wait for each other.
+	Wait time.Duration
+
+	// Program is the path of this program, and Kinds are its additional layers.
+	Program string
+	Kinds   nn.Kinds
+	// DataCache is the folder for prepared datasets, which the coordinator shares with the command.
+	DataCache string
+	// Log receives the messages for the user.
+	Log io.Writer
+}
+
+// Validate reports everything that is wrong with the settings.
+func (c Config) Validate() error {
+	var errs []error
+	switch task := c.Task; {
+	case task.Ranks < 1:
+		errs = append(errs, errors.New("Kubernetes does not tell a pod how many others there are: add --ranks N, with the Job's completions for N"))
+	case task.Rank >= task.Ranks:
+		errs = append(errs, fmt.Errorf("this task has rank %d, but the number of ranks is %d: --ranks must equal the number of tasks", task.Rank, task.Ranks))
+	case len(c.Hosts) > 0 && task.Ranks > 1:
+		errs = append(errs, fmt.Errorf("--hosts starts the machines itself, but a launcher has started this command %d times: leave out one of the two", task.Ranks))
+	}
+
+	if slices.Contains(c.Hosts, "") {
+		errs = append(errs, errors.New("--hosts has an empty name: expected a list such as a,b,c"))
+	}
+	if len(c.Hosts) > 0 && c.Address != "" {
+		errs = append(errs, errors.New("--address cannot be combined with --hosts, whose machines reach this one through ssh"))
+	}
+	if c.Secret != "" && len(c.Secret) < minSecret {
+		errs = append(errs, fmt.Errorf("%s is too easy to guess: it needs at least %d characters, such as those of `openssl rand -hex 16`", SecretVariable, minSecret))
+	}
+	if c.Secret != "" && c.Address == "" && c.Task.Ranks > 1 {
+		errs = append(errs, fmt.Errorf("%s needs --address, the name or IP address of the first rank's machine", SecretVariable))
+	}
+
+	_, port, err := c.firstAddress()
+	if maxPort := 65534 - max(c.Task.Ranks, len(c.Hosts)); err != nil {
+		errs = append(errs, err)
+	} else if port < 0 || port > maxPort {
+		errs = append(errs, fmt.Errorf("first port %d: expected 1 to %d, or 0 for free ports", port, maxPort))
+	}
+	if c.Threads < 0 {
+		errs = append(errs, fmt.Errorf("--threads %d: expected a positive number, or 0 for all cores", c.Threads))
+	}
+	if c.Wait <= 0 {
+		errs = append(errs, fmt.Errorf("--wait %s: expected a positive time, such as 10m", c.Wait))
+	}
+	return errors.Join(errs...)
+}
+
+// firstAddress returns the host and the first port that the user has chosen for the first rank. Either may be zero.
+func (c Config) firstAddress() (host string, port int, err error) {
+	host, port = c.Address, c.FirstPort
+	if name, text, splitErr := net.SplitHostPort(c.Address); splitErr == nil {
+		host = name
+		if port, err = strconv.Atoi(text); err != nil || host == "" {
+			return "", 0, fmt.Errorf("--address %q: expected HOST or HOST:PORT", c.Address)
+		}
+		if c.FirstPort != 0 && c.FirstPort != port {
+			return "", 0, fmt.Errorf("--address %s and --first-port %d name different ports: leave one out", c.Address, c.FirstPort)
+		}
+	}
+	if c.Secret != "" && c.Address != "" {
+		port = cmp.Or(port, defaultPort)
+	}
+	return host, port, nil
+}
+
+// Run plays the part of this rank until the launch has ended, and returns the exit code of the command. When ctx ends,
+// the workers hand over their state first. An error means that this rank could not learn the command's code.
+func Run(ctx context.Context, c Config) (code int, err error) {
+	if c.Task.Rank == 0 {
+		return runFirst(ctx, c)
+	}
+	return runMember(ctx, c)
+}
+
+// newLog returns a log for the user that any goroutine may write to.
+func newLog(out io.Writer) *log.Logger { return log.New(out, "lockstep: ", 0) }

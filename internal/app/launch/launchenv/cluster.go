@@ -1,0 +1,80 @@
+package launchenv
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// variable names the folder in which `lockstep run` describes its cluster. The Python package reads it too.
+const variable = "LOCKSTEP_RUN"
+
+// ReconnectTimeout is how long the commands inside a launch wait for a coordinator that has stopped answering. If the
+// first rank is killed, a process that its command has started would otherwise wait forever.
+const ReconnectTimeout = 2 * time.Minute
+
+const (
+	clusterFile     = "cluster.json"
+	requestedSuffix = ".requested"
+)
+
+// Cluster is the temporary cluster of `lockstep run`, as its command sees it.
+type Cluster struct {
+	// Address is the host:port of the coordinator.
+	Address string
+	// CA, Cert and Key are the files for mutual TLS.
+	CA, Cert, Key string
+	// Workers is the number of workers that were ready when the command started.
+	Workers int
+
+	dir string
+}
+
+// Security returns the configuration with which clients connect.
+func (c *Cluster) Security() secure.Config { return secure.Config{CA: c.CA, Cert: c.Cert, Key: c.Key} }
+
+// Publish describes the cluster in dir, and returns the variables that lead a command to it. Commands that always
+// use a running cluster, such as submit and jobs, need only the variables of their ordinary flags.
+func (c *Cluster) Publish(dir string) (environ []string, err error) {
+	c.dir = dir
+	text, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	environ = slices.Concat(secure.Environ(c.Security()), []string{variable + "=" + dir, "LOCKSTEP_COORDINATORS=" + c.Address})
+	return environ, os.WriteFile(filepath.Join(dir, clusterFile), text, 0o600)
+}
+
+// Inside returns the cluster of the `lockstep run` that has started this process, or nil if there is none.
+func Inside() (*Cluster, error) {
+	c := &Cluster{dir: os.Getenv(variable)}
+	if c.dir == "" {
+		return nil, nil
+	}
+
+	text, err := os.ReadFile(filepath.Join(c.dir, clusterFile))
+	if err == nil {
+		err = json.Unmarshal(text, c)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the `lockstep run` that started this command has ended, or runs on another machine (%w); unset %s to train without it", err, variable)
+	}
+	return c, nil
+}
+
+// RequestModel asks `lockstep run` to wait for a job and to save its model before it takes the cluster down.
+// It is for commands that leave their model on the cluster.
+func (c *Cluster) RequestModel(job string) error {
+	return os.WriteFile(filepath.Join(c.dir, job+requestedSuffix), nil, 0o600)
+}
+
+// ModelRequested reports whether RequestModel was called for a job.
+func (c *Cluster) ModelRequested(job string) bool {
+	_, err := os.Stat(filepath.Join(c.dir, job+requestedSuffix))
+	return err == nil
+}

@@ -1,0 +1,116 @@
+// Package launchenv reads what the environment says about how this process was started.
+//
+// A launcher, such as Slurm's srun, torchrun, Open MPI's mpirun or an Indexed Job of Kubernetes, starts the same
+// command as several tasks, and tells each task its rank in environment variables. [Detect] reads those.
+// `lockstep run` in turn tells the command that it runs about its temporary cluster, which [Inside] reads.
+package launchenv
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Task describes one of the processes that a launcher has started together.
+type Task struct {
+	// Rank counts from 0. Ranks is the number of tasks, or 0 if the launcher does not say, as Kubernetes does not.
+	Rank, Ranks int
+	// Launch is equal for all tasks of one launch, and differs between launches that run at the same time.
+	Launch string
+	// ArrayIndex is the index in a Slurm job array, or "". The same command does different work for each index.
+	ArrayIndex string
+	// Host is the name of this machine.
+	Host string
+	// OneMachine reports whether all tasks run on this machine.
+	OneMachine bool
+	// Neighbor is a machine in the network that the launcher uses, or "". The route to it selects this machine's address.
+	Neighbor string
+	// Restarts reports whether the launcher replaces a single task that has ended while the others keep running.
+	Restarts bool
+	// MoreCores says how to make the launcher give a task more than one core, or is "".
+	MoreCores string
+}
+
+// Detect returns the task that the variables describe. getenv is os.Getenv except in tests, and host is the name of
+// this machine. Without a launcher, the result is the only task of its launch.
+//
+// Launchers are often nested, as when srun starts torchrun on each node. The innermost one counts the processes,
+// so the cases are ordered from the inside out.
+func Detect(getenv func(string) string, host string) (Task, error) {
+	env := variables{getenv: getenv}
+	t := Task{Ranks: 1, OneMachine: true, Host: cmp.Or(getenv("SLURMD_NODENAME"), host), ArrayIndex: getenv("SLURM_ARRAY_TASK_ID")}
+
+	switch {
+	case env.has("RANK", "WORLD_SIZE"): // torchrun, and the operators that imitate it
+		t.Rank, t.Ranks = env.number("RANK"), env.number("WORLD_SIZE")
+		t.Launch = env.join("MASTER_ADDR", "MASTER_PORT", "TORCHELASTIC_RUN_ID", "SLURM_JOB_ID")
+		t.OneMachine = getenv("LOCAL_WORLD_SIZE") == getenv("WORLD_SIZE")
+		t.Neighbor = getenv("MASTER_ADDR")
+
+	case env.has("OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE"):
+		t.Rank, t.Ranks = env.number("OMPI_COMM_WORLD_RANK"), env.number("OMPI_COMM_WORLD_SIZE")
+		t.Launch = env.join("PMIX_NAMESPACE", "OMPI_MCA_orte_hnp_uri", "SLURM_JOB_ID")
+		t.OneMachine = getenv("OMPI_COMM_WORLD_LOCAL_SIZE") == getenv("OMPI_COMM_WORLD_SIZE")
+		t.MoreCores = "start mpirun with --bind-to none"
+
+	case env.has("SLURM_PROCID", "SLURM_STEP_NUM_TASKS"): // a batch script has a rank too, but it is not a step
+		t.Rank, t.Ranks = env.number("SLURM_PROCID"), env.number("SLURM_STEP_NUM_TASKS")
+		t.Launch = env.join("SLURM_CLUSTER_NAME", "SLURM_JOB_ID", "SLURM_STEP_ID")
+		t.OneMachine = getenv("SLURM_STEP_NUM_NODES") == "1"
+		t.Neighbor = getenv("SLURM_LAUNCH_NODE_IPADDR")
+		t.MoreCores = "start srun with --cpus-per-task, or with --exclusive --cpu-bind=none"
+
+	case env.has("JOB_COMPLETION_INDEX"):
+		t.Rank, t.Ranks = env.number("JOB_COMPLETION_INDEX"), 0
+		t.Launch = strings.TrimSuffix(host, "-"+getenv("JOB_COMPLETION_INDEX")) // the host name of a pod is JOB-INDEX
+		t.OneMachine, t.Restarts = false, true
+		if getenv("WORLD_SIZE") != "" {
+			t.Ranks = env.number("WORLD_SIZE")
+		}
+	}
+
+	// Launches on different machines can have equal variables, such as torchrun's default address 127.0.0.1:29500.
+	if t.OneMachine {
+		t.Launch += " on " + t.Host
+	}
+	return t, env.err
+}
+
+// WithoutRank returns environ without the variables by which PyTorch, Accelerate and MPI recognize a distributed launch.
+// The command of `lockstep run` runs only once, so with them it would wait forever for its other ranks.
+func WithoutRank(environ []string) []string {
+	names := []string{"RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "GROUP_WORLD_SIZE", "ROLE_RANK", "ROLE_WORLD_SIZE"}
+	prefixes := []string{"TORCHELASTIC_", "OMPI_COMM_WORLD_", "PMI_"}
+	return slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return slices.Contains(names, name) || slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	})
+}
+
+// variables reads environment variables, and remembers the first that is invalid.
+type variables struct {
+	getenv func(string) string
+	err    error
+}
+
+func (v *variables) has(names ...string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return v.getenv(name) == "" })
+}
+
+func (v *variables) join(names ...string) string {
+	var values []string
+	for _, name := range names {
+		values = append(values, v.getenv(name))
+	}
+	return strings.Join(values, "/")
+}
+
+func (v *variables) number(name string) int {
+	n, err := strconv.Atoi(v.getenv(name))
+	if (err != nil || n < 0) && v.err == nil {
+		v.err = fmt.Errorf("the environment variable %s is %q: expected a number from 0 on; unset it if no launcher has set it", name, v.getenv(name))
+	}
+	return n
+}

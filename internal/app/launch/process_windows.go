@@ -1,0 +1,20 @@
+package launch
+
+import (
+	"os"
+	"syscall"
+)
+
+// hasTerminal is always true on Windows, where Ctrl-C is the only signal and comes from the console.
+func hasTerminal() bool { return true }
+
+// childAttributes optionally starts a process in a group of its own, which Ctrl-C does not reach.
+func childAttributes(grouped bool) *syscall.SysProcAttr {
+	if grouped {
+		return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
+	}
+	return nil
+}
+
+// sendSignal kills the process, because Windows has no gentler signal to send.
+func sendSignal(process *os.Process, _ bool, _ syscall.Signal) { _ = process.Kill() }

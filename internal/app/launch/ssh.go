@@ -1,0 +1,270 @@
+package launch
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/yamux"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+)
+
+// With --hosts, the first rank needs exactly one ssh connection to each host, and no open port of its own. That works
+// from a laptop behind NAT, through jump hosts, and where the server forbids port forwarding:
+//
+//  1. The first rank runs remoteScript on the host, which reports its platform, and whether it has this program.
+//  2. If it lacks the program, the first rank sends it through standard input. The script then starts it as an agent.
+//  3. The agent (agent.go) multiplexes its link and its worker's connections to the coordinator over standard input
+//     and output. It ends when they do, so nothing outlives the first rank. Workers connect to each other directly.
+
+// AgentFlag is the hidden flag of `lockstep run` that calls RunAgent.
+const AgentFlag = "ssh-agent"
+
+// Shell startup files may print anything, so the script and the agent announce themselves with these words.
+const (
+	scriptGreeting = "lockstep-script"
+	agentGreeting  = "lockstep-agent"
+)
+
+// remoteScript is formatted with the program's digest and size. The user's login shell parses it first, and may be csh or
+// fish, so it must be a single line without single quotes, backslashes or exclamation marks. Copies that have been
+// unused for a month are removed.
+const remoteScript = `dir=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep/programs; program=$dir/lockstep-%[1]s; ` +
+	`echo; echo ` + scriptGreeting + ` $(uname -s -m) $(test -x "$program" && echo cached); read action; ` +
+	`case $action in ` +
+	`installed) program=lockstep;; ` +
+	`cached) touch -c "$program" 2>/dev/null;; ` +
+	`copy) mkdir -p "$dir" && partial=$(mktemp "$program.XXXXXX") || exit; ` +
+	`find "$dir" -type f -mtime +30 -exec rm -f {} +; ` +
+	`head -c %[2]d >"$partial" && test $(wc -c <"$partial") -eq %[2]d && chmod 700 "$partial" && mv -f "$partial" "$program" || { rm -f "$partial"; exit 1; };; ` +
+	`*) exit 1;; esac; ` +
+	`exec "$program" run --` + AgentFlag
+
+const (
+	// greetingTimeout bounds the wait for each of the two greetings.
+	greetingTimeout = time.Minute
+	// The pause before the next connection to a host doubles from minSSHPause to maxSSHPause.
+	minSSHPause = time.Second
+	maxSSHPause = 15 * time.Second
+	// sshExitGrace is how long ssh may take to exit once its input is closed, while the agent removes its files.
+	sshExitGrace = 10 * time.Second
+)
+
+// errAgentFailed means that ssh works, but the program does not start on the host. Trying again would not help.
+var errAgentFailed = errors.New("lockstep did not start there")
+
+// startHosts keeps a member running on each host until the roster closes or ctx ends.
+func (f *first) startHosts(ctx context.Context) {
+	script, err := scriptFor(f.Program)
+	if err != nil {
+		f.abort(err)
+		return
+	}
+
+	retrying, stopRetrying := context.WithCancel(ctx)
+	f.roster.onClose = stopRetrying
+
+	var unreachable atomic.Int64
+	for rank, name := range f.Hosts {
+		if name == "localhost" {
+			f.background.Go(func() { f.runLocalMember(ctx, rank, ownIP(ctx, "")) })
+			continue
+		}
+
+		host := sshHost{name: name, rank: rank, script: script, first: f}
+		f.background.Go(func() {
+			host.keepConnected(ctx, retrying, func(err error) {
+				// One host may be rebooting. If none answers, the cause is here, and waiting would only hide it.
+				if errors.Is(err, errAgentFailed) || unreachable.Add(1) == int64(len(f.Hosts)) {
+					f.abort(err)
+				}
+			})
+		})
+	}
+}
+
+// scriptFor returns remoteScript for the program at path.
+func scriptFor(path string) (string, error) {
+	program, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer program.Close()
+
+	digest := sha256.New()
+	size, err := io.Copy(digest, program)
+	return fmt.Sprintf(remoteScript, fmt.Sprintf("%.12x", digest.Sum(nil)), size), err
+}
+
+// sshHost is one of the machines of --hosts.
+type sshHost struct {
+	name   string
+	rank   int
+	script string
+	first  *first
+}
+
+// keepConnected connects to the host, and connects again with backoff until retrying ends. It calls failedAtOnce if
+// the very first attempt fails.
+func (h sshHost) keepConnected(ctx, retrying context.Context, failedAtOnce func(error)) {
+	pause, down := minSSHPause, false
+	for attempt := 0; ; attempt++ {
+		joined, err := h.connect(ctx, retrying)
+		if retrying.Err() != nil {
+			return
+		}
+
+		switch {
+		case joined:
+			h.first.log.Printf("warning: lost the connection to %s; the others go on, and it joins again when it answers", h.name)
+			pause = minSSHPause
+		case !down:
+			h.first.log.Printf("warning: %v", err)
+		}
+		if !joined && attempt == 0 {
+			failedAtOnce(err)
+		}
+		down = true
+
+		if ctxtime.Sleep(retrying, pause) != nil {
+			return
+		}
+		pause = min(2*pause, maxSSHPause)
+	}
+}
+
+// connect runs ssh once, and serves its agent until that ends. It reports whether the agent has started, or why not.
+// The end of retrying stops an agent that is still starting, and the end of ctx any agent.
+func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error) {
+	// ssh gets a process group of its own, because Ctrl-C must not cut the connection before the worker has handed over
+	// its state. There it cannot ask for a password, which BatchMode turns from a hang into an error.
+	cmd := exec.Command("ssh", "-T", "-o", "BatchMode=yes", "-o", "ServerAliveInterval=15", "--", h.name, "sh -c '"+h.script+"'")
+	cmd.SysProcAttr = childAttributes(true)
+	stderr := &hostLog{host: h.name, log: h.first.log}
+	cmd.Stderr, cmd.WaitDelay = stderr, time.Second // a ControlMaster keeps standard error open
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr); err != nil {
+		return false, err
+	}
+
+	runtime.LockOSThread() // see runCommand
+	defer runtime.UnlockOSThread()
+	if err := cmd.Start(); err != nil {
+		return false, fmt.Errorf("--hosts needs the program ssh: %w", err)
+	}
+	kill := func() { _ = cmd.Process.Kill() } // it may have ended
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(sshExitGrace, kill) })()
+
+	reader := bufio.NewReader(out)
+	spareAgent := context.AfterFunc(retrying, kill)
+	err = h.startAgent(in, reader, kill)
+	spareAgent()
+	if err == nil {
+		stderr.passOn()
+		joined = h.serve(ctx, pipes{reader, in, out})
+	}
+
+	_ = in.Close() // the agent stops when its input ends
+	defer time.AfterFunc(sshExitGrace, kill).Stop()
+	_ = cmd.Wait() // its standard error says more than its exit code
+	if joined {
+		return true, nil
+	}
+
+	// ssh exits with 255 if the connection has failed, and otherwise with the exit code of the script.
+	if code := cmd.ProcessState.ExitCode(); code > 0 && code != 255 {
+		return false, fmt.Errorf("%s: %w: %s\n  %v", h.name, errAgentFailed, stderr.text(), err)
+	}
+	return false, fmt.Errorf("cannot reach %s: %s\n  `ssh %[1]s true` must work without asking for a password", h.name, stderr.text())
+}
+
+// startAgent leads the script on the host until the agent has greeted. An error says what the user can check.
+func (h sshHost) startAgent(in io.Writer, out *bufio.Reader, kill func()) error {
+	facts, err := awaitGreeting(out, scriptGreeting, kill)
+	if err != nil || len(facts) < 2 {
+		return errors.New("the host needs a POSIX shell")
+	}
+
+	advice := "the host needs a home in which programs may run, and this program must be built with CGO_ENABLED=0 unless the host has the same C library"
+	switch platform := platformOf(facts[0], facts[1]); {
+	case platform != runtime.GOOS+"/"+runtime.GOARCH:
+		advice = fmt.Sprintf("this program is for %s/%s, so install the same release for %s there, in the PATH of `ssh %s lockstep version`", runtime.GOOS, runtime.GOARCH, platform, h.name)
+		_, err = io.WriteString(in, "installed\n")
+	case len(facts) > 2:
+		_, err = io.WriteString(in, "cached\n")
+	default:
+		err = h.copyProgram(in)
+	}
+
+	if err == nil {
+		_, err = awaitGreeting(out, agentGreeting, kill)
+	}
+	if err != nil {
+		return errors.New(advice)
+	}
+	return nil
+}
+
+func (h sshHost) copyProgram(in io.Writer) error {
+	program, err := os.Open(h.first.Program)
+	if err != nil {
+		return err
+	}
+	defer program.Close()
+
+	_, err = io.Copy(in, io.MultiReader(strings.NewReader("copy\n"), program))
+	return err
+}
+
+// awaitGreeting skips lines up to one that begins with greeting, and returns the other words of that line.
+func awaitGreeting(out *bufio.Reader, greeting string, kill func()) ([]string, error) {
+	defer time.AfterFunc(greetingTimeout, kill).Stop()
+	for {
+		line, err := out.ReadString('\n')
+		if err != nil {
+			return nil, err
+		}
+		if words := strings.Fields(line); len(words) > 0 && words[0] == greeting {
+			return words[1:], nil
+		}
+	}
+}
+
+// platformOf translates the output of uname to GOOS/GOARCH.
+func platformOf(system, machine string) string {
+	return strings.NewReplacer("Linux", "linux", "Darwin", "darwin", "x86_64", "amd64", "aarch64", "arm64").Replace(system + "/" + machine)
+}
+
+// serve admits the agent's first stream as its link, and connects all further streams to the coordinator.
+func (h sshHost) serve(ctx context.Context, conn io.ReadWriteCloser) (joined bool) {
+	session, err := yamux.Server(conn, multiplexing())
+	if err != nil {
+		return false
+	}
+	var forwarding sync.WaitGroup
+	defer forwarding.Wait()
+	defer session.Close()
+	defer context.AfterFunc(ctx, func() { _ = session.Close() })()
+
+	stream, err := session.Accept()
+	if err != nil {
+		return false
+	}
+	forwarding.Go(func() { forward(session, func() (net.Conn, error) { return net.Dial("tcp", h.first.cluster.Address) }) })
+
+	// Closing a stream only ends its writing side, so the link closes the whole session.
+	return h.first.roster.admit(newLink(pipes{stream, stream, session}), h.rank)
+}

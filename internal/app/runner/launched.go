@@ -1,0 +1,79 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
+	"github.com/lockstep-ml/lockstep/internal/app/pipe"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// idleCheckInterval is how often ReportIdle asks why a job has fewer workers than the launch.
+const idleCheckInterval = 2 * time.Second
+
+// UseLaunch makes the cluster of `lockstep run` the target.
+func (t *Target) UseLaunch(launch *launchenv.Cluster) {
+	t.Launch, t.Remote = launch, true
+	t.Local.Workers = launch.Workers
+	t.Session.Coordinators, t.Session.Security = []string{launch.Address}, launch.Security()
+	if t.Send == "" {
+		t.Send = "auto"
+	}
+	if t.Session.ReconnectTimeout == 0 {
+		t.Session.ReconnectTimeout = launchenv.ReconnectTimeout
+	}
+}
+
+// fitToLaunch returns a request whose job does not wait for workers that the launch will never get. Lost machines are
+// seldom replaced, so an exact job goes on with any number of workers, which gives the same model.
+func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitRequest, error) {
+	if spec.Exact {
+		return fitRequest(ctx, spec, request, 1, c.on.Log)
+	}
+	if workers := c.on.Launch.Workers; spec.Workers.Min > workers {
+		err := fmt.Errorf("the job's workers.min is %d, but `lockstep run` has %s, and with arithmetic: fast the model depends on their number", spec.Workers.Min, display.Plural(workers, "worker"))
+		return nil, usererr.Usage(usererr.Hint(err, "start more machines, or use "+remedy.Set("workers.min", workers)))
+	}
+	return fitRequest(ctx, spec, request, spec.Workers.Min, c.on.Log)
+}
+
+// ReportIdle returns an observer that says once if a job leaves machines of `lockstep run` idle. The user has asked for
+// those machines, and may be paying for them. It returns nil for other targets.
+func (c *Conn) ReportIdle(ctx context.Context) Observer {
+	if c.on.Launch == nil {
+		return nil
+	}
+
+	var asked time.Time
+	reported := false
+	return func(j *pb.Job, _ []*pb.StepPoint) {
+		used := len(j.GetMembers()) + len(j.GetInvited())
+		if reported || j.GetState() != pb.JobState_JOB_STATE_RUNNING || used >= c.on.Launch.Workers || time.Since(asked) < idleCheckInterval {
+			return
+		}
+
+		// Only a request for the single job has the scheduler's reason. It has none if the other machines are lost or busy.
+		asked = time.Now()
+		ctx, cancel := context.WithTimeout(ctx, connect.AnswerPatience)
+		defer cancel()
+		explained, _ := c.Job(ctx, j.GetId())
+		if explained.GetUnusedWorkers() == "" {
+			return
+		}
+
+		reported = true
+		advice := "start fewer machines, or plan the job for all of them with " + pipe.Phrase(c.on.Log, "--machines all", `machines="all"`)
+		if usable := min(c.on.Launch.Workers, int(j.GetLanes()), int(j.GetWorkersMax())); usable > used {
+			advice += fmt.Sprintf("; %s uses %d without changing the model", remedy.Set("workers.prefer", usable), usable)
+		}
+		pipe.Notify(c.on.Log, "warning: %s trains on %d of the %s (%s)\n  %s",
+			j.GetId(), used, display.Plural(c.on.Launch.Workers, "worker"), explained.GetUnusedWorkers(), advice)
+	}
+}
