@@ -11,6 +11,8 @@
 //	models--OWNER--NAME/.no_exist/COMMIT/FILE     empty: the commit has no such file
 //	models--OWNER--NAME/.no_exist_unconfirmed/…   the same, but only by a plain 404; our own addition
 //	models--OWNER--NAME/trees/COMMIT.json         the files of the commit; only huggingface_hub writes it
+//	blobs/XX/XETHASH                              a large file that huggingface_hub 1.32 or later shares between models;
+//	                                              the model's blob is then a symlink to it
 //	.locks/models--OWNER--NAME/CHECKSUM.lock      locked while the blob is downloaded
 //
 // A branch or tag costs one request; a cached commit costs none, unless the absence of a file is unconfirmed.

@@ -40,7 +40,10 @@ func (s Snapshot) store(ctx context.Context, name, path string, meta metadata) e
 			return err
 		}
 	}
-	return s.client.link(blob, path, fresh)
+	if err := s.client.link(blob, path, fresh); err != nil || fresh {
+		return err
+	}
+	return checkBlob(ctx, path) // the blob was downloaded for another commit, and may have been damaged since
 }
 
 // download is the transfer of one blob, whose lock the caller holds.
@@ -171,16 +174,30 @@ func verify(f io.ReaderAt, size int64, checksum string) error {
 	return errChecksum
 }
 
-// checkBlob compares a cached file with the name of its blob, if that is a SHA-256, as it is for weights. People edit
-// the small files of a cache on purpose.
+// blobName returns the name of the blob that a file of a snapshot links to, or "" if it links to none.
+//
+// It must not follow the links to their end. The blob may itself be a link into the shared store of huggingface_hub,
+// where a file is named by its Xet hash. That looks like a SHA-256, but is a different function of the content.
+func blobName(path string) string {
+	target, _ := os.Readlink(path) // a file that is not a link has no target
+	if filepath.Base(filepath.Dir(target)) == "blobs" {
+		return filepath.Base(target)
+	}
+	if filepath.IsAbs(target) { // a link into another cache, as `cp -rs` makes
+		return blobName(target)
+	}
+	return ""
+}
+
+// checkBlob compares an existing file of a snapshot with the name of its blob, if that is a SHA-256, as it is for weights.
+// People edit the small files of a cache on purpose.
 func checkBlob(ctx context.Context, path string) error {
-	blob, _ := filepath.EvalSymlinks(path) // opening the file reports the error
-	checksum := filepath.Base(blob)
+	checksum := blobName(path)
 	if len(checksum) != 2*sha256.Size || !hashPattern.MatchString(checksum) {
 		return nil
 	}
 
-	f, err := os.Open(blob)
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
@@ -191,7 +208,9 @@ func checkBlob(ctx context.Context, path string) error {
 		err = verify(f, d.Size, checksum)
 	}
 	if errors.Is(err, errChecksum) {
-		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, name a copy of its folder", blob)
+		// Name the file that has the bytes. If only a link were deleted, huggingface_hub would restore it from the shared store.
+		content, _ := filepath.EvalSymlinks(path) // the file has just been opened
+		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, name a copy of its folder", content)
 	}
 	return err
 }

@@ -348,6 +348,46 @@ func TestDamagedWeightsInTheCacheAreRefused(t *testing.T) {
 	check(t, m.fetch(t.Context(), c, ref, weights))
 }
 
+// From version 1.32 on, huggingface_hub moves a large blob to a shared store, where its name is not its SHA-256.
+func TestWeightsInTheSharedStoreAreVerified(t *testing.T) {
+	m := newMock(t)
+	c, ref := m.client(t, Config{}), Ref{Repo: "a/b"}
+	check(t, m.fetch(t.Context(), c, ref, weights))
+	if !isFile(m.blob()) {
+		t.Skip("the cache has no symbolic links")
+	}
+
+	xetHash := strings.Repeat("ab", 32)
+	shared := filepath.Join(c.cfg.CacheDir, "blobs", "ab", xetHash)
+	check(t, os.MkdirAll(filepath.Dir(shared), 0o700))
+	check(t, os.Rename(m.blob(), shared))
+	check(t, os.Symlink("../../blobs/ab/"+xetHash, m.blob()))
+	check(t, m.fetch(t.Context(), c, ref, weights))
+
+	snapshot, err := c.Resolve(t.Context(), ref)
+	check(t, err)
+	file := filepath.Join(snapshot.Dir, weights)
+	inOtherCache := filepath.Join(t.TempDir(), weights)
+	check(t, os.Symlink(file, inOtherCache))
+	check(t, checkBlob(t.Context(), inOtherCache))
+
+	damaged := bytes.Clone(m.files[weights])
+	damaged[500] ^= 1
+	check(t, os.WriteFile(shared, damaged, 0o600))
+	refused := func(how string, err error) {
+		if err == nil || !strings.Contains(err.Error(), xetHash) {
+			t.Errorf("%s: got %v, want the shared file to delete", how, err)
+		}
+	}
+	refused("in the snapshot", m.fetch(t.Context(), c, ref, weights))
+	refused("through another cache", checkBlob(t.Context(), inOtherCache))
+	check(t, os.Remove(file))
+	refused("when a snapshot gets its link", m.fetch(t.Context(), c, ref, weights))
+
+	check(t, os.Remove(shared))
+	check(t, m.fetch(t.Context(), c, ref, weights))
+}
+
 func TestConcurrentClientsDownloadOnce(t *testing.T) {
 	m := newMock(t)
 	var wg sync.WaitGroup
