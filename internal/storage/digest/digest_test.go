@@ -38,7 +38,7 @@ func newSubject(t *testing.T, dir, content string) subject {
 func trustedSubject(t *testing.T, content string) subject {
 	s := newSubject(t, t.TempDir(), content)
 	time.Sleep(2 * tick) // the clock of a file system cannot be faked
-	if trustOfFile(s.open(), time.Now()) != always {
+	if !isTrusted(s.open(), time.Now()) {
 		t.Skip("this system cannot tell whether a new file has changed")
 	}
 	return s
@@ -110,7 +110,7 @@ func TestAnEditInTheInstantOfTheHashingIsNoticed(t *testing.T) {
 	// Some kernels give every edit a time of its own, so the rule itself is tested too.
 	began := time.Now()
 	s.edit("new")
-	if d := s.expect(s.command(), "new", true); d.trust != never && time.Since(began) < tick/2 {
+	if d := s.expect(s.command(), "new", true); d.trusted && time.Since(began) < tick/2 {
 		t.Error("the stamp of a file that was just written is trusted")
 	}
 }
@@ -143,6 +143,44 @@ func TestWithoutAnIndexAnOperationHashesOnce(t *testing.T) {
 		s.expect(ctx, "content", true)
 		s.expect(With(ctx, s.index), "content", false)
 	}
+}
+
+// On some FUSE file systems, different files have the same inode number, size and times.
+func TestFilesWithEqualMetadataDoNotShareADigest(t *testing.T) {
+	first := newSubject(t, t.TempDir(), "one")
+	second := newSubject(t, t.TempDir(), "two")
+	ctx := With(t.Context(), "")
+	first.expect(ctx, "one", true)
+
+	metadata, err := os.Stat(first.path)
+	check(t, err)
+	if d, known := Known(ctx, second.path, metadata); known {
+		t.Errorf("the second file has not been read, but has the digest %s", d.SHA256)
+	}
+	first.expect(ctx, "one", false)
+}
+
+func TestATrustedFileIsKnownUnderAnotherPath(t *testing.T) {
+	s := trustedSubject(t, "content")
+	ctx := s.command()
+	s.expect(ctx, "content", true)
+
+	link := filepath.Join(t.TempDir(), "link")
+	check(t, os.Symlink(s.path, link))
+	s.path = link
+	s.expect(ctx, "content", false)
+}
+
+// Release 0.10 trusted overlayfs, so the records that it has left may be wrong.
+func TestRecordsOfEarlierRulesAreIgnored(t *testing.T) {
+	s := trustedSubject(t, "true")
+	info, err := os.Stat(s.path)
+	check(t, err)
+
+	id, changed := identify(info)
+	version := fmt.Sprintln(info.Size(), info.ModTime().UnixNano(), changed.UnixNano())
+	Index(s.index).put(id+"\x00", version, Sum{SHA256: hexOf("lies"), Size: 4})
+	s.expect(s.command(), "true", true)
 }
 
 func TestReadersShareWhatTheyHash(t *testing.T) {

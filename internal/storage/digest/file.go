@@ -13,8 +13,8 @@ import (
 // File is the digest of one version of a file, or of several files one after the other.
 type File struct {
 	Sum
-	stamp stamp
-	trust trust
+	stamp   stamp
+	trusted bool // an equal stamp proves that the content is unchanged
 }
 
 // operation is what a context remembers.
@@ -60,7 +60,7 @@ func of(ctx context.Context, read io.Writer, files []*os.File) (d File, err erro
 		return known, nil
 	}
 
-	d.trust = trustOf(files, time.Now())
+	d.trusted = areTrusted(files, time.Now())
 	if d.Sum, err = New().Read(ctx, io.TeeReader(contentOf(files), read), d.stamp.size); err != nil {
 		return File{}, err
 	}
@@ -68,7 +68,7 @@ func of(ctx context.Context, read io.Writer, files []*os.File) (d File, err erro
 		return File{Sum: d.Sum}, nil
 	}
 
-	if d.trust == always {
+	if d.trusted {
 		o.index.put(d.stamp.files, d.stamp.version, d.Sum)
 	} else if o.reread {
 		o.index.forget(d.stamp)
@@ -90,7 +90,7 @@ func (o operation) lookUp(s stamp) (File, bool) {
 		return File{}, false
 	}
 
-	d, found := File{stamp: s, trust: always}, false
+	d, found := File{stamp: s, trusted: true}, false
 	if o.opened != nil {
 		d.Sum, found = getFrom(o.opened, s.files, s.version)
 	} else {
@@ -129,7 +129,7 @@ func (d File) Unchanged(ctx context.Context, f *os.File) bool {
 	if d.stamp == (stamp{}) || stampOf(files) != d.stamp {
 		return false
 	}
-	if d.trust != never {
+	if d.trusted {
 		return true
 	}
 
@@ -163,7 +163,7 @@ func (open Opener) with(paths []string, use func([]*os.File)) error {
 func (x Index) Reading(open Opener, paths ...string) *Hasher {
 	var before stamp
 	var trusted bool
-	if x == "" || open.with(paths, func(files []*os.File) { before, trusted = stampOf(files), trustOf(files, time.Now()) == always }) != nil {
+	if x == "" || open.with(paths, func(files []*os.File) { before, trusted = stampOf(files), areTrusted(files, time.Now()) }) != nil {
 		return New() // the caller's own attempt reports the error
 	}
 

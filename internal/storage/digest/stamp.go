@@ -9,24 +9,23 @@ import (
 
 // How old a file must be for its next write to change its times.
 const (
-	tick       = 50 * time.Millisecond // on the known file systems, whose clocks step at least every 10 ms
-	coarseTick = 2 * time.Second       // on any file system
-	writeback  = 5 * time.Minute       // if it may be mapped for writing: only the first write to a clean page sets the times
+	tick      = 50 * time.Millisecond // on the known file systems, whose clocks step at least every 10 ms
+	writeback = 5 * time.Minute       // if it may be mapped for writing: only the first write to a clean page sets the times
 )
 
-// trust is how long an equal stamp means equal content.
-type trust int
-
-const (
-	never       trust = iota
-	inOperation       // the times change with every ordinary write, but a program may set them back
-	always
-)
+// rulesRevision is part of every stamp. Raise it when isTrusted becomes stricter, so that the records which
+// earlier releases have left in the index no longer match.
+const rulesRevision = 2
 
 // stamp tells the versions of a file apart, or those of several files that are hashed as one.
 type stamp struct {
-	files, version string
-	size           int64
+	// paths keeps files apart within an operation, because some FUSE file systems give different files the same
+	// inode number. The index needs no paths, since it only has files of file systems whose numbers are unique.
+	paths string
+
+	files   string // the devices and inodes
+	version string // the sizes and times
+	size    int64
 }
 
 // add appends a file.
@@ -36,8 +35,9 @@ func (s *stamp) add(path string, info fs.FileInfo) {
 		id = path
 	}
 
+	s.paths += path + "\x00"
 	s.files += id + "\x00"
-	s.version += fmt.Sprintln(info.Size(), info.ModTime().UnixNano(), changed.UnixNano())
+	s.version += fmt.Sprintln(rulesRevision, info.Size(), info.ModTime().UnixNano(), changed.UnixNano())
 	s.size += info.Size()
 }
 
@@ -53,35 +53,33 @@ func stampOf(files []*os.File) (s stamp) {
 	return s
 }
 
-// trustOf returns the least trust in the stamps that some files have at the time now.
-func trustOf(files []*os.File, now time.Time) trust {
-	least := always
+// areTrusted reports whether [isTrusted] holds for all of the files.
+func areTrusted(files []*os.File, now time.Time) bool {
 	for _, f := range files {
-		least = min(least, trustOfFile(f, now))
+		if !isTrusted(f, now) {
+			return false
+		}
 	}
-	return least
+	return true
 }
 
-func trustOfFile(f *os.File, now time.Time) trust {
+// isTrusted reports whether every write to f after the time now is certain to change its stamp.
+func isTrusted(f *os.File, now time.Time) bool {
 	info, err := f.Stat()
 	if err != nil {
-		return never
+		return false
 	}
+
+	// A change time in whole seconds suggests that the file system rounds its times.
 	_, changed := identify(info)
+	if changed.Nanosecond() == 0 || !keepsChangeTimes(f) {
+		return false
+	}
+
 	age := now.Sub(changed)
-
-	if changed.Nanosecond() != 0 && keepsChangeTimes(f) {
-		written, known := isOpenForWriting(f)
-		if written {
-			return never
-		}
-		if known && age > tick || age > writeback {
-			return always
-		}
+	open, known := isOpenForWriting(f)
+	if known {
+		return !open && age > tick
 	}
-
-	if age > coarseTick {
-		return inOperation
-	}
-	return never
+	return age > writeback
 }

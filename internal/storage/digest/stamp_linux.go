@@ -19,6 +19,9 @@ func identify(info fs.FileInfo) (id string, changed time.Time) {
 const zfsMagic = 0x2fc12fc1
 
 // keepsChangeTimes reports whether the file system is known to give a file a new change time with every write.
+//
+// Overlayfs is left out on purpose. A memory map refers to the file in the underlying layer, so [isOpenForWriting] does not
+// see it once its descriptor is closed. That layer may also be a file system that is not listed here, such as tmpfs.
 func keepsChangeTimes(f *os.File) bool {
 	var system unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &system) != nil {
@@ -26,7 +29,7 @@ func keepsChangeTimes(f *os.File) bool {
 	}
 
 	switch uint32(system.Type) {
-	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic:
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfsMagic:
 		return true
 	}
 	return false

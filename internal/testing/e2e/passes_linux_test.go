@@ -48,8 +48,9 @@ steps: 2
 func newUser(t *testing.T) user {
 	u := user{t, t.TempDir()}
 	var system unix.Statfs_t
-	if noError(t, unix.Statfs(u.dir, &system)); system.Type == unix.TMPFS_MAGIC {
-		t.Skip("files on a tmpfs are always read again")
+	noError(t, unix.Statfs(u.dir, &system))
+	if system.Type == unix.TMPFS_MAGIC || system.Type == unix.OVERLAYFS_SUPER_MAGIC {
+		t.Skip("files on tmpfs and overlayfs are always read again; set TMPDIR to a folder on another file system")
 	}
 
 	rows, random := []byte("a,b,note,y\n"), rand.New(rand.NewPCG(1, 2))
