@@ -57,6 +57,9 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 		return 0, err
 	}
 	defer f.scratch.remove()
+	if err := c.awaitPredecessor(signaled); err != nil {
+		return 0, err
+	}
 	if f.state, err = c.openState(); err != nil {
 		return 0, err
 	}

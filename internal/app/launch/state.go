@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
@@ -20,6 +22,9 @@ const filePrefix = ".lockstep-run-"
 
 // scratchPrefix begins the names of the folders in the machine's temporary directory.
 const scratchPrefix = "lockstep-run-"
+
+// launchFile is the file in the folder of a state that names the launch which has last used it.
+const launchFile = "launch"
 
 // errForeign means that another user has created a file under the name that this launch needs. Give up at once.
 var errForeign = errors.New("belongs to another user: remove it, or name a folder of your own with --state-dir")
@@ -99,18 +104,54 @@ func openScratch() (lockedDir, error) {
 	return dir, nil
 }
 
+// statePrefix begins the names of the folders that hold a state of this command.
+func (c Config) statePrefix() string {
+	return filePrefix + digestOf(c.Command, c.Task.ArrayIndex) + "-"
+}
+
+// isOwnState reports whether the state at path was last used by this launch, before its launcher restarted it.
+func (c Config) isOwnState(path string) bool {
+	launch, _ := os.ReadFile(filepath.Join(path, launchFile)) // a launch that was killed early has none
+	return string(launch) == c.Task.Launch
+}
+
+// awaitPredecessor waits until the first rank that this one replaces has released its state.
+//
+// If a Job is deleted and applied again, Kubernetes starts the new pods while the old ones are still handing over their
+// state. A file server also keeps the lock of a machine that has died for a while. In both cases openState would take
+// a new folder, and the training would start from the beginning.
+func (c Config) awaitPredecessor(ctx context.Context) error {
+	states := dirsWithPrefix(c.Dir, c.statePrefix())
+	own := slices.IndexFunc(states, c.isOwnState)
+	if !c.Task.Restarts || own < 0 {
+		return nil
+	}
+
+	var locked bool
+	err := poll(ctx, func(waited time.Duration) bool {
+		dir, err := lockDir(states[own])
+		if err == nil {
+			dir.release()
+		}
+		locked = errors.Is(err, filelock.ErrLocked) // openState reports any other error
+		return !locked || waited > c.Wait
+	}, func() {
+		fmt.Fprintf(c.Log, "lockstep: waiting up to %s for an earlier pod of this Job to release %s\n", c.Wait, states[own])
+	})
+	if err == nil && locked {
+		return fmt.Errorf("an earlier pod of this Job is still using %s after %s: delete that pod, or allow more time with --wait", states[own], c.Wait)
+	}
+	return err
+}
+
 // openState returns the folder for the coordinator's data. It takes the folder that an earlier launch of the same
 // command has left, unless that launch is still running: the same command may run twice at once, with other variables.
 func (c Config) openState() (lockedDir, error) {
-	prefix := filePrefix + digestOf(c.Command, c.Task.ArrayIndex) + "-"
-	const launchFile = "launch"
+	prefix := c.statePrefix()
 
 	// If several such launches were interrupted, one that its launcher restarts must get its own folder back.
 	candidates := dirsWithPrefix(c.Dir, prefix)
-	if own := slices.IndexFunc(candidates, func(path string) bool {
-		launch, _ := os.ReadFile(filepath.Join(path, launchFile)) // a launch that was killed early has none
-		return string(launch) == c.Task.Launch
-	}); own > 0 {
+	if own := slices.IndexFunc(candidates, c.isOwnState); own > 0 {
 		candidates[0], candidates[own] = candidates[own], candidates[0]
 	}
 
