@@ -13,6 +13,7 @@ from test_calls import asleep
 from torch.nn import functional as F
 
 import lockstep.torch
+from lockstep.torch._versions import OLDEST_TRANSFORMERS, minor
 
 transformers, tokenizers = pytest.importorskip("transformers"), pytest.importorskip("tokenizers")
 
@@ -385,3 +386,15 @@ def test_a_refusal_leaves_no_noise_in_the_model() -> None:
 def test_a_trainer_has_its_own_recipe() -> None:
     with pytest.raises(TypeError, match="set them in the Trainer"):
         lockstep.torch.fit(classifier(), epochs=2)
+
+
+def test_only_supported_releases_train() -> None:
+    """CI runs this with the newest release of transformers, with the oldest supported one, and with the one before that."""
+    trainer = classifier(num_train_epochs=1)
+    if minor(transformers.__version__) >= OLDEST_TRANSFORMERS:
+        assert lockstep.torch.fit(trainer, workers=1).global_step == 3
+        return
+
+    with pytest.raises(lockstep.InvalidJob, match=f"transformers {transformers.__version__}; run pip install 'transformers>=5.19"):
+        lockstep.torch.fit(trainer, workers=1)
+    assert trainer.state.global_step == 0

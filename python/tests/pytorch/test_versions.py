@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lockstep.torch._versions import NEWEST, OLDEST, checked, minor
+from lockstep.torch._versions import NEWEST, OLDEST, OLDEST_TRANSFORMERS, checked, minor
 
 ROOT = Path(__file__).parents[3]
 PACKAGE = ROOT / "python/src/lockstep"
@@ -17,6 +17,11 @@ def test_installing_and_ci_have_the_same_versions() -> None:
     assert f'"torch>={OLDEST[0]}.{OLDEST[1]},<{NEWEST[0]}.{NEWEST[1] + 1}"' in (ROOT / "python/pyproject.toml").read_text()
     for name, version in (("torch-oldest", OLDEST), ("torch", NEWEST)):
         assert minor((ROOT / f".ci/{name}-requirements.txt").read_text().partition("torch==")[2]) == version
+
+
+def test_the_guide_and_ci_have_the_same_oldest_transformers() -> None:
+    assert minor((ROOT / ".ci/torch-oldest-requirements.txt").read_text().partition("transformers==")[2]) == OLDEST_TRANSFORMERS
+    assert minor((ROOT / "docs/guides/pytorch.md").read_text().partition("`Trainer` of transformers")[2]) == OLDEST_TRANSFORMERS
 
 
 @pytest.mark.filterwarnings("error")

@@ -9,6 +9,7 @@ import torch
 from lockstep._warnings import warn
 
 OLDEST, NEWEST = (2, 12), (2, 16)  # as in pyproject.toml, and in the requirements of .ci
+OLDEST_TRANSFORMERS = (5, 19)  # whose Trainer fit takes. Older ones lack private attributes that fit sets
 
 
 def minor(version: str) -> tuple[int, ...]:

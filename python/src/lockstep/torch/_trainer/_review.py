@@ -8,6 +8,7 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._seeds import was_seeded
 from lockstep.torch._private import BatchNorm
+from lockstep.torch._versions import OLDEST_TRANSFORMERS, minor
 
 # Arguments for the speed or the memory of PyTorch's own loop. They are off while fit runs.
 SWITCHED_OFF = ("activation_checkpointing", "gradient_checkpointing", "use_liger_kernel", "auto_find_batch_size")
@@ -51,9 +52,10 @@ def _package(x: Any) -> str:
 def check(trainer: Any) -> None:
     """Refuse a trainer whose steps a job cannot make."""
     args, name = trainer.args, type(trainer).__name__
-    if not hasattr(trainer, "_run_epoch"):
-        version = sys.modules["transformers"].__version__
-        raise InvalidJob(f"fit does not know the Trainer of transformers {version}; run pip install 'transformers>=5.20,<6'")
+    version = sys.modules["transformers"].__version__
+    if minor(version) < OLDEST_TRANSFORMERS or not hasattr(trainer, "_run_epoch"):
+        oldest = ".".join(map(str, OLDEST_TRANSFORMERS))
+        raise InvalidJob(f"fit does not know the Trainer of transformers {version}; run pip install 'transformers>={oldest},<6'")
 
     if any(_package(kind) == "trl" for kind in type(trainer).__mro__):
         _check_trl(trainer)
