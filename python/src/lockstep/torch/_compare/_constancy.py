@@ -91,6 +91,12 @@ class Trials:
             self._has_control |= not repeats
             return _isolation.isolated(trial, self._patience)
         except _isolation.Unknown as cause:
+            if isinstance(cause, _isolation.Crashed) and self._has_control:  # the same trial without conditions has not crashed
+                raise InvalidJob(
+                    "the step crashes its process when fit tries it with later counters or other metrics, so its loss may change "
+                    f"during the training; move the code that depends on such a value to {in_callback()}"
+                ) from None
+
             self._patience = 0
             warn(
                 f"fit could not try whether the loss follows a counter, the scheduler, a metric or a random number, because {cause}; "

@@ -4,16 +4,20 @@ import builtins
 import io
 import json
 import os
-import select
+import selectors
 import signal
+import stat
 import sys
 import warnings
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import torch
 
+from lockstep._errors import InvalidJob
+
+_ATTEMPTS = 3  # of a trial whose process crashes, which a thread of some library can cause by chance
 _CHANGING = ("os.remove", "os.rename", "os.rmdir", "os.mkdir", "os.truncate", "os.link", "os.symlink", "os.system")  # audit events
 
 
@@ -21,42 +25,82 @@ class Unknown(Exception):
     """A trial has no result, perhaps only because of its isolation. The caller warns."""
 
 
+class Crashed(Unknown):
+    """The process of a trial has ended without an answer in every attempt."""
+
+
+class Refusal(Exception):
+    """A trial raises it so that isolated raises InvalidJob with the same message."""
+
+
 def isolated(trial: Callable[[], str | None], seconds: float) -> str | None:
     """Return the result of a trial, or raise Unknown."""
     if not hasattr(os, "fork"):
         raise Unknown("this system lacks fork")
 
+    for _ in range(_ATTEMPTS):
+        try:
+            answer = _attempt(trial, seconds)
+        except OSError as error:  # as at the limit of processes, of memory or of open files
+            raise Unknown(f"it cannot start a process: {error}") from error
+        if answer:
+            break
+    else:
+        raise Crashed("the forked process has crashed")
+
+    kind, text = json.loads(answer)
+    if kind == "refusal":
+        raise InvalidJob(text)
+    if kind == "failure":
+        raise Unknown(text)
+    return text
+
+
+def _attempt(trial: Callable[[], str | None], seconds: float) -> bytes:
+    """Run a trial in a new process. Return its answer, which is empty after a crash."""
     reader, writer = os.pipe()
+    with ExitStack() as cleanup:
+        cleanup.callback(os.close, reader)
+        try:
+            child = _fork(trial, writer)
+        finally:
+            os.close(writer)
+        cleanup.callback(_kill, child)
+
+        selector = cleanup.enter_context(selectors.DefaultSelector())  # select.select fails for descriptors from 1,024 on
+        selector.register(reader, selectors.EVENT_READ)
+        if not selector.select(seconds):
+            raise Unknown("the forked process waits, probably for another thread")
+        return os.read(reader, 1 << 16)
+
+
+def _fork(trial: Callable[[], str | None], pipe: int) -> int:
+    """Start a process that writes the answer of a trial to a pipe, and return its id."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # of threads
         child = os.fork()
     if not child:
         try:
-            os.write(writer, json.dumps(_answer(trial, writer)).encode())
+            os.write(pipe, json.dumps(_answer(trial, pipe)).encode())
         finally:
             os._exit(0)
-
-    os.close(writer)
-    try:
-        answer = os.read(reader, 1 << 16) if select.select([reader], [], [], seconds)[0] else b""
-    finally:
-        os.close(reader)
-        with suppress(OSError):  # the script may ignore SIGCHLD
-            os.kill(child, signal.SIGKILL)
-            os.waitpid(child, 0)
-
-    result, failure = json.loads(answer) if answer else (None, "it has crashed, or waits for another thread")
-    if failure:
-        raise Unknown(failure)
-    return result
+    return child
 
 
-def _answer(trial: Callable[[], str | None], pipe: int) -> tuple[str | None, str]:
+def _kill(child: int) -> None:
+    with suppress(OSError):  # the script may ignore SIGCHLD
+        os.kill(child, signal.SIGKILL)
+        os.waitpid(child, 0)
+
+
+def _answer(trial: Callable[[], str | None], pipe: int) -> tuple[str, str | None]:
     try:
         _cut_off(pipe)
-        return trial(), ""
+        return "result", trial()
+    except Refusal as refusal:
+        return "refusal", str(refusal)
     except (Exception, SystemExit) as error:  # noqa: BLE001 - from the user's code
-        return None, f"the step fails in a process without files and connections: {error!r}"[:500]
+        return "failure", f"the step fails in a process without files and connections: {error!r}"[:500]
 
 
 def _cut_off(kept: int) -> None:
@@ -65,7 +109,11 @@ def _cut_off(kept: int) -> None:
 
     nowhere = os.open(os.devnull, os.O_RDWR)
     for descriptor in {*map(int, os.listdir("/dev/fd"))} - {kept, nowhere}:
-        os.dup2(nowhere, descriptor)
+        # The descriptors of epoll and eventfd have no file type, and carry none of the script's data. They stay, because
+        # gRPC starts its threads again in a forked process, and those abort it if their descriptors are replaced.
+        with suppress(OSError):  # the list includes the descriptor with which it was read
+            if stat.S_IFMT(os.fstat(descriptor).st_mode):
+                os.dup2(nowhere, descriptor)
     resource.setrlimit(resource.RLIMIT_NOFILE, (0, 0))
 
     def discarding(file: object, mode: str = "r", *_: Any, **__: Any) -> Any:
