@@ -47,7 +47,8 @@ class Noisy(D.Dataset):
 
 def training(data: Any, **given: Any) -> Training:
     names = "loss", "step", "optimizer", "scheduler", "scheduler_step", "clip_norm", "epochs", "steps", "steps_per_epoch", "batch_size", "draws"
-    return Training(nn.Identity(), {"train": data}, **dict.fromkeys(names) | given)
+    optimizer = torch.optim.SGD([nn.Parameter(torch.zeros(1))])
+    return Training(nn.Identity(), {"train": data}, **dict.fromkeys(names) | {"optimizer": optimizer} | given)
 
 
 class Program:

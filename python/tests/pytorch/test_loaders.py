@@ -47,7 +47,8 @@ class Jittered(D.Dataset):
 def read(
     data: Any, epochs: int | None = 3, steps: int | None = None, draws: int | None = None, size: int | None = None, period: int | None = None
 ) -> _reading.Splits:
-    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, period, size, draws))
+    recipe = None, None, torch.optim.SGD([nn.Parameter(torch.zeros(1))]), None, None, None
+    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *recipe, epochs, steps, period, size, draws))
 
 
 def centered(records: list[Any]) -> Any:

@@ -111,7 +111,7 @@ def test_wrappers() -> None:
         (lambda o: (o, lr.StepLR(o, 1), "step"), 'expected "batch"'),
         (lambda o: (o, lr.ReduceLROnPlateau(o)), "reads metrics.*step with your score in on_epoch"),
         (lambda o: (o, lr.StepLR(sgd(), 1)), "another optimizer"),
-        (lambda o: (o, abs), "LambdaLR takes a function"),
+        (lambda o: (o, [lr.StepLR(o, 1)]), "expected an LRScheduler or a function.*got list"),
         (lambda o: ([o, sgd()],), "recipe gan"),
         (lambda o: (optim.LBFGS(o.param_groups[0]["params"]),), "LBFGS.*recipe gan"),
     ],

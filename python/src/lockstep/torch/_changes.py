@@ -20,7 +20,8 @@ from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._probe import can_probe, probe
 from lockstep.torch._job import Job
 from lockstep.torch._private import has_hooks, version
-from lockstep.torch._recipe._schedule import settings_of, state_of
+from lockstep.torch._recipe._schedule import state_of
+from lockstep.torch._recipe._settings import ChangesOptimizer, settings_of
 from lockstep.torch._remedies import in_stages
 from lockstep.torch._weights import named_tensors
 
@@ -66,6 +67,8 @@ class Monitor:
         """Return None if the step still computes the job's loss, and else a quoted line. The module must have the present weights."""
         try:
             return self._job.difference()
+        except ChangesOptimizer as error:  # as a difference, it ends the job in a way that keeps the weights
+            return f"\n  {error}"
         except Exception as error:  # noqa: BLE001 - as on another device; the training must not be lost
             warn(f"the loss now fails in PyTorch, so it cannot be checked for changes, and the job keeps the first: {error!r}")
             return None

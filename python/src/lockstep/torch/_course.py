@@ -21,6 +21,7 @@ from lockstep.torch._feed._reading import Splits
 from lockstep.torch._feed._seeds import seeded, snapshot
 from lockstep.torch._feed._stream import Start
 from lockstep.torch._job import Job
+from lockstep.torch._recipe._function import RateFunction
 from lockstep.torch._recipe._schedule import is_plateau, plain_optimizer
 from lockstep.torch._training import Training
 
@@ -161,7 +162,9 @@ class Course:
         own = self.training
         arguments = own.arguments() | change.replaced
         scheduler = arguments["scheduler"]
-        if change.replaced and scheduler is not None:
+        if isinstance(scheduler, RateFunction):  # a function belongs to no optimizer, so it also serves a new one
+            scheduler.optimizer = plain_optimizer(arguments["optimizer"])
+        elif change.replaced and scheduler is not None:
             is_idle = plain_optimizer(scheduler.optimizer) is not plain_optimizer(arguments["optimizer"])
             arguments["scheduler"] = None if is_idle or is_plateau(scheduler) else scheduler
 

@@ -80,8 +80,9 @@ def fit(
             epochs and scheduler_step then count these epochs, not passes.
         batch_size: records per step, summed over all workers; by default those of a batch of data.
         draws: if data are random, write this many epochs ahead and repeat them, so that the job does not need this process.
-        scheduler: an LRScheduler that reads no metrics. Step a ReduceLROnPlateau in on_epoch instead.
-        scheduler_step: whether the loop stepped it after each "batch" or "epoch".
+        scheduler: an LRScheduler that reads no metrics, or a function from the step, which counts from 0, to the rate of all
+            parameter groups. Step a ReduceLROnPlateau in on_epoch instead.
+        scheduler_step: whether the loop stepped it after each "batch" or "epoch". With "epoch", a function gets the epoch.
         clip_norm: as max_norm of clip_grad_norm_.
         test: records on which the metrics are measured.
         validation: records that are evaluated after each epoch, for early stopping.

@@ -61,7 +61,7 @@ class Job:
         self.step = (
             FunctionStep(training.module, training.step, lambda tensors: self._data.layout.rebuild(tensors), optimizer)
             if training.loss is None
-            else Step(training.module, training.loss)
+            else Step(training.module, training.loss, optimizer)
         )
         self._tensors = _weights.named_tensors(self.step.module, self.step.loss)
         _inspection.check_tensors(self._tensors)

@@ -16,6 +16,7 @@ from lockstep._program import as_flags
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
+from lockstep.torch._recipe._schedule import as_scheduler
 
 StepFunction = Callable[[Any], Any]
 SchedulerStep = Literal["batch", "epoch"]
@@ -75,6 +76,7 @@ class Training:
         self._check_recipe()
 
         self.module = unwrapped(self.module)
+        self.scheduler = as_scheduler(self.scheduler, self.optimizer)
         if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
             warn("each process that calls fit trains a whole job of its own; to train once on all machines, put `lockstep run --` before `python`, and remove init_process_group")
 

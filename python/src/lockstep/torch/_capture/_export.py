@@ -38,6 +38,7 @@ from lockstep.torch._private import (
     without_mask_detection,
     without_stack_traces,
 )
+from lockstep.torch._recipe._settings import constant_settings
 from lockstep.torch._remedies import drop_last, remedy
 
 Loss = Callable[[Any, Tensor], Tensor]
@@ -75,9 +76,10 @@ class Origin(NamedTuple):
 class Step(nn.Module):
     """The loss of a batch, whose last tensor is the target."""
 
-    def __init__(self, module: nn.Module, loss: Loss) -> None:
+    def __init__(self, module: nn.Module, loss: Loss, optimizer: torch.optim.Optimizer | None = None) -> None:
         super().__init__()
         self.module, self.loss = module, loss
+        self._optimizer = optimizer  # a call must not change its settings
         self.remedies: Remedies | None = None  # during a capture
         self._names = {id(parameter): name for name, parameter in self.named_parameters()}
         self.autocasts = False  # some call has asked for less precision
@@ -125,6 +127,8 @@ class Step(nn.Module):
         with contextlib.ExitStack() as undo:
             for variable in () if self._keeps or self.remedies is not None else self._saved():
                 undo.callback(variable.undo)
+            if self._optimizer is not None and self.remedies is None:  # a capture cannot read a rate that is a tensor
+                undo.enter_context(constant_settings(self._optimizer, "the step"))
             with mode:
                 loss = run_step(self._compute, batch, mode)
         mode.check_size()
@@ -160,7 +164,7 @@ class FunctionStep(Step):
         rebuild: Callable[[Sequence[Tensor]], Any],
         optimizer: torch.optim.Optimizer,
     ) -> None:
-        super().__init__(module, outside(module, optimizer))
+        super().__init__(module, outside(module, optimizer), optimizer)
         self.function, self._rebuild = function, rebuild
 
     def _compute(self, batch: Sequence[Tensor], mode: "_Annotating") -> Tensor:

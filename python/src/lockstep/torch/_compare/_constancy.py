@@ -22,6 +22,7 @@ from lockstep.torch._compare._reference import restored
 from lockstep.torch._compare._trace import Trace
 from lockstep.torch._feed._seeds import random_state
 from lockstep.torch._recipe._schedule import Schedule
+from lockstep.torch._recipe._settings import ChangesOptimizer
 from lockstep.torch._remedies import in_callback, remedy
 
 Advance = Callable[[int], AbstractContextManager[object]]  # sets a counter as it would be after some steps
@@ -74,12 +75,10 @@ class Trials:
             with quiet(), self._step.recording(), ExitStack() as stack:
                 for condition in conditions:
                     stack.enter_context(condition)
-                if not repeats:
-                    return self.difference()
-
-                end = time.process_time() + 2
-                lines = (self.first.difference(self.trace()) for _ in range(repeats) if time.process_time() < end)
-                return next((line for line in lines if line is not None), None)
+                try:
+                    return self._rare_difference(repeats) if repeats else self.difference()
+                except ChangesOptimizer as error:  # the conditions may suppress a ValueError
+                    raise _isolation.Refusal(error) from None
 
         self.first.read_source()  # a trial can open no file
         if not self._patience:
@@ -103,6 +102,11 @@ class Trials:
                 f"the job repeats the first computation, so change such a value only in {in_callback()}"
             )
             return None
+
+    def _rare_difference(self, repeats: int) -> str | None:
+        end = time.process_time() + 2
+        lines = (self.first.difference(self.trace()) for _ in range(repeats) if time.process_time() < end)
+        return next((line for line in lines if line is not None), None)
 
     def _control(self) -> str | None:
         with quiet():

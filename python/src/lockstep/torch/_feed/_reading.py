@@ -28,6 +28,8 @@ from lockstep.torch._feed._loader import Source
 from lockstep.torch._feed._preview import Preview
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._feed._stream import Start, Stream
+from lockstep.torch._recipe._schedule import plain_optimizer
+from lockstep.torch._recipe._settings import with_constant_settings
 from lockstep.torch._remedies import drop_last
 from lockstep.torch._training import Training
 
@@ -57,7 +59,7 @@ class Splits:
         self.is_permuted = False
         self.partial = False  # the steps end within the first epoch, whose rest is not read
         self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
-        source = self._source("train")
+        source = self._watching_optimizer(self._source("train"))
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
         self.loader = training.splits["train"] if source.loader is None else source.loader  # without its wrappers
@@ -155,6 +157,15 @@ class Splits:
             return _loader.of_records(data, _what(split))
         several = split == "train" and (self._training.setting("epochs") or 1) > 1 and self._training.draws != 1
         return _loader.of_batches(data, _what(split), several=several)
+
+    def _watching_optimizer(self, source: Source) -> Source:
+        """Return a source that refuses a loader which changes the optimizer, also while it runs beside the training."""
+        once, draw, optimizer = source.once, source.draw, plain_optimizer(self._training.optimizer)
+        if once:
+            source.once = lambda: with_constant_settings(once(), optimizer)
+        if draw:
+            source.draw = lambda epoch: with_constant_settings(draw(epoch), optimizer)
+        return source
 
     def _read_training(self, source: Source, feeding: Feeding | None) -> None:
         if source.once and (feeding or not self._training.steps_per_epoch):

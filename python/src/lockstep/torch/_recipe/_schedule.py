@@ -13,6 +13,7 @@ from torch.optim import lr_scheduler
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
+from lockstep.torch._recipe._function import RateFunction
 from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._table import Curve
 from lockstep.torch._remedies import remedy
@@ -115,8 +116,9 @@ class Schedule:
         try:
             with _without_optimizer_steps():
                 for row in rates:
-                    row[:] = [float(group["lr"]) for group in groups]
+                    before = [float(group["lr"]) for group in groups]
                     self.scheduler.step()
+                    row[:] = groups[0]["lr"] if isinstance(self.scheduler, RateFunction) else before
                     self._calls += 1
         except Exception as error:  # noqa: BLE001 - the trained model must not be lost
             warn(f"scheduler: the model is trained, but the scheduler could not be advanced: {error!r}")
@@ -147,6 +149,17 @@ class Schedule:
         for attributes, first in self._first:
             attributes.clear()
             attributes.update(_copied(first))
+
+
+def as_scheduler(scheduler: Any, optimizer: Any) -> Any:
+    """Return the argument scheduler of fit, with a RateFunction in place of a function."""
+    if not callable(scheduler) or isinstance(scheduler, type | lr_scheduler.LRScheduler):
+        return scheduler
+
+    optimizer = plain_optimizer(optimizer)
+    if len({float(group["lr"]) for group in optimizer.param_groups}) > 1:
+        warn("scheduler: the parameter groups have different rates, but the function gives all of them the same; a LambdaLR keeps their ratios")
+    return RateFunction(optimizer, scheduler)
 
 
 def is_plateau(scheduler: Any) -> bool:
@@ -190,11 +203,6 @@ def plain_optimizer(optimizer: Any) -> optim.Optimizer:
     return optimizer
 
 
-def settings_of(group: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the settings of a parameter group, without tensors."""
-    return {key: value.tolist() if isinstance(value, Tensor) else value for key, value in group.items() if key != "params"}
-
-
 def _unwrapped(value: Any, name: str) -> Any:
     while type(value).__name__ == f"Accelerated{name.title()}":
         value = getattr(value, name)
@@ -204,7 +212,7 @@ def _unwrapped(value: Any, name: str) -> Any:
 def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, Any]) -> None:
     name = type(scheduler).__name__
     if not isinstance(scheduler, lr_scheduler.LRScheduler):
-        raise InvalidJob(f"scheduler: expected an LRScheduler, got {name}; LambdaLR takes a function of the step, and ChainedScheduler several schedulers")
+        raise InvalidJob(f"scheduler: expected an LRScheduler or a function from the step to the rate, got {name}; ChainedScheduler joins several schedulers")
     arguments = inspect.signature(scheduler.step).parameters.values()
     if is_plateau(scheduler) or any(a.name.startswith(("metric", "loss")) for a in arguments):
         raise InvalidJob(f"scheduler: {name} reads metrics, so its rates cannot be recorded ahead; {remedy(_PLATEAU, trainer=_FIXED_SCHEDULE)}")
@@ -229,7 +237,7 @@ def _interval(scheduler: Any, interval: str | None, steps: int, steps_per_epoch:
         return interval
     if interval is not None:
         raise InvalidJob(f'scheduler_step: expected "batch" or "epoch", got {interval!r}')
-    if steps_per_epoch == 1 or _lengths(scheduler) == {steps}:
+    if steps_per_epoch == 1 or isinstance(scheduler, RateFunction) or _lengths(scheduler) == {steps}:
         return "batch"
     raise InvalidJob(
         f'scheduler: {type(scheduler).__name__} does not say when your loop calls its step(); add scheduler_step="batch" or scheduler_step="epoch"'
@@ -256,7 +264,17 @@ def _copy(scheduler: Any, optimizer: optim.Optimizer) -> Any:
         raise InvalidJob(f"scheduler: it cannot be copied to record its rates: {error}; use LambdaLR with a plain function") from error
 
 
+def _momentum(group: Mapping[str, Any]) -> float:
+    return float(group["betas"][0] if "betas" in group else group.get("momentum", 0))
+
+
 def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
+    if isinstance(scheduler, RateFunction):
+        values = np.empty((calls, len(optimizer.param_groups), 2))
+        values[:, :, 0] = np.array(scheduler.next_rates(calls))[:, None]
+        values[:, :, 1] = [_momentum(group) for group in optimizer.param_groups]
+        return values
+
     scheduler = _copy(scheduler, optimizer)
     groups = scheduler.optimizer.param_groups
     others = [key for key in optimizer.defaults if key not in ("lr", "momentum", "betas")]
@@ -272,7 +290,7 @@ def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
             try:
                 if call:
                     scheduler.step()
-                values[call] = [(float(g["lr"]), float(g["betas"][0] if "betas" in g else g.get("momentum", 0))) for g in groups]
+                values[call] = [(float(g["lr"]), _momentum(g)) for g in groups]
             except Exception as error:
                 raise InvalidJob(f"scheduler: call {call} of {calls} of its step() fails with {error!r}; check its length and scheduler_step") from error
             if fixed() != first:
