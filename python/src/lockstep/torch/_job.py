@@ -23,6 +23,7 @@ from lockstep.torch._capture._batch import Sizes
 from lockstep.torch._capture._export import DependsOnTensor, FunctionStep, Step, capture, has_one_size, origin, sample_for
 from lockstep.torch._capture._modes import in_modes, modes_of, switch_parts
 from lockstep.torch._compare import _heap, _overrides, _step
+from lockstep.torch._compare._carried import explaining_state
 from lockstep.torch._compare._constancy import Trials, explain_branch
 from lockstep.torch._compare._reference import reference, restored
 from lockstep.torch._compare._sample import Sampler
@@ -98,7 +99,7 @@ class Job:
     def write(self, *, local: bool = False) -> None:
         """local means that the job may continue a checkpoint on this machine."""
         training, data = self._training, self._data
-        with self.step.plainly(), in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
+        with self._calling_step():
             program = self._capture()
             self.seed = self._choose_seed()
             self._fused = not (local and self.info.continues_old_job(self.seed))
@@ -117,6 +118,18 @@ class Job:
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
+
+    @contextmanager
+    def _calling_step(self) -> Iterator[None]:
+        """Surround the capture and the checks of the step. The modes of the module and PyTorch's generator are restored afterwards."""
+
+        def batches() -> Iterator[list[torch.Tensor]]:
+            full = self._data.sizes()[0]
+            return (self._data.train.sample(size) for size in (min(2, full), full))
+
+        with self.step.plainly(), in_modes(modes_of(self._training.module)), torch.random.fork_rng(devices=[]):
+            with explaining_state(self.step, batches, self._tensors):
+                yield
 
     def rewrite(self, training: Training) -> bool:
         """Write a further job with the same layers, and report whether that is possible: its recipe must train the same tensors."""
