@@ -1,9 +1,10 @@
 """Writes a module, its data and its optimizer as a job, and checks that job against PyTorch."""
 
 import re
+import warnings
 import zlib
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -33,15 +34,15 @@ from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._fitting import Fitting, Misfit
 from lockstep.torch._feed._lengths import Lengths
-from lockstep.torch._feed._reading import Splits
-from lockstep.torch._feed._seeds import job_seed
+from lockstep.torch._feed._reading import FirstBatches, Splits
+from lockstep.torch._feed._seeds import job_seed, snapshot
 from lockstep.torch._info import Info
 from lockstep.torch._lower._model import lower
 from lockstep.torch._lower._network import Network
 from lockstep.torch._lower._operators import name_of
 from lockstep.torch._recipe._optimizer import Optimizer, check_optimizer
 from lockstep.torch._recipe._plan import Plan
-from lockstep.torch._recipe._schedule import Schedule, plain_optimizer
+from lockstep.torch._recipe._schedule import Schedule, check_without_length, plain_optimizer
 from lockstep.torch._recipe._state import State
 from lockstep.torch._remedies import drop_last
 from lockstep.torch._training import Training
@@ -72,8 +73,8 @@ class Job:
             feeding = None  # its epochs were written ahead
         if feeding:
             feeding = replace(feeding, continues_draws=partial(self.info.continues_draws, self._tensors.values(), feeding.cluster))
-        with noticing_feedback(training.module, optimizer):
-            self._data: Splits = data or Splits(folder, training, feeding)
+        with noticing_feedback(training.module, optimizer) as unnoticed:
+            self._data: Splits = data or Splits(folder, training, feeding, partial(_check_early, training, unnoticed))
         self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
         self._set_recipe(training)
 
@@ -119,6 +120,19 @@ class Job:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
 
+    def check(self) -> None:
+        """Raise what write would raise of the step and its operators, without the comparison. The step's variables stay as they are."""
+        start = self.step.snapshot()
+        try:
+            with self._calling_step():
+                program = self._capture()
+                self._fused = True
+                self._network(program, {})
+                Trials(self.step, self._sample, self._tensors).check(self.schedule)
+        finally:
+            for variable in start.changes():
+                variable.undo()
+
     @contextmanager
     def _calling_step(self) -> Iterator[None]:
         """Surround the capture and the checks of the step. The modes of the module and PyTorch's generator are restored afterwards."""
@@ -127,9 +141,13 @@ class Job:
             full = self._data.sizes()[0]
             return (self._data.train.sample(size) for size in (min(2, full), full))
 
-        with self.step.plainly(), in_modes(modes_of(self._training.module)), torch.random.fork_rng(devices=[]):
-            with explaining_state(self.step, batches, self._tensors):
-                yield
+        with (
+            self.step.plainly(),
+            in_modes(modes_of(self._training.module)),
+            torch.random.fork_rng(devices=[]),
+            explaining_state(self.step, batches, self._tensors),
+        ):
+            yield
 
     def rewrite(self, training: Training) -> bool:
         """Write a further job with the same layers, and report whether that is possible: its recipe must train the same tensors."""
@@ -366,6 +384,22 @@ class Job:
             for key, value in (job | self._optimizer.fields(network.parameters) | fields).items():
                 lines = [f"\n  - {portable_json(x)}" for x in value] if key in ("model", "groups") else [f" {portable_json(value)}"]
                 file.write(f"{key}:{''.join(lines)}\n")
+
+
+def _check_early(training: Training, unnoticed: Callable[[], AbstractContextManager[None]], data: FirstBatches) -> None:
+    """Refuse what the first batches can show, so that a long read is not wasted.
+
+    Whether this runs depends on the speed of the loader. It must therefore leave no trace that could change the job.
+    """
+    restore = snapshot()
+    with unnoticed(), warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # the real job gives the warnings, with the right numbers
+        if training.scheduler is not None and not data.knows_epoch:
+            # The rates cannot be recorded without the length of the training, so a constant one takes their place.
+            check_without_length(training.scheduler, training.optimizer, training.scheduler_step, data.whole_epoch())
+            training = replace(training, scheduler=lambda _: 1.0, scheduler_step=None)
+        Job(data.train.folder.parent, replace(training), data=data).check()
+    restore()
 
 
 def job_name(module: nn.Module) -> str:

@@ -1,5 +1,7 @@
 """Writes batches as a folder of .npy files, the format arrays of a job."""
 
+import copy
+import shutil
 import struct
 import zlib
 from collections.abc import Iterable, Sequence
@@ -42,6 +44,13 @@ class Arrays:
         folder.mkdir(exist_ok=True)
         for file in self.files.values():
             file.write_bytes(bytes(_HEADER_BYTES))
+
+    def copied(self, folder: Path) -> "Arrays":
+        """Return the records so far, with files of their own in a new folder."""
+        other = copy.deepcopy(self)
+        other.folder, other.files = folder, {name: folder / path.name for name, path in self.files.items()}
+        shutil.copytree(self.folder, folder)
+        return other
 
     def size(self) -> int:
         """Return the bytes of the finished files."""

@@ -46,7 +46,7 @@ class Source:
     drop_last: bool = False  # once returns records that an epoch leaves out
     batch_size: int | None = None
     batches: int | None = None  # of an epoch, if that is known
-    records: int | None = None  # of an epoch, if a sampler tells
+    records: int | None = None  # of an epoch, if a sampler or a Dataset tells
     indices: Sequence[int] | None = None  # in the dataset, of the records that once returns
     loader: Any = None  # the object that draw reads
     collation: Collation = field(default_factory=Collation)
@@ -221,7 +221,8 @@ def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterato
 def of_records(dataset: Any, what: str) -> Source:
     if isinstance(dataset, Tensor | np.ndarray | str | Path) or not isinstance(dataset, IterableDataset | Sized):
         raise TypeError(f"{what}: expected a DataLoader, or a Dataset such as TensorDataset(x, y), got {type(dataset).__name__}")
-    return Source(once=lambda: _chunks(dataset, what), shuffled=True)
+    records = None if isinstance(dataset, IterableDataset) else len(dataset)
+    return Source(once=lambda: _chunks(dataset, what), shuffled=True, records=records)
 
 
 def _chunks(dataset: Any, what: str) -> Iterator[Any]:

@@ -7,7 +7,8 @@ import math
 import re
 import shutil
 import tempfile
-from collections.abc import Collection, Iterable, Sequence
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -19,6 +20,7 @@ from torch import Tensor
 
 from lockstep._errors import InvalidJob
 from lockstep._progress import bar
+from lockstep._scratch import scratch
 from lockstep._warnings import warn
 from lockstep.torch._feed import _loader
 from lockstep.torch._feed._arrays import IGNORED, Arrays, files_checksum
@@ -36,6 +38,8 @@ from lockstep.torch._training import Training
 _DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
 _WATCHED = 8  # batches that must not vary if a loader with steps_per_epoch is to count as fixed
 _CHECK_EVERY = 256  # batches, after which the space is checked again
+_TIMED_SECONDS = 1.0  # of reading, from which the time for the rest is estimated
+_LONG_SECONDS = 5.0  # a read that takes longer is worth a check of its first batches, which costs a further capture
 
 
 class _Uneven(InvalidJob):
@@ -43,12 +47,18 @@ class _Uneven(InvalidJob):
 
 
 class Splits:
-    """The written records, and how the job uses them."""
+    """The written records, and how the job uses them.
+
+    If the training data turn out to take long, check_early is called once with their first batches, and may raise an error.
+    """
 
     layout: Layout
 
-    def __init__(self, folder: Path, training: Training, feeding: Feeding | None = None) -> None:
+    def __init__(
+        self, folder: Path, training: Training, feeding: Feeding | None = None, check_early: "Callable[[FirstBatches], None] | None" = None
+    ) -> None:
         self._folder, self._training = folder, training
+        self._check_early, self._began = check_early, time.monotonic()
         self.arrays: dict[str, Arrays] = {}  # by split
         self.order: dict[str, Any] = {}  # the fields shuffle, drop_last, draws and feed
         self.preview: Preview | None = None  # if the job is fed
@@ -68,6 +78,7 @@ class Splits:
             raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source, feeding)
+        self._check_early = None
         self.train, self.shuffled = self.arrays["train"], source.shuffled
         self._seen_padding = source.collation.padding
         if (records := self._epoch_records()) < 2:
@@ -175,7 +186,7 @@ class Splits:
                 return
             restore()
             self.arrays, self.narrowest = {}, {}
-            self.partial = False
+            self.partial, self.indices = False, None
 
         if feeding and (obstacle := feeding.obstacle(self._training, source)):
             self._why_drawn = f". Without {obstacle}, the loader would run beside the training, with no such limit"
@@ -192,8 +203,8 @@ class Splits:
         if self._is_partial(source):
             self._draw(source)
             return
-        self._write("train", source, source.once())
         self.indices = source.indices
+        self._write("train", source, source.once())
         self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
 
     def _read_periods(self, source: Source) -> None:
@@ -224,6 +235,7 @@ class Splits:
                     self.arrays["train"].append(piece, ragged=True)
                 first = first or len(piece[0])
                 self._note("train", preview.stream.source, piece, first)
+                self._check_if_slow(preview.stream.source, preview.stream.size or first, None)
                 shown.update()
 
         self.arrays["train"].complete = False
@@ -286,12 +298,27 @@ class Splits:
                     self._check_size(source, sizes)
                 if self.batched and sizes[-1]:
                     self._note(split, source, tensors, sizes[0])
+                expected = (source.batches or 0) * sizes[0] or source.records
+                self._check_if_slow(source, self.batch_size, records / expected if expected else None)
                 shown.update()
                 if steps and records >= steps * self.batch_size:
                     break
         if split not in self.arrays:
             raise InvalidJob(f"{what}: has no records")
         return records
+
+    def _check_if_slow(self, source: Source, batch_size: int, fraction: float | None) -> None:
+        """Call check_early if the read is a long one. fraction is the part of it that is done, if that is known."""
+        if not self._check_early or self.arrays["train"].records < 2 * batch_size:
+            return
+        elapsed = time.monotonic() - self._began
+        remaining = elapsed / fraction - elapsed if fraction and elapsed >= _TIMED_SECONDS else 0
+        if max(elapsed, remaining) < _LONG_SECONDS:
+            return
+
+        check, self._check_early = self._check_early, None
+        with scratch() as folder:
+            check(FirstBatches(self, source, batch_size, Path(folder)))
 
     def _flatten(self, split: str, source: Source, batch: Any) -> list[Tensor]:
         if split not in self.arrays:
@@ -375,6 +402,30 @@ class Splits:
         for name, value in zip(self.train.files, self.padding, strict=True):
             if self.preview and value == IGNORED and name in self.train.integers:  # a later batch may be padded
                 self.train.integers[name].add(IGNORED)
+
+
+class FirstBatches(Splits):
+    """A copy of the training records that some Splits have written so far. It has only whole batches, and is never trained on."""
+
+    def __init__(self, splits: Splits, source: Source, batch_size: int, folder: Path) -> None:
+        vars(self).update(vars(splits))
+        self.train = splits.arrays["train"].copied(folder / "train")
+        self.arrays, self.preview, self.partial = {"train": self.train}, None, False
+        self.batch_size, self.shuffled = batch_size, source.shuffled
+        self._seen_padding = source.collation.padding
+        self._finish()
+
+        # The length of a stream is only an estimate. So is that of a loader whose last batch may be dropped after regrouping.
+        is_exact = source.batch_size in (None, batch_size) and "drop_last" not in self._training.changed()
+        self._epoch = self._training.steps_per_epoch or (math.ceil((source.records or 0) / batch_size) if is_exact else 0)
+        self.knows_epoch = bool(self._epoch)
+
+    def sizes(self, split: str = "train") -> list[int]:
+        return [self.batch_size]
+
+    def whole_epoch(self) -> int:
+        """Return the steps of an epoch of all data. Unless knows_epoch, it is a lower bound."""
+        return self._epoch or self.train.records // self.batch_size
 
 
 def _what(split: str) -> str:

@@ -162,6 +162,14 @@ def as_scheduler(scheduler: Any, optimizer: Any) -> Any:
     return RateFunction(optimizer, scheduler)
 
 
+def check_without_length(scheduler: Any, optimizer: Any, interval: str | None, least_steps_per_epoch: int) -> None:
+    """Raise those refusals of Schedule that hold for a training of any length."""
+    scheduler = _unwrapped(scheduler, "scheduler")
+    _check(scheduler, plain_optimizer(optimizer), {})
+    declared = next(iter(_lengths(scheduler)), None)  # the training may turn out to have just that many steps
+    _interval(scheduler, interval, declared or 0, least_steps_per_epoch)
+
+
 def is_plateau(scheduler: Any) -> bool:
     """Report whether a scheduler is stepped with a score, which only the script can do."""
     return any(kind.__name__ in ("ReduceLROnPlateau", "GreedyLR") for kind in type(_unwrapped(scheduler, "scheduler")).__mro__)
