@@ -84,7 +84,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	if f.roster != nil {
 		ending := end{Code: code}
 		if signaled.Err() != nil {
-			ending = end{Code: interruptedCode, Interrupted: true}
+			ending = end{Code: interruptedCode}
 		} else if err != nil {
 			ending.Code = failureCode
 		}
@@ -241,7 +241,7 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	}
 
 	// After a signal the scheduler leaves little time, so the workers must not wait for the command to exit.
-	defer context.AfterFunc(signaled, func() { f.roster.close(end{Code: interruptedCode, Interrupted: true}) })()
+	defer context.AfterFunc(signaled, func() { f.roster.close(end{Code: interruptedCode}) })()
 	if code, err = runCommand(ctx, f.Command, variables); code != 0 || err != nil {
 		return code, err
 	}

@@ -36,9 +36,8 @@ type start struct {
 // end tells a member to stop its worker, and to close the link afterwards.
 type end struct {
 	// Code is the exit code of the first rank. All ranks exit with it, because launchers report whichever comes first.
+	// If the launcher restarts single ranks, a code other than 0 makes the members wait for the next first rank instead.
 	Code int
-	// Interrupted reports whether a signal has stopped the first rank, which its launcher may then restart.
-	Interrupted bool
 	// Refusal, if it is set, says why the first rank does not admit this member.
 	Refusal string `json:",omitempty"`
 }

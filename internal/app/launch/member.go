@@ -20,6 +20,11 @@ import (
 // not restart ranks. The link then returns only if the network was at fault, and a waiting member would only block its node.
 const reconnectPatience = 10 * time.Second
 
+// restartPatience is how long a member at least waits for a first rank that its launcher replaces. Kubernetes delays a
+// replacement by up to ten minutes after repeated evictions, and may then have to add a node. It also ends the waiting
+// members itself if it gives up on the Job.
+const restartPatience = time.Hour
+
 // errLinkLost means that the link has ended without the message end. The member may look for the first rank again.
 var errLinkLost = errors.New("the connection to the first rank is lost")
 
@@ -46,13 +51,20 @@ func runMember(ctx context.Context, c Config) (int, error) {
 		switch {
 		case errors.Is(err, errLinkLost):
 			log.Printf("rank %d: %v", c.Task.Rank, err)
-			if !c.Task.Restarts {
-				patience = min(patience, reconnectPatience)
-			}
 		case err != nil:
 			return 0, err
-		case !ending.Interrupted || !c.Task.Restarts:
+		case ending.Code == 0 || !c.Task.Restarts:
 			return ending.Code, nil
+		default:
+			// Only the first rank may report a failure. If a member exited first, Kubernetes would fail the Job and
+			// delete the first pod, whose log has the reason.
+			log.Printf("rank %d: the first rank has ended with code %d; waiting for its replacement, or for the end of the Job", c.Task.Rank, ending.Code)
+		}
+
+		if c.Task.Restarts {
+			patience = max(patience, restartPatience)
+		} else {
+			patience = min(patience, reconnectPatience)
 		}
 	}
 }

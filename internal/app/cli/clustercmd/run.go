@@ -30,7 +30,9 @@ With --hosts, COMMAND runs on this machine, and your ssh starts a worker on each
 host. The hosts need no installation if they have this machine's platform.
 
 If the launch is interrupted, the same line continues its jobs from their last
-checkpoint. All tasks exit with the exit code of COMMAND.`
+checkpoint. All tasks exit with the exit code of COMMAND. On Kubernetes only the
+first pod reports a failure, and the others wait until it is replaced or the Job
+ends.`
 
 // NewRun returns the command run.
 func NewRun(r job.Reader) *cobra.Command {
