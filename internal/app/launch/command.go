@@ -58,7 +58,7 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	}
 
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return 128 + int(status.Signal()), nil
+		return signalCodes + int(status.Signal()), nil
 	}
 	return cmd.ProcessState.ExitCode(), nil
 }

@@ -24,6 +24,8 @@ const (
 	failureCode = 1
 	// interruptedCode is the exit code of the members if a signal has stopped the first rank, as for all commands.
 	interruptedCode = 130
+	// signalCodes is added to the number of a signal to give the exit code of a process that the signal has ended.
+	signalCodes = 128
 )
 
 // first is the state of the first rank.
@@ -242,7 +244,13 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 
 	// After a signal the scheduler leaves little time, so the workers must not wait for the command to exit.
 	defer context.AfterFunc(signaled, func() { f.roster.close(end{Code: interruptedCode}) })()
-	if code, err = runCommand(ctx, f.Command, variables); code != 0 || err != nil {
+	code, err = runCommand(ctx, f.Command, variables)
+
+	// A script may handle the signal and exit with 0 or 1. Kubernetes would then end the Job instead of replacing the pod.
+	if f.Task.Restarts && signaled.Err() != nil && code < signalCodes {
+		code = interruptedCode
+	}
+	if code != 0 || err != nil {
 		return code, err
 	}
 	return 0, f.saveRequestedModels(ctx)
