@@ -62,6 +62,7 @@ type finder struct {
 
 	secret   string // from which security was derived
 	security secure.Config
+	found    bool // whether an earlier call of find has succeeded
 }
 
 // find tries to connect until it succeeds or patience is used up. It returns the host of the first rank too.
@@ -71,12 +72,13 @@ func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logg
 		conn, host, err = f.dial(ctx)
 		switch waited := time.Since(began); {
 		case err == nil:
+			f.found = true
 			return conn, host, nil
 		case errors.Is(err, errForeign):
 			return nil, "", err
 		case waited > patience:
 			return nil, "", fmt.Errorf("rank %d has not reached the first rank within %s: %w", f.config.Task.Rank, patience, err)
-		case waited > reportAfter && !reported:
+		case waited > reportAfter && !reported && !f.found: // err blames the settings, so keep it back if they have worked
 			log.Printf("rank %d is waiting for the first rank: %v", f.config.Task.Rank, err)
 			reported = true
 		}
