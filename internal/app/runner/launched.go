@@ -15,8 +15,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// idleCheckInterval is how often ReportIdle asks why a job has fewer workers than the launch.
-const idleCheckInterval = 2 * time.Second
+const (
+	// idleCheckInterval is how often ReportIdle asks why a job has fewer workers than the launch.
+	idleCheckInterval = 2 * time.Second
+	// shrinkGrace is how long ReportIdle waits after a job has lost a worker. A machine that has died counts as a free one
+	// until its heartbeats have timed out.
+	shrinkGrace = 15 * time.Second
+)
 
 // UseLaunch makes the cluster of `lockstep run` the target.
 func (t *Target) UseLaunch(launch *launchenv.Cluster) {
@@ -51,16 +56,20 @@ func (c *Conn) ReportIdle(ctx context.Context) Observer {
 		return nil
 	}
 
-	var asked time.Time
-	reported := false
+	var nextCheck time.Time
+	reported, usedBefore := false, 0
 	return func(j *pb.Job, _ []*pb.StepPoint) {
 		used := len(j.GetMembers()) + len(j.GetInvited())
-		if reported || j.GetState() != pb.JobState_JOB_STATE_RUNNING || used >= c.on.Launch.Workers || time.Since(asked) < idleCheckInterval {
+		if used < usedBefore {
+			nextCheck = time.Now().Add(shrinkGrace)
+		}
+		usedBefore = used
+		if reported || j.GetState() != pb.JobState_JOB_STATE_RUNNING || used >= c.on.Launch.Workers || time.Now().Before(nextCheck) {
 			return
 		}
 
 		// Only a request for the single job has the scheduler's reason. It has none if the other machines are lost or busy.
-		asked = time.Now()
+		nextCheck = time.Now().Add(idleCheckInterval)
 		ctx, cancel := context.WithTimeout(ctx, connect.AnswerPatience)
 		defer cancel()
 		explained, _ := c.Job(ctx, j.GetId())
