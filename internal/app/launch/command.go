@@ -16,12 +16,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-const (
-	// ctrlCGrace is how long the command has to react to Ctrl-C before it also gets SIGTERM.
-	ctrlCGrace = 10 * time.Second
-	// commandGrace is how long it has to exit after SIGTERM before it is killed.
-	commandGrace = time.Minute
-)
+// commandGrace is how long the command has to exit after a signal before it gets a stronger one. A script may be saving
+// files of its own.
+const commandGrace = time.Minute
 
 // runCommand runs the user's command with further variables, and returns its exit code as a shell would report it.
 // When ctx ends, it stops the command and waits for it.
@@ -65,11 +62,11 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 
 // stopCommand sends ever stronger signals until exited is closed. terminated skips the stage for Ctrl-C.
 func stopCommand(process *os.Process, grouped, terminated bool, exited <-chan struct{}) {
-	exitsWithin := func(grace time.Duration) bool {
+	exits := func() bool {
 		select {
 		case <-exited:
 			return true
-		case <-time.After(grace):
+		case <-time.After(commandGrace):
 			return false
 		}
 	}
@@ -79,13 +76,13 @@ func stopCommand(process *os.Process, grouped, terminated bool, exited <-chan st
 		if grouped {
 			sendSignal(process, true, syscall.SIGINT)
 		}
-		if exitsWithin(ctrlCGrace) {
+		if exits() {
 			return
 		}
 	}
 
 	sendSignal(process, grouped, syscall.SIGTERM)
-	if !exitsWithin(commandGrace) {
+	if !exits() {
 		sendSignal(process, grouped, syscall.SIGKILL)
 		<-exited
 	}
