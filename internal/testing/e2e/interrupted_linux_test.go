@@ -33,7 +33,12 @@ const (
 
 func newDesk(t *testing.T) desk {
 	tier.From(t, tier.All)
-	d := desk{t, t.TempDir()}
+	return deskIn(t, t.TempDir())
+}
+
+// deskIn writes the job and its data to dir.
+func deskIn(t *testing.T, dir string) desk {
+	d := desk{t, dir}
 	var rows strings.Builder
 	rows.WriteString("a,b,y\n")
 	for i := range 1500 {

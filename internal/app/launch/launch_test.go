@@ -1,0 +1,210 @@
+package launch
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
+)
+
+func TestValidate(t *testing.T) {
+	const secret = "0123456789abcdef"
+	for want, change := range map[string]func(*Config){
+		"":                       func(*Config) {},
+		" ":                      func(c *Config) { c.Secret, c.Address = secret, "[::1]:7000" },
+		"add --ranks":            func(c *Config) { c.Task.Ranks = 0 },
+		"has rank 3":             func(c *Config) { c.Task.Rank = 3 },
+		"leave out one":          func(c *Config) { c.Hosts = []string{"a"} },
+		"empty name":             func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a", ""}, 1 },
+		"too easy to guess":      func(c *Config) { c.Secret, c.Address = "hunter2", "a" },
+		"needs --address":        func(c *Config) { c.Secret = secret },
+		"expected HOST or":       func(c *Config) { c.Address = "a:http" },
+		"name different ports":   func(c *Config) { c.Address, c.FirstPort = "a:7000", 8000 },
+		"first port 65533":       func(c *Config) { c.FirstPort = 65533 },
+		"--threads -1":           func(c *Config) { c.Threads = -1 },
+		"expected a positive ti": func(c *Config) { c.Wait = 0 },
+	} {
+		c := Config{Task: launchenv.Task{Ranks: 3}, Wait: time.Minute}
+		change(&c)
+		err := c.Validate()
+		if want = strings.TrimSpace(want); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// arrive connects a member to r, and returns a channel with the orders that it gets.
+func arrive(t *testing.T, r *roster, introduction hello) <-chan order {
+	near, far := net.Pipe()
+	t.Cleanup(func() { far.Close() })
+	go r.admit(newLink(near), -1)
+
+	orders, l := make(chan order, 3), newLink(far)
+	go func() {
+		_ = l.send(introduction)
+		for o := (order{}); l.receive(&o) == nil; o = (order{}) {
+			orders <- o
+		}
+	}()
+	synctest.Wait()
+	return orders
+}
+
+func TestRanksOfOneMachineDivideItsCores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &roster{ranks: 6, firstPort: 9000, members: map[int]*enrolled{}}
+		var orders []<-chan order
+		for rank, h := range []hello{
+			{Host: "shared", CPUs: "0-15", Threads: 16},
+			{Host: "shared", CPUs: "0-15", Threads: 16},
+			{Host: "bound", CPUs: "0-7", Threads: 8},
+			{Host: "bound", CPUs: "8-15", Threads: 8},
+			{Host: "alone", CPUs: "0-15", Threads: 16},
+		} {
+			h.Version, h.Rank = linkVersion, rank
+			orders = append(orders, arrive(t, r, h))
+		}
+		if missing := r.missing(); !cmp.Equal(missing, []int{5}) || len(orders[0]) > 0 {
+			t.Fatalf("while gathering, the ranks %v are missing, and rank 0 has %d orders", missing, len(orders[0]))
+		}
+
+		r.open(start{})
+		orders = append(orders, arrive(t, r, hello{Version: linkVersion, Rank: 5, Host: "late", Threads: 4}))
+		var got []start
+		for _, o := range orders {
+			got = append(got, *(<-o).Start)
+		}
+		want := []start{
+			{Name: "shared-rank0", Threads: 8, Port: 9000},
+			{Name: "shared-rank1", Threads: 8, Port: 9001},
+			{Name: "bound-rank2", Threads: 8, Port: 9002},
+			{Name: "bound-rank3", Threads: 8, Port: 9003},
+			{Name: "alone", Threads: 16, Port: 9004},
+			{Name: "late", Threads: 4, Port: 9005},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Error(diff)
+		}
+	})
+}
+
+func TestRosterRefusesReplacesAndEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &roster{ranks: 2, members: map[int]*enrolled{}}
+		refused := func(orders <-chan order, want string) {
+			t.Helper()
+			if o := <-orders; o.End == nil || !strings.Contains(o.End.Refusal, want) {
+				t.Errorf("got %+v, want a refusal with %q", o, want)
+			}
+		}
+		refused(arrive(t, r, hello{Version: linkVersion + 1}), "another release")
+		refused(arrive(t, r, hello{Version: linkVersion, Rank: 2}), "--ranks")
+
+		before := arrive(t, r, hello{Version: linkVersion, Host: "before"})
+		after := arrive(t, r, hello{Version: linkVersion, Host: "after"})
+		refused(before, "taken over")
+		if present := r.present(); len(present) != 1 || present[0].Host != "after" {
+			t.Errorf("the members are %+v", present)
+		}
+
+		r.close(end{Code: 3})
+		r.close(end{Code: 4})
+		for _, orders := range []<-chan order{after, arrive(t, r, hello{Version: linkVersion, Rank: 1})} {
+			if o := <-orders; o.End == nil || o.End.Code != 3 {
+				t.Errorf("got %+v, want the exit code 3", o)
+			}
+		}
+	})
+}
+
+func TestStateBelongsToOneLaunch(t *testing.T) {
+	dir := t.TempDir()
+	open := func(launch, arrayIndex string, command ...string) lockedDir {
+		t.Helper()
+		state, err := Config{Dir: dir, Command: command, Log: io.Discard, Task: launchenv.Task{Launch: launch, ArrayIndex: arrayIndex}}.openState()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return state
+	}
+	reopen := func(launch, arrayIndex string, command ...string) string {
+		t.Helper()
+		state := open(launch, arrayIndex, command...)
+		state.release()
+		return state.path
+	}
+
+	first := reopen("job 1", "", "train")
+	if reopen("job 2", "", "train") != first {
+		t.Error("the same command does not continue")
+	}
+	if reopen("job 3", "", "train", "-x") == first || reopen("job 4", "1", "train") == first {
+		t.Error("another command, or a task of an array, has taken the state")
+	}
+
+	// Two launches of one command run at once, and are both requeued.
+	a, b := open("job 5", "", "train"), open("job 6", "", "train")
+	a.release()
+	b.release()
+	if a.path == b.path || reopen("job 6", "", "train") != b.path || reopen("job 5", "", "train") != a.path {
+		t.Error("launches that run at the same time have mixed their states")
+	}
+}
+
+func TestScratchOfKilledRankIsRemoved(t *testing.T) {
+	for _, variable := range []string{"TMPDIR", "TMP"} {
+		t.Setenv(variable, t.TempDir())
+	}
+	running, err1 := openScratch()
+	killed, err2 := openScratch()
+	killed.release()
+	next, err3 := openScratch()
+	if err := errors.Join(err1, err2, err3); err != nil {
+		t.Fatal(err)
+	}
+	defer running.release()
+	defer next.release()
+
+	if _, err := os.Stat(killed.path); err == nil {
+		t.Error("the abandoned folder is still there")
+	}
+	if _, err := os.Stat(running.path); err != nil {
+		t.Errorf("the folder of a running rank: %v", err)
+	}
+}
+
+func TestInvitationIsPrivate(t *testing.T) {
+	f := finder{config: Config{Dir: t.TempDir(), Command: []string{"train"}}}
+	path, want := f.config.invitationPath(), invitation{"first:7400", "secret"}
+	if err := want.publish(path); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := f.invitation(); got != want || err != nil {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+		t.Errorf("%s: %v, %v", filepath.Base(path), info, err)
+	}
+
+	if os.Chown(path, 65534, 65534) == nil && os.Getuid() == 0 {
+		if _, err := f.invitation(); !errors.Is(err, errForeign) {
+			t.Errorf("the invitation of another user: %v", err)
+		}
+	}
+}
+
+func TestRemoteScriptSuitsEveryLoginShell(t *testing.T) {
+	if strings.ContainsAny(remoteScript, "'\\!\n") {
+		t.Error("csh or fish would change the script")
+	}
+}
