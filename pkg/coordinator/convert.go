@@ -161,6 +161,7 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Rollbacks: j.Provenance.Rollbacks,
 		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers), Labels: labels.List(j.Labels), Archived: j.Archived,
 	}
+	out.Collected = j.Call.Collected
 	if j.Phase != cluster.Running {
 		out.Wait = toWait(j.Why(), j.SuspendedForClient())
 	}

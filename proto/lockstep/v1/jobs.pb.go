@@ -2591,7 +2591,10 @@ type Job struct {
 	// restores that. Its epoch is -1 if the model has the start parameters. Before, it is the epoch that would give the
 	// model if the job ended now, and it is not set until one has finished. Unlike an entry of history, it always has the
 	// job's refit_steps. Leaders of release 0.9 or older do not set it.
-	Result        *EpochResult `protobuf:"bytes,43,opt,name=result,proto3" json:"result,omitempty"`
+	Result *EpochResult `protobuf:"bytes,43,opt,name=result,proto3" json:"result,omitempty"`
+	// True if the client that submitted the job has confirmed that it has saved the result, or if another job continues
+	// the training. A plain download does not set it. Leaders of release 0.10 or older do not set it either.
+	Collected     bool `protobuf:"varint,44,opt,name=collected,proto3" json:"collected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2925,6 +2928,13 @@ func (x *Job) GetResult() *EpochResult {
 		return x.Result
 	}
 	return nil
+}
+
+func (x *Job) GetCollected() bool {
+	if x != nil {
+		return x.Collected
+	}
+	return false
 }
 
 // Coordinator is one member of the Raft group.
@@ -3448,7 +3458,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"KIND_BATCH\x10\x02\x12\x0e\n" +
 	"\n" +
 	"KIND_STORE\x10\x03\x12\x0f\n" +
-	"\vKIND_MEMORY\x10\x04\"\x99\r\n" +
+	"\vKIND_MEMORY\x10\x04\"\xb7\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -3501,7 +3511,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\breplaced\x18( \x01(\bR\breplaced\x12)\n" +
 	"\x10optimizer_sha256\x18) \x01(\tR\x0foptimizerSha256\x12'\n" +
 	"\x0fwarning_workers\x18* \x03(\tR\x0ewarningWorkers\x120\n" +
-	"\x06result\x18+ \x01(\v2\x18.lockstep.v1.EpochResultR\x06result\x1a8\n" +
+	"\x06result\x18+ \x01(\v2\x18.lockstep.v1.EpochResultR\x06result\x12\x1c\n" +
+	"\tcollected\x18, \x01(\bR\tcollected\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -173,7 +173,7 @@ class GetResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ["archived", "baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "feed_limit", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "optimizer_sha256", "owner", "parameters", "priority", "reason", "records", "records_per_second", "reference", "repeated_steps", "replaced", "result", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "wait", "warning_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
+    __slots__ = ["archived", "baseline", "checkpoints", "collected", "cursor", "ended_at", "epochs", "error", "feed_limit", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "optimizer_sha256", "owner", "parameters", "priority", "reason", "records", "records_per_second", "reference", "repeated_steps", "replaced", "result", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "wait", "warning_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
     class BaselineEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -191,6 +191,7 @@ class Job(_message.Message):
     ARCHIVED_FIELD_NUMBER: _ClassVar[int]
     BASELINE_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINTS_FIELD_NUMBER: _ClassVar[int]
+    COLLECTED_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
     EPOCHS_FIELD_NUMBER: _ClassVar[int]
@@ -234,6 +235,7 @@ class Job(_message.Message):
     archived: bool
     baseline: _containers.ScalarMap[str, float]
     checkpoints: _containers.RepeatedCompositeFieldContainer[_types_pb2.Checkpoint]
+    collected: bool
     cursor: _types_pb2.Cursor
     ended_at: _timestamp_pb2.Timestamp
     epochs: int
@@ -274,7 +276,7 @@ class Job(_message.Message):
     weights_sha256: str
     workers_max: int
     workers_min: int
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ..., reference: _Optional[str] = ..., feed_limit: _Optional[str] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., replaced: bool = ..., optimizer_sha256: _Optional[str] = ..., warning_workers: _Optional[_Iterable[str]] = ..., result: _Optional[_Union[_types_pb2.EpochResult, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ..., reference: _Optional[str] = ..., feed_limit: _Optional[str] = ..., wait: _Optional[_Union[Wait, _Mapping]] = ..., replaced: bool = ..., optimizer_sha256: _Optional[str] = ..., warning_workers: _Optional[_Iterable[str]] = ..., result: _Optional[_Union[_types_pb2.EpochResult, _Mapping]] = ..., collected: bool = ...) -> None: ...
 
 class ListPendingRequest(_message.Message):
     __slots__ = []
