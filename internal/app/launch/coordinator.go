@@ -13,8 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// coordinatorLog is the name of the coordinator's log in the folder of the state.
-const coordinatorLog = "coordinator.log"
+// The coordinator's data directory and its log are in the folder of the state.
+const (
+	coordinatorDir = "coordinator"
+	coordinatorLog = "coordinator.log"
+)
 
 // coordinatorSettings are what the first rank decides for its coordinator.
 type coordinatorSettings struct {
@@ -38,8 +41,11 @@ func (c Config) runCoordinator(ctx context.Context, s coordinatorSettings) error
 	}
 	args := []string{
 		"--id", "c1", "--listen", s.listen, "--advertise", s.advertise, "--log-format", "text",
-		"--data-dir", filepath.Join(s.state, "coordinator"), "--data-cache", c.DataCache, "--data-roots", csvField(dataRoot),
+		"--data-dir", filepath.Join(s.state, coordinatorDir), "--data-cache", c.DataCache,
 		"--tls-ca", s.security.CA, "--tls-cert", s.security.Cert, "--tls-key", s.security.Key,
+	}
+	if os.Getenv(config.Env("data-roots")) == "" { // the user knows best which other folders the machines share
+		args = append(args, "--data-roots", csvField(dataRoot))
 	}
 	if len(c.Hosts) > 0 {
 		// Heartbeats share the connection of ssh with the data, behind which they can wait on a slow link.

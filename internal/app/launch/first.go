@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -38,6 +39,7 @@ type first struct {
 	client  *client.Client
 	shared  start             // the part of the message start that is equal for all members
 	cluster launchenv.Cluster // what the command learns
+	earlier []string          // the ids of the jobs of earlier launches
 
 	// background has the coordinator and everything that serves links. They outlast a signal, so that the workers can
 	// hand over their state, and end only when their context does.
@@ -72,11 +74,14 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 
-	// Until the coordinator says otherwise, assume that the state has work that must not be lost.
-	keep := true
+	// Unless the coordinator says otherwise, a state from an earlier launch has work that must not be lost.
+	_, missing := os.Stat(filepath.Join(f.state.path, coordinatorDir))
+	keep := missing == nil
 	if err = f.form(serving); err == nil {
 		defer f.client.Close()
 		code, err = f.work(ctx, signaled)
+	}
+	if f.cluster.Workers > 0 { // the command has run
 		keep = f.hasWorkToContinue(serving, code == 0 && err == nil && ctx.Err() == nil)
 	}
 	if failure, ok := context.Cause(ctx).(aborted); ok {
@@ -90,7 +95,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 		} else if err != nil {
 			ending.Code = failureCode
 		}
-		f.dismiss(serving, ending)
+		f.dismiss(serving, ending, keep)
 	}
 	stopServing()
 	f.background.Wait()
@@ -107,8 +112,8 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 // form starts the coordinator, and invites or starts the members. They all run until ctx ends.
 func (f *first) form(ctx context.Context) (err error) {
 	host, listenHost, port := f.chooseAddress(ctx)
-	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1}
-	f.roster = &roster{threads: f.Threads, ranks: max(f.Task.Ranks, len(f.Hosts)), members: map[int]*enrolled{}}
+	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: nodeSettings()}
+	f.roster = &roster{threads: f.Threads, ranks: max(f.Task.Ranks, len(f.Hosts)), launch: f.launchID(), members: map[int]*enrolled{}}
 	if port != 0 {
 		f.roster.firstPort = port + 2
 	} else if f.shared.CoordinatorPort, err = freePort(listenHost); err != nil {
@@ -242,6 +247,10 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 		return 0, err
 	}
 
+	watching, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
+	f.background.Go(func() { f.abortIfStuck(watching) })
+
 	// After a signal the scheduler leaves little time, so the workers must not wait for the command to exit.
 	defer context.AfterFunc(signaled, func() { f.roster.close(end{Code: interruptedCode}) })()
 	code, err = runCommand(ctx, f.Command, variables)
@@ -253,22 +262,18 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	if code != 0 || err != nil {
 		return code, err
 	}
-	return 0, f.saveRequestedModels(ctx)
+	return 0, f.saveModels(ctx)
 }
 
-// dismiss ends the members, and waits until their workers have handed over their state. Another Ctrl-C cuts that short.
-func (f *first) dismiss(ctx context.Context, ending end) {
+// dismiss ends the members, and waits until their workers have stopped. If the state is kept, they first hand over
+// theirs, which takes as long as an upload of the model. Another Ctrl-C cuts that short.
+func (f *first) dismiss(ctx context.Context, ending end, keep bool) {
 	f.roster.close(ending)
 
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
-	lastAlive := time.Now()
-	_ = poll(ctx, func(time.Duration) bool {
-		// A worker that is handing over its state still sends heartbeats. The link of a frozen machine stays open.
-		if f.client != nil && len(f.aliveWorkers(ctx)) > 0 {
-			lastAlive = time.Now()
-		}
-		return len(f.roster.present()) == 0 || time.Since(lastAlive) > reportAfter
+	_ = poll(ctx, func(waited time.Duration) bool {
+		return len(f.roster.present()) == 0 || !keep && waited > reportAfter
 	}, func() {
 		f.log.Print("the workers are finishing their step and handing over their state; Ctrl-C stops them at once")
 	})

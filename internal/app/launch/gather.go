@@ -2,7 +2,6 @@ package launch
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -77,7 +76,11 @@ func (f *first) gather(ctx context.Context) error {
 		return err
 	}
 	if len(ready) == 0 {
-		return errors.New("no worker has connected to the coordinator; the messages above say why")
+		return fmt.Errorf("no worker has connected to port %d of this machine; if a firewall blocks it, choose other ports with --first-port", f.shared.CoordinatorPort)
+	}
+
+	if len(late) > 0 {
+		f.log.Printf("warning: starting without the workers %s, which have not connected to port %d; --first-port chooses other ports", describeWorkers(late), f.shared.CoordinatorPort)
 	}
 
 	f.cluster.Workers = len(ready)

@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -46,10 +47,10 @@ func TestValidate(t *testing.T) {
 // arrive connects a member to r, and returns a channel with the orders that it gets.
 func arrive(t *testing.T, r *roster, introduction hello) <-chan order {
 	near, far := net.Pipe()
-	t.Cleanup(func() { far.Close() })
 	go r.admit(newLink(near), -1)
 
 	orders, l := make(chan order, 3), newLink(far)
+	t.Cleanup(func() { l.Close() })
 	go func() {
 		_ = l.send(introduction)
 		for o := (order{}); l.receive(&o) == nil; o = (order{}) {
@@ -109,6 +110,7 @@ func TestRosterRefusesReplacesAndEnds(t *testing.T) {
 		}
 		refused(arrive(t, r, hello{Version: linkVersion + 1}), "another release")
 		refused(arrive(t, r, hello{Version: linkVersion, Rank: 2}), "--ranks")
+		refused(arrive(t, r, hello{Version: linkVersion, Launch: "other"}), "another launch")
 
 		before := arrive(t, r, hello{Version: linkVersion, Host: "before"})
 		after := arrive(t, r, hello{Version: linkVersion, Host: "after"})
@@ -127,11 +129,31 @@ func TestRosterRefusesReplacesAndEnds(t *testing.T) {
 	})
 }
 
+// A handover may take any time, but a machine that has frozen must not hold up the others.
+func TestLinkOutlastsSilenceButNotDeath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &roster{ranks: 2, members: map[int]*enrolled{}}
+		arrive(t, r, hello{Version: linkVersion, Rank: 0})
+
+		near, frozen := net.Pipe()
+		go r.admit(newLink(near), -1)
+		go io.Copy(io.Discard, frozen) // as its kernel would
+		if err := json.NewEncoder(frozen).Encode(hello{Version: linkVersion, Rank: 1}); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(time.Hour)
+		if missing := r.missing(); !cmp.Equal(missing, []int{1}) {
+			t.Errorf("the ranks %v are missing, want only the frozen rank 1", missing)
+		}
+	})
+}
+
 func TestStateBelongsToOneLaunch(t *testing.T) {
 	dir := t.TempDir()
 	open := func(launch, arrayIndex string, command ...string) lockedDir {
 		t.Helper()
-		state, err := Config{Dir: dir, Command: command, Log: io.Discard, Task: launchenv.Task{Launch: launch, ArrayIndex: arrayIndex}}.openState()
+		state, err := Config{Dir: dir, Command: command, Log: io.Discard, Task: launchenv.Task{Job: launch, ArrayIndex: arrayIndex}}.openState()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -165,6 +187,10 @@ func TestScratchOfKilledRankIsRemoved(t *testing.T) {
 	for _, variable := range []string{"TMPDIR", "TMP"} {
 		t.Setenv(variable, t.TempDir())
 	}
+	own := filepath.Join(os.TempDir(), scratchPrefix+"1")
+	if err := os.Mkdir(own, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	running, err1 := openScratch()
 	killed, err2 := openScratch()
 	killed.release()
@@ -178,8 +204,10 @@ func TestScratchOfKilledRankIsRemoved(t *testing.T) {
 	if _, err := os.Stat(killed.path); err == nil {
 		t.Error("the abandoned folder is still there")
 	}
-	if _, err := os.Stat(running.path); err != nil {
-		t.Errorf("the folder of a running rank: %v", err)
+	for _, kept := range []string{running.path, own} {
+		if _, err := os.Stat(kept); err != nil {
+			t.Errorf("a folder that is not abandoned: %v", err)
+		}
 	}
 }
 

@@ -33,9 +33,11 @@ type invitation struct {
 	Secret  string
 }
 
-// invitationPath differs between launches that run at the same time, so that their ranks never mix.
+// launchID differs between launches that run at the same time, so that their ranks never mix.
+func (c Config) launchID() string { return digestOf(c.Command, c.Task.Launch) }
+
 func (c Config) invitationPath() string {
-	return filepath.Join(c.Dir, filePrefix+digestOf(c.Command, c.Task.Launch)+".invitation")
+	return filepath.Join(c.Dir, fmt.Sprintf("%s%s-%d.invitation", filePrefix, c.launchID(), os.Getuid()))
 }
 
 // publish writes the invitation so that only this user can read it.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -36,6 +37,7 @@ func runMember(ctx context.Context, c Config) (int, error) {
 	}
 	defer m.scratch.remove()
 
+	m.hello.Launch = c.launchID()
 	first, log := finder{config: c, scratch: m.scratch.path}, newLog(c.Log)
 	for patience := c.Wait; ; {
 		conn, host, err := first.find(ctx, patience, log)
@@ -153,7 +155,7 @@ func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{})
 		Workers:      1,
 		Threads:      s.Threads,
 		Dir:          m.scratch.path,
-		Env:          append(nodeSettings(), secure.Environ(security)...),
+		Env:          slices.Concat(s.Settings, nodeSettings(), secure.Environ(security)),
 		StopGrace:    localcluster.DrainTimeout,
 		Settings: func(string) []string {
 			return []string{"--id", s.Name, "--coordinators", m.coordinatorAt(s.CoordinatorPort)}
@@ -188,7 +190,7 @@ func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{})
 // nodeSettings returns the environment variables with which users tune the coordinator and the workers of a launch,
 // such as LOCKSTEP_CACHE_SIZE. It leaves out those that would make them part of another cluster, or expose them.
 func nodeSettings() (settings []string) {
-	ignored := regexp.MustCompile(`^LOCKSTEP_(CONFIG|TOKEN|AUTHORITY|PEERS|JOIN|FORGET_OTHERS|INSECURE|ADVERTISE|SECRET)=`)
+	ignored := regexp.MustCompile(`^LOCKSTEP_(CONFIG|TOKEN|AUTHORITY|PEERS|JOIN|FORGET_OTHERS|INSECURE|ADVERTISE|SECRET|TLS_.*)=`)
 	for _, variable := range os.Environ() {
 		if strings.HasPrefix(variable, "LOCKSTEP_") && !ignored.MatchString(variable) {
 			settings = append(settings, variable)

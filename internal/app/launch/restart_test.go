@@ -12,14 +12,14 @@ import (
 func TestReplacementWaitsForTheStateOfItsPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pod := Config{Dir: t.TempDir(), Command: []string{"train"}, Wait: time.Minute, Log: io.Discard}
-		pod.Task = launchenv.Task{Launch: "job", Restarts: true}
+		pod.Task = launchenv.Task{Job: "job", Restarts: true}
 		predecessor, err := pod.openState()
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		other := pod
-		other.Task.Launch = "another job"
+		other.Task.Job = "another job"
 		if err := other.awaitPredecessor(t.Context()); err != nil {
 			t.Errorf("another Job with the same command has waited in vain: %v", err)
 		}

@@ -19,6 +19,7 @@ type roster struct {
 	threads   int // of each worker, or 0 to divide the cores
 	firstPort int // of the workers, or 0 for free ports
 	ranks     int
+	launch    string // see Config.launchID
 	// onClose, if it is set, stops the arrival of members. It runs before any member learns of the end, because a member
 	// may go straight on to the next launch of its script, and must not find this one again.
 	onClose func()
@@ -36,7 +37,8 @@ type enrolled struct {
 	start start // zero while the roster is gathering
 }
 
-// admit serves the link of a member until that closes it. rank replaces the member's own unless it is negative.
+// admit serves the link of a member until that closes it. For a member that the first rank has
+// started itself, rank replaces what the member says. Otherwise it is negative.
 // The result reports whether the other end has introduced itself.
 func (r *roster) admit(l *link, rank int) bool {
 	defer l.Close()
@@ -45,7 +47,7 @@ func (r *roster) admit(l *link, rank int) bool {
 		return false
 	}
 	if rank >= 0 {
-		m.Rank = rank
+		m.Rank, m.Launch = rank, r.launch
 	}
 
 	r.enroll(m)
@@ -69,6 +71,10 @@ func (r *roster) enroll(m *enrolled) {
 	}
 	if m.Version != linkVersion {
 		refuse(m.link, "%s has another release of lockstep than the first rank: install the same one on all machines", m.Host)
+		return
+	}
+	if m.Launch != r.launch {
+		refuse(m.link, "another launch answers at this address, or the ranks have different commands: give each launch its own port with --first-port")
 		return
 	}
 	if m.Rank >= r.ranks {

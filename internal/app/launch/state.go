@@ -29,9 +29,9 @@ const launchFile = "launch"
 // errForeign means that another user has created a file under the name that this launch needs. Give up at once.
 var errForeign = errors.New("belongs to another user: remove it, or name a folder of your own with --state-dir")
 
-// digestOf returns a short name for a command of this user, and for a further string that must match too.
+// digestOf returns a short name for a command, and for a further string that must match too.
 func digestOf(command []string, more string) string {
-	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%d %q %q", os.Getuid(), command, more)))
+	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q %q", command, more)))
 }
 
 // lockedDir is a folder that only this user can enter, and that belongs to this process until release or remove.
@@ -52,7 +52,7 @@ func newLockedDir(parent, prefix string) (lockedDir, error) {
 		if err != nil {
 			return lockedDir{}, err
 		}
-		// Before it is locked, another launch may mistake the new folder for an abandoned one, and take or remove it.
+		// Before it is locked, another launch may mistake the new folder for an abandoned one, and take it.
 		dir, err := lockDir(path)
 		if !errors.Is(err, filelock.ErrLocked) && !errors.Is(err, fs.ErrNotExist) {
 			return dir, err
@@ -91,13 +91,23 @@ func (d lockedDir) remove() error {
 // openScratch returns a new folder on this machine's own disk, for keys and for a worker's caches. It first removes
 // the folders of ranks that were killed, because their caches can be large.
 func openScratch() (lockedDir, error) {
+	// A rank writes its machine's name into its folder once it has locked that. This spares the user's own folders, those
+	// that are not locked yet, and those of other machines, whose locks may be invisible here.
+	const hostFile = "scratch-of-host"
+	host, _ := os.Hostname()
 	for _, path := range dirsWithPrefix(os.TempDir(), scratchPrefix) {
+		if owner, err := os.ReadFile(filepath.Join(path, hostFile)); err != nil || string(owner) != host+"\n" {
+			continue
+		}
 		if abandoned, err := lockDir(path); err == nil {
 			_ = abandoned.remove() // the next launch tries again
 		}
 	}
 
 	dir, err := newLockedDir("", scratchPrefix)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir.path, hostFile), []byte(host+"\n"), 0o600)
+	}
 	if err != nil {
 		return dir, fmt.Errorf("%w; set TMPDIR to a folder on this machine's disk", err)
 	}
@@ -112,7 +122,7 @@ func (c Config) statePrefix() string {
 // isOwnState reports whether the state at path was last used by this launch, before its launcher restarted it.
 func (c Config) isOwnState(path string) bool {
 	launch, _ := os.ReadFile(filepath.Join(path, launchFile)) // a launch that was killed early has none
-	return string(launch) == c.Task.Launch
+	return string(launch) == c.Task.Job
 }
 
 // awaitPredecessor waits until the first rank that this one replaces has released its state.
@@ -123,7 +133,7 @@ func (c Config) isOwnState(path string) bool {
 func (c Config) awaitPredecessor(ctx context.Context) error {
 	states := dirsWithPrefix(c.Dir, c.statePrefix())
 	own := slices.IndexFunc(states, c.isOwnState)
-	if !c.Task.Restarts || own < 0 {
+	if own < 0 || !c.Task.Restarts && !c.Task.Requeued {
 		return nil
 	}
 
@@ -136,10 +146,10 @@ func (c Config) awaitPredecessor(ctx context.Context) error {
 		locked = errors.Is(err, filelock.ErrLocked) // openState reports any other error
 		return !locked || waited > c.Wait
 	}, func() {
-		fmt.Fprintf(c.Log, "lockstep: waiting up to %s for an earlier pod of this Job to release %s\n", c.Wait, states[own])
+		fmt.Fprintf(c.Log, "lockstep: waiting up to %s for the previous start of this job to release %s\n", c.Wait, states[own])
 	})
 	if err == nil && locked {
-		return fmt.Errorf("an earlier pod of this Job is still using %s after %s: delete that pod, or allow more time with --wait", states[own], c.Wait)
+		return fmt.Errorf("the previous start of this job is still using %s after %s: end its first task or pod, or allow more time with --wait", states[own], c.Wait)
 	}
 	return err
 }
@@ -169,7 +179,7 @@ func (c Config) openState() (lockedDir, error) {
 		return dir, fmt.Errorf("folder for the cluster's state: %w; name one that you can write to with --state-dir", err)
 	}
 
-	if err := os.WriteFile(filepath.Join(dir.path, launchFile), []byte(c.Task.Launch), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir.path, launchFile), []byte(c.Task.Job), 0o600); err != nil {
 		dir.release()
 		return dir, err
 	}

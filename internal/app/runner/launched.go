@@ -51,7 +51,7 @@ func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.Subm
 
 // ReportIdle returns an observer that says once if a job leaves machines of `lockstep run` idle. The user has asked for
 // those machines, and may be paying for them. It returns nil for other targets.
-func (c *Conn) ReportIdle(ctx context.Context) Observer {
+func (c *Conn) ReportIdle(ctx context.Context, spec *job.Spec) Observer {
 	if c.on.Launch == nil {
 		return nil
 	}
@@ -78,7 +78,10 @@ func (c *Conn) ReportIdle(ctx context.Context) Observer {
 		}
 
 		reported = true
-		advice := "start fewer machines, or plan the job for all of them with " + pipe.Phrase(c.on.Log, "--machines all", `machines="all"`)
+		advice := "start fewer machines"
+		if spec.Scale == nil {
+			advice += ", or plan the job for all of them with " + pipe.Phrase(c.on.Log, "--machines all", `machines="all"`)
+		}
 		if usable := min(c.on.Launch.Workers, int(j.GetLanes()), int(j.GetWorkersMax())); usable > used {
 			advice += fmt.Sprintf("; %s uses %d without changing the model", remedy.Set("workers.prefer", usable), usable)
 		}

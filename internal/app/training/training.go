@@ -267,7 +267,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	k.Describe(ctx, c.Client, id)
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
-			return c.Await(ctx, id, t.Observe, k.Update, c.ReportIdle(ctx))
+			return c.Await(ctx, id, t.Observe, k.Update, c.ReportIdle(ctx, spec))
 		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
 		t.Resume.drainOnInterrupt(interrupt, ctx, c, id, func(ctx context.Context) {

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -132,10 +131,17 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 		t.report(trial)
 		t.label(trial, false)
 	}
-	t.study = s
+	t.study, t.On.Attach = s, runner.AttachCancelled
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) (err error) {
-		s.Run = func(ctx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
-			return t.train(ctx, c, trial, epoch)
+		s.Run = func(trialCtx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
+			outcome, err := t.train(trialCtx, c, trial, epoch)
+
+			// A search keeps no models. `lockstep run` would save that of a finished trial, and would take a trial that
+			// was stopped early for unfinished work.
+			if t.On.Launch != nil && outcome.Job != "" && ctx.Err() == nil {
+				_ = c.Delete(ctx, outcome.Job)
+			}
+			return outcome, err
 		}
 		report, err = s.Do(ctx)
 		return err
@@ -201,8 +207,8 @@ func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Tri
 		request.JobYaml, request.Overrides = resolve.Text(spec), limits
 	}
 
-	if t.On.Launch != nil { // its other machines may lack the data
-		return t.On.Send.Submit(ctx, c.Client, spec, request, io.Discard)
+	if t.On.Launch != nil { // Queue uploads the data, and continues the trial of an interrupted launch
+		return c.Queue(ctx, spec, request)
 	}
 	return c.Submit(ctx, request)
 }

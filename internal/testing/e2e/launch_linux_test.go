@@ -158,15 +158,47 @@ lockstep train rows.csv --target y --set epochs=2 --machines all --out planned
 lockstep train job.yaml --set epochs=8 --set workers.max=1 --workers 2 --out want
 lockstep cv job.yaml --set epochs=1 --folds 2
 lockstep tune job.yaml --set epochs=1 --search search.yaml
-echo "jobs: $(lockstep jobs | grep -c '^rows-')"
 lockstep submit job.yaml --set epochs=8 --set workers.min=4
 `)
 
 	// The state is elsewhere, so the coordinator may not read the data in place.
 	out := allEnd(s.launch(2, "run", "--state-dir", "tmp", "sh", "script.sh"), 0,
-		"may use 2 workers", `trains on 1 of the 2 workers \(.*workers.max is 1`, "--workers has no effect", "jobs: 7", "!training locally")
-	s.same("want", regexp.MustCompile(`the model of rows-\d+ is in (\S+)`).FindStringSubmatch(out)[1])
+		"may use 2 workers", `trains on 1 of the 2 workers \(.*workers.max is 1`, "--workers has no effect", "!training locally")
+
+	// Seven jobs precede the last one, whose model is the only one that no command has saved.
+	saved := regexp.MustCompile(`the model of (\S+) is in (\S+)`).FindAllStringSubmatch(out, -1)
+	if len(saved) != 1 || saved[0][1] != "rows-8" {
+		t.Fatalf("saved %q\n%s", saved, out)
+	}
+	s.same("want", saved[0][2])
 	s.awaitClean()
+}
+
+// The same line may train different jobs, as in a sweep whose script reads a variable.
+func TestLaunchLosesNoWork(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newSite(t)
+	sweep := func(epochs string) command {
+		return s.startRank([]string{"EPOCHS=" + epochs}, "run", "sh", "-c", "exec lockstep train job.yaml --set epochs=$EPOCHS")
+	}
+	sweep("100000").prints("epoch +1/").signal(syscall.SIGTERM).ends(130)
+	sweep("1").ends(0, "left the job rows-1 unfinished", "keeps the state")
+	sweep("100000").prints("attached to rows-1").signal(syscall.SIGTERM).ends(130)
+
+	// A job that diverges does not cost the model of the next one.
+	failing := "lockstep submit job.yaml --set 'optimizer={sgd: {lr: 1e30}}' --set epochs=2 && lockstep submit job.yaml --set epochs=2"
+	launch := s.startRank(nil, "run", "sh", "-c", failing)
+	_ = launch.Wait() // its exit code depends on whether the job has failed before the command ended
+	launch.prints("the model of rows-2 is in").prints("rows-1 (has )?failed")
+}
+
+func TestLaunchEndsIfItsJobCanNeverRun(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newSite(t)
+	tasks := s.launch(2, "run", "--wait", "10s", "lockstep", "train", "job.yaml", "--set", "arithmetic=fast", "--set", "workers.min=2", "--set", "epochs=100000")
+	tasks[0].prints("on 2 workers")
+	tasks[1].signal(syscall.SIGTERM).ends(130)
+	tasks[0].ends(1, `rows-1 has not run for 10s \(waiting for workers`, "keeps the state")
 }
 
 // Kubernetes restarts the first rank alone, and its pods may share no folder.

@@ -91,15 +91,10 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				if err != nil {
 					return f.WithoutPlaces(err)
 				}
-				if on.Launch != nil && model == "" {
-					if err := on.Launch.RequestModel(answer.GetJobId()); err != nil {
-						return err
-					}
-				}
 				if f.Completed {
 					printBaselines(ctx, c.Client, answer.GetJobId(), cmd.ErrOrStderr())
 				}
-				if err := submitted(ctx, cmd, c, r, answer, follow || model != "", asJSON); err != nil {
+				if err := submitted(ctx, cmd, c, r, spec, answer, follow || model != "", asJSON); err != nil {
 					return err
 				}
 
@@ -129,7 +124,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 }
 
 // submitted prints the id of a queued job, and follows the job if asked to.
-func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Reader, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
+func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Reader, spec *job.Spec, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
 	out := cmd.OutOrStdout()
 	for _, note := range answer.GetNotes() {
 		display.Warn(cmd.ErrOrStderr(), display.OneLine(display.SpellOut(ctx, note)))
@@ -146,7 +141,7 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Re
 	case asJSON:
 		return jobview.WatchJSON(ctx, c.Client, id, out)
 	}
-	j, err := jobview.Watch(ctx, c.Client, r, id, out, c.ReportReplaced(), c.ReportIdle(ctx))
+	j, err := jobview.Watch(ctx, c.Client, r, id, out, c.ReportReplaced(), c.ReportIdle(ctx, spec))
 	if err != nil {
 		return err
 	}

@@ -18,10 +18,7 @@ const variable = "LOCKSTEP_RUN"
 // first rank is killed, a process that its command has started would otherwise wait forever.
 const ReconnectTimeout = 2 * time.Minute
 
-const (
-	clusterFile     = "cluster.json"
-	requestedSuffix = ".requested"
-)
+const clusterFile = "cluster.json"
 
 // Cluster is the temporary cluster of `lockstep run`, as its command sees it.
 type Cluster struct {
@@ -31,8 +28,6 @@ type Cluster struct {
 	CA, Cert, Key string
 	// Workers is the number of workers that were ready when the command started.
 	Workers int
-
-	dir string
 }
 
 // Security returns the configuration with which clients connect.
@@ -41,7 +36,6 @@ func (c *Cluster) Security() secure.Config { return secure.Config{CA: c.CA, Cert
 // Publish describes the cluster in dir, and returns the variables that lead a command to it. Commands that always
 // use a running cluster, such as submit and jobs, need only the variables of their ordinary flags.
 func (c *Cluster) Publish(dir string) (environ []string, err error) {
-	c.dir = dir
 	text, err := json.Marshal(c)
 	if err != nil {
 		return nil, err
@@ -52,12 +46,13 @@ func (c *Cluster) Publish(dir string) (environ []string, err error) {
 
 // Inside returns the cluster of the `lockstep run` that has started this process, or nil if there is none.
 func Inside() (*Cluster, error) {
-	c := &Cluster{dir: os.Getenv(variable)}
-	if c.dir == "" {
+	dir := os.Getenv(variable)
+	if dir == "" {
 		return nil, nil
 	}
 
-	text, err := os.ReadFile(filepath.Join(c.dir, clusterFile))
+	c := new(Cluster)
+	text, err := os.ReadFile(filepath.Join(dir, clusterFile))
 	if err == nil {
 		err = json.Unmarshal(text, c)
 	}
@@ -65,16 +60,4 @@ func Inside() (*Cluster, error) {
 		return nil, fmt.Errorf("the `lockstep run` that started this command has ended, or runs on another machine (%w); unset %s to train without it", err, variable)
 	}
 	return c, nil
-}
-
-// RequestModel asks `lockstep run` to wait for a job and to save its model before it takes the cluster down.
-// It is for commands that leave their model on the cluster.
-func (c *Cluster) RequestModel(job string) error {
-	return os.WriteFile(filepath.Join(c.dir, job+requestedSuffix), nil, 0o600)
-}
-
-// ModelRequested reports whether RequestModel was called for a job.
-func (c *Cluster) ModelRequested(job string) bool {
-	_, err := os.Stat(filepath.Join(c.dir, job+requestedSuffix))
-	return err == nil
 }

@@ -19,6 +19,10 @@ type Task struct {
 	Rank, Ranks int
 	// Launch is equal for all tasks of one launch, and differs between launches that run at the same time.
 	Launch string
+	// Job is equal for a launch and for the one that replaces it when the scheduler restarts the job.
+	Job string
+	// Requeued reports whether Slurm has restarted the job.
+	Requeued bool
 	// ArrayIndex is the index in a Slurm job array, or "". The same command does different work for each index.
 	ArrayIndex string
 	// Host is the name of this machine.
@@ -75,6 +79,7 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 	if t.OneMachine {
 		t.Launch += " on " + t.Host
 	}
+	t.Job, t.Requeued = cmp.Or(getenv("SLURM_JOB_ID"), t.Launch), env.has("SLURM_RESTART_COUNT")
 	return t, env.err
 }
 
