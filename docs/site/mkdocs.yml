@@ -50,7 +50,7 @@ nav:
       - Your own networks: [docs/guides/tasks.md]
       - Improving a model: [docs/guides/runs.md, docs/guides/tune.md, docs/guides/continuing.md]
       - Using models: [docs/guides/models.md, docs/guides/serve.md, docs/guides/export.md, docs/guides/onnx.md]
-      - Clusters: [docs/guides/operations.md, docs/guides/cluster-jobs.md, docs/guides/access.md, docs/guides/scaling.md, docs/guides/storage.md, docs/guides/backups.md, docs/guides/upgrading.md]
+      - Clusters: [docs/guides/launch.md, docs/guides/operations.md, docs/guides/cluster-jobs.md, docs/guides/access.md, docs/guides/scaling.md, docs/guides/storage.md, docs/guides/backups.md, docs/guides/upgrading.md]
       - Libraries: [docs/guides/python.md, docs/guides/pytorch.md, docs/guides/loaders.md, docs/guides/go.md]
   - Concepts: [docs/concepts/*.md]
   - Reference:
