@@ -62,7 +62,7 @@ func firstScreen(root *cobra.Command) string {
 		"New here? Run `lockstep demo`, then `lockstep train table.csv --target COLUMN`.\n" +
 		"Usage: lockstep COMMAND [flags]\n")
 	list("On this machine", "demo", "train", "predict", "serve", "bench")
-	list("On a cluster", "up", "join", "token", "coordinator", "worker", "submit", "watch", "download")
-	text.WriteString("\n`lockstep help` lists all commands, and `lockstep help COMMAND` explains one.\n")
+	list("On a cluster", "run", "up", "join", "token", "coordinator", "worker", "submit", "watch", "download")
+	text.WriteString("`lockstep help` lists all commands, and `lockstep help COMMAND` explains one.\n")
 	return text.String()
 }

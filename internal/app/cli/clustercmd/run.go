@@ -41,7 +41,7 @@ func NewRun(r job.Reader) *cobra.Command {
 	var agent bool
 	cmd := &cobra.Command{
 		Use:   "run -- COMMAND",
-		Short: "Run a command on a temporary cluster, over Slurm, Kubernetes or ssh",
+		Short: "Run a command on a temporary cluster: Slurm, Kubernetes or ssh",
 		Long:  runHelp,
 		Example: `  srun -N4 lockstep run -- python train.py
   lockstep run --hosts a,b,c -- lockstep train data.csv --target label --machines all
