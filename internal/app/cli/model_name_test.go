@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -22,5 +24,31 @@ func TestTwoTablesKeepTheirModels(t *testing.T) {
 	}
 	if bytes.Equal(contentOf(t, "sales.safetensors"), first) {
 		t.Error("the second model does not have the usual name")
+	}
+}
+
+func TestModelWithoutARecordIsJudgedByItsTrainingData(t *testing.T) {
+	t.Chdir(t.TempDir())
+	home := t.TempDir()
+	t.Setenv("LOCKSTEP_HOME", home)
+	write(t, filepath.Join(home, "origins"), "") // a file in place of the folder, so that no record can be written
+	train := func(folder string, factor int) (models int) {
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		write(t, folder+"/s.csv", pricesCSV(factor))
+		typedLine(t, "train "+folder+"/s.csv --target price --workers 1 --threads 1 --set epochs=1")
+		names, _ := filepath.Glob("*.safetensors") // the pattern is well formed
+		return len(names)
+	}
+
+	train("p", 1)
+	if models := train("p", 1); models != 1 {
+		t.Errorf("training on the same data again left %d models", models)
+	}
+	first := contentOf(t, "s.safetensors")
+	// These prices are twice as high, so their standardized records have the same digest.
+	if train("q", 2) != 2 || !bytes.Equal(contentOf(t, "s.1.safetensors"), first) {
+		t.Error("the model of the other data was not kept")
 	}
 }

@@ -7,13 +7,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
-	"github.com/lockstep-ml/lockstep/internal/input/autojob"
+	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // DerivedModel is a model file that is named after its data. Different data can get the same name, as sales.2025.csv and
@@ -25,12 +26,15 @@ type DerivedModel struct {
 	Path    string // of the model file
 	Data    string // the path or URL of the training data
 	Records string // the folder of the records
+	// Train describes the new training split. It is nil if this process has not read the data, as for a job on a cluster.
+	Train *shard.Manifest
 }
 
 // origin is the record of a model file.
 type origin struct {
-	Data string `json:"data"` // the digest of the data's location, because a URL may hold a secret
-	Name string `json:"name"` // for the model file, if it is moved aside
+	Model string `json:"model"` // the absolute path of the model file, so that the record can be deleted when the file is gone
+	Data  string `json:"data"`  // the digest of the data's location, because a URL may hold a secret
+	Name  string `json:"name"`  // for the model file, if it is moved aside
 	// Size and Modified show whether the file has been replaced since.
 	Size     int64 `json:"size"`
 	Modified int64 `json:"modified"`
@@ -43,17 +47,18 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 		return nil
 	}
 
-	var old origin
-	text, _ := os.ReadFile(m.record()) // the models of earlier releases have no record
-	known := json.Unmarshal(text, &old) == nil && old.Size == info.Size() && old.Modified == info.ModTime().UnixNano()
-	if known && old.Data == locationDigest(m.Data) || !known && !m.hasNamesake() {
+	old := readOrigin(m.record())
+	hasRecord := old.Size == info.Size() && old.Modified == info.ModTime().UnixNano()
+	name, verb := strings.TrimSuffix(m.Path, ModelSuffix), "may be"
+	if hasRecord {
+		if old.Data == locationDigest(m.Data) {
+			return nil
+		}
+		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
+	} else if m.hasSameTrainingData() { // there is no record after an earlier release, or after the folder was renamed
 		return nil
 	}
 
-	name, verb := strings.TrimSuffix(m.Path, ModelSuffix), "may be"
-	if known {
-		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
-	}
 	aside := name + ModelSuffix
 	for n := 1; exists(aside); n++ { // no job's name has a dot, so no later model gets this name by default
 		aside = fmt.Sprintf("%s.%d%s", name, n, ModelSuffix)
@@ -66,28 +71,59 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 }
 
 // Remember records the data of the model file that was just written. Training also works without a writable
-// home, so errors are ignored. MoveOtherAside then goes by the names of the files beside the data.
+// home, so errors are ignored. MoveOtherAside then compares the digests of the training data.
 func (m DerivedModel) Remember() {
 	info, err := os.Lstat(m.Path)
 	if err != nil || m.Records == "" || os.MkdirAll(m.Records, 0o700) != nil {
 		return
 	}
+	m.pruneRecords()
 
 	name := strings.TrimSuffix(filepath.Base(m.Data), filekind.Extension(m.Data))
 	if name == "" || name[0] == '.' || strings.ContainsAny(name, "*?[") { // a pattern or a query makes no name
 		name = strings.TrimSuffix(filepath.Base(m.Path), ModelSuffix)
 	}
-	text, _ := json.Marshal(origin{locationDigest(m.Data), name, info.Size(), info.ModTime().UnixNano()}) // it has only strings and numbers
+	model, _ := filepath.Abs(m.Path) // it is only needed for pruning
+
+	text, _ := json.Marshal(origin{model, locationDigest(m.Data), name, info.Size(), info.ModTime().UnixNano()}) // it has only strings and numbers
 	_ = atomicfile.WritePrivate(m.record(), text)
 }
 
-// hasNamesake reports whether another file of the same kind lies beside the data, and gives a model the same name.
-func (m DerivedModel) hasNamesake() bool {
-	own := filepath.Base(m.Data)
-	entries, _ := os.ReadDir(filepath.Dir(m.Data)) // a URL has no folder
-	return exists(m.Data) && slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return e.Name() != own && filepath.Ext(e.Name()) == filepath.Ext(own) && autojob.JobName(e.Name()) == autojob.JobName(own)
-	})
+// pruneRecords deletes the records whose model file no longer exists, so that the folder does not grow without bound.
+func (m DerivedModel) pruneRecords() {
+	entries, _ := os.ReadDir(m.Records) // the next training tries again
+	for _, e := range entries {
+		record := filepath.Join(m.Records, e.Name())
+		if model := readOrigin(record).Model; model != "" && !exists(model) {
+			_ = os.Remove(record)
+		}
+	}
+}
+
+// readOrigin returns the zero value if the record is absent or damaged.
+func readOrigin(record string) (o origin) {
+	text, _ := os.ReadFile(record)
+	if json.Unmarshal(text, &o) != nil {
+		return origin{}
+	}
+	return o
+}
+
+// hasSameTrainingData reports whether the existing model file stores the digest of the new training split.
+//
+// That digest covers the encoded records, which are the same for two tables that differ only in a unit or in the names
+// of their categories. The encodings must therefore agree as well.
+func (m DerivedModel) hasSameTrainingData() bool {
+	old, err := startmodel.Read(&job.Spec{Start: job.Start{Weights: m.Path}}, ".")
+	if err != nil || m.Train == nil || old.Splits[shard.Train].SHA256 != startmodel.Digest(m.Train) {
+		return false
+	}
+
+	encoding := func(f shard.Fit) string {
+		text, _ := json.Marshal(shard.Fit{Columns: f.Columns, Target: f.Target, Classes: f.Classes}) // every model file stores a fit as JSON
+		return string(text)
+	}
+	return encoding(old.Data.Fit) == encoding(m.Train.Fit)
 }
 
 func (m DerivedModel) record() string { return filepath.Join(m.Records, locationDigest(m.Path)) }

@@ -113,6 +113,9 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err != nil {
 		return nil, err
 	}
+	if resolved != nil && t.derived != nil {
+		t.derived.Train = resolved.Train.Manifest
+	}
 	var baselines []*dataset.Baseline
 	if resolved != nil && t.File.Completed {
 		baselines = resolved.Baselines()
