@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // HasClasses reports whether there are images in several subfolders.
@@ -49,8 +51,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		trains, several = groups[""], true
 	}
 
-	// Beside other folders, train and test may be classes. With a validation split as well, they hardly are.
-	allSplits := len(groups[Train]) > 0 && len(groups[Validation]) > 0 && len(groups[Test]) > 0 && 2*len(groups[""]) < len(top.folders)
+	// Train and test may be classes, as they are beside bus and car. They hardly are if most folders are named as splits.
+	mostlySplits := len(groups[Train]) > 0 && len(heldOut) > 0 && 2*len(groups[""]) < len(top.folders)
 	switch {
 	case several && len(trains) == 1:
 		l := top.imageSplits(trains[0], splitOf, byLabel)
@@ -58,7 +60,7 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		return l
 	case several && len(trains) > 1:
 		return severalTrains(trains)
-	case onlySplits, allSplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
+	case onlySplits, mostlySplits, len(trains) == 0 && top.hasOneClassInSplits(groups[Train], heldOut):
 		related, _ := belongingTo(groups[Train], heldOut, path.Base, false) // train_station and test_tube may be classes
 		return unclear(len(related) > 0 || len(groups[Train]) == 0, fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
 			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", ")))
@@ -67,6 +69,10 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 	configurations := filter(top.classes(), func(name string) bool { return len(top.folders[name].images(byLabel).Splits) > 1 })
 	if 2*len(configurations) > len(top.folders) {
 		return severalConfigurations(configurations)
+	}
+	withSplits := filter(top.classes(), func(name string) bool { return top.folders[name].hasExactSplits() })
+	if 2*len(withSplits) > len(top.folders) {
+		return Layout{Ambiguous: "has splits inside the subfolders " + suggest.Shortened(withSplits) + "; sort the images into train/CLASS and test/CLASS"}
 	}
 
 	l := Layout{Whole: top.classes()}
@@ -88,6 +94,12 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		l.Splits = map[string]string{Train: top.path}
 	}
 	return l
+}
+
+// hasExactSplits reports whether one subfolder is named as the training split, and another as a held-out split.
+func (f *Folder) hasExactSplits() bool {
+	groups := bySplit(f.classes(), ExactSplitOf)
+	return len(groups[Train]) > 0 && len(groups[Validation])+len(groups[Test]) > 0
 }
 
 // noteCopies warns of a class whose subfolders are most of the other classes. That happens when a dataset is unpacked

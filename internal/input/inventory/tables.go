@@ -109,8 +109,9 @@ func byNames(dir string, files []string) Layout {
 				return false
 			}
 			l := byNames(name, subfolders[name])
-			isPartition := strings.Contains(l.Splits[Train], "=") && SplitOf(l.Splits[Train]) != Train // such as env=prod beside env=dev
-			return len(l.Splits) > 1 && !isPartition || l.Ambiguous != ""
+			train := stemOf(l.Splits[Train])
+			isNamedTrain := SplitOf(train) == Train || isTrainAndValidation(train) // prod.csv beside dev.csv only gets a warning
+			return len(l.Splits) > 1 && isNamedTrain || l.Ambiguous != ""
 		})
 		if len(configurations) > 0 {
 			return severalConfigurations(configurations)
