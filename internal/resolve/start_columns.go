@@ -52,7 +52,7 @@ func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []data
 		return nil
 	}
 	return []dataset.Warning{{Field: "data.columns", Message: fmt.Sprintf(
-		"the columns %s vary in these data, but the start model ignores them, perhaps because they were constant; to learn from them, train a new model, or else use %s",
+		"the columns %s vary in these data, but the start model ignores them, perhaps because they were constant or because you left them out; to learn from them, train a new model, or else use %s",
 		someNames(useful), remedy.Column(useful[0], profile.Ignore))}}
 }
 

@@ -192,8 +192,11 @@ func TestNamesThatRecurAreNumbered(t *testing.T) {
 func TestRecordWithoutInputsGetsAWarning(t *testing.T) {
 	spec, m, _ := encodedTable(t, "a,b,c,y\n1,2,3,4\n5,6,7,8\n", object{"missing": "median"})
 	for want, c := range []any{3, nil} {
-		if _, r := encodedValue(t, spec, m, object{"a": nil, "b": "", "c": c}); len(r.Warnings) != want {
-			t.Errorf("c is %v: warnings %v, error %v", c, r.Warnings, r.Err)
+		_, r := encodedValue(t, spec, m, object{"a": nil, "b": "", "c": c})
+		var log WarningLog // it shows the gaps of single columns only if many records have them
+		log.Add(r.Warnings...)
+		if len(log.Warnings()) != want {
+			t.Errorf("c is %v: warnings %v, error %v", c, log.Warnings(), r.Err)
 		}
 	}
 }

@@ -47,11 +47,12 @@ func TestEmptiedColumnGetsOneWarning(t *testing.T) {
 		{0, 100, "", "is missing in 100 of 100 rows"},
 		{0, 30, "", "is missing in 30 of 100 rows"},
 		{0, 30, "--set data.columns.extra=category", "is missing in 30 of 100 rows"},
-		{0, 100, "--set data.columns.extra=text", "in all of the first 50 rows"},
+		{0, 100, "--set data.columns.extra=text", "is missing in 100 of 100 rows; if it was usually filled"},
+		{0, 99, "--set data.columns.extra=text", "is missing in 99 of 100 rows; if it was usually filled"},
 		{0, 0, "", ""},
 		{0, 3, "", ""},
 		{30, 60, "", ""},
-		{30, 60, "--set data.columns.extra=text", ""},
+		{30, 50, "--set data.columns.extra=text", ""},
 	} {
 		path := modelOfTable(t, shopTable(0, withGaps(c.trainingGaps)), c.flags)
 		write(t, "new.csv", shopTable(100, withGaps(c.gaps)))
@@ -60,6 +61,17 @@ func TestEmptiedColumnGetsOneWarning(t *testing.T) {
 			if strings.Count(out, `column "extra"`) != min(len(c.want), 1) || !strings.Contains(out, c.want) {
 				t.Errorf("%s with %+v:\n%s", command, c, out)
 			}
+		}
+	}
+}
+
+func TestFewRowsWithoutATextGetNoWarning(t *testing.T) {
+	t.Chdir(t.TempDir())
+	path := modelOfTable(t, shopTable(0, varied), "--set data.columns.extra=text")
+	for rows, warns := range map[int]bool{49: false, 50: true} {
+		write(t, "new.csv", "price,extra\n"+strings.Repeat("3,\n", rows))
+		if out := typedLine(t, "predict "+path+" --records new.csv"); strings.Contains(out, `column "extra"`) != warns {
+			t.Errorf("%d rows:\n%s", rows, out)
 		}
 	}
 }
@@ -104,7 +116,8 @@ func TestContinuedModelAndConstantColumns(t *testing.T) {
 		path := modelOfTable(t, shopTable(0, c.before), "")
 		write(t, "new.csv", shopTable(100, c.now))
 		out := typedLine(t, "validate new.csv --set model="+path+" "+c.flags)
-		if strings.Contains(out, `the columns ["extra"] vary`) != c.warns || strings.Contains(out, "=ignore") != c.warns {
+		if strings.Contains(out, `the columns ["extra"] vary`) != c.warns || strings.Contains(out, "=ignore") != c.warns ||
+			strings.Contains(out, "because you left them out") != c.warns {
 			t.Errorf("%s:\n%s", name, out)
 		}
 	}

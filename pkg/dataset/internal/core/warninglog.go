@@ -20,6 +20,10 @@ const (
 	minGapFraction = 0.1
 )
 
+// If the model has not recorded whether a column had gaps in training, the column may always have been sparse.
+// It then counts as emptied only if most records lack it, and there are at least this many records.
+const minRecordsForUnrecordedGaps = 50
+
 // WarningLog collects the warnings of many records. It keeps the first three of each column, ten
 // in all, and counts the rest. The zero value is empty.
 //
@@ -30,7 +34,7 @@ type WarningLog struct {
 	perField  map[string]int
 	omitted   int
 	records   int
-	gaps      map[string]int // the number of warnings of kind NewGap, by field
+	gaps      map[string]int // the number of warnings of kind NewGap or Gap, by field
 	firstGaps []Warning      // the first of them for each field
 }
 
@@ -38,7 +42,7 @@ type WarningLog struct {
 func (l *WarningLog) Add(warnings ...Warning) {
 	l.records++
 	for _, w := range warnings {
-		if w.Kind == finding.NewGap {
+		if w.Kind == finding.NewGap || w.Kind == finding.Gap {
 			l.addGap(w)
 			continue
 		}
@@ -68,12 +72,19 @@ func (l *WarningLog) addGap(w Warning) {
 func (l *WarningLog) emptiedColumns() (all []Warning) {
 	for _, w := range l.firstGaps {
 		n := l.gaps[w.Field]
-		if 2*n <= l.records && (n < minGaps || float64(n) < minGapFraction*float64(l.records)) {
+		most := 2*n > l.records
+		many := n >= minGaps && float64(n) >= minGapFraction*float64(l.records)
+
+		w.Line = 0
+		w.Message = fmt.Sprintf("column %q is missing in %d of %s", finding.At(w.Field).Column, n, wording.Plural(l.records, "row"))
+		switch {
+		case w.Kind == finding.NewGap && (most || many):
+			w.Message += ", but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps"
+		case most && l.records >= minRecordsForUnrecordedGaps:
+			w.Message += "; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in"
+		default:
 			continue
 		}
-		w.Line = 0
-		w.Message = fmt.Sprintf("column %q is missing in %d of %s, but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps",
-			finding.At(w.Field).Column, n, wording.Plural(l.records, "row"))
 		all = append(all, w)
 	}
 	return all

@@ -269,9 +269,6 @@ func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 	c.RowWarnings = append(c.RowWarnings, w)
 }
 
-// emptyStart is the number of first rows that must all lack a column for a warning, if the fit does not record its gaps.
-const emptyStart = 50
-
 // warnOfGap warns of a missing input in a new record, unless the model has learned from such gaps. Forecasts
 // expect gaps in their future rows, and anomaly scores report them in their own way.
 func (c *RowEncoder) warnOfGap(col *csvColumn) {
@@ -280,14 +277,12 @@ func (c *RowEncoder) warnOfGap(col *csvColumn) {
 		return
 	}
 
-	recordsGaps := o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token
-	switch {
-	case recordsGaps:
-		c.warnRow(col, "the value is missing, unlike in any training row")
-		c.RowWarnings[len(c.RowWarnings)-1].Kind = finding.NewGap // a core.WarningLog sums these up
-	case col.Missing == emptyStart && c.rowsSeen == emptyStart:
-		c.warnRow(col, "the value is missing in all of the first %d rows; fill it in, unless it was as rare in the training set", emptyStart)
+	kind, message := finding.Gap, "the value is missing"
+	if o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token { // the fit would show any gap in training
+		kind, message = finding.NewGap, "the value is missing, unlike in any training row"
 	}
+	c.warnRow(col, "%s", message)
+	c.RowWarnings[len(c.RowWarnings)-1].Kind = kind // a core.WarningLog sums these up
 }
 
 // warnOfEmptyRow warns of a new record that lacks all of several inputs, such as a row of units or a remark.
