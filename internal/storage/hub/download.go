@@ -174,17 +174,29 @@ func verify(f io.ReaderAt, size int64, checksum string) error {
 	return errChecksum
 }
 
+// maxLinks ends a cycle of symbolic links. Linux follows as many.
+const maxLinks = 40
+
 // blobName returns the name of the blob that a file of a snapshot links to, or "" if it links to none.
 //
 // It must not follow the links to their end. The blob may itself be a link into the shared store of huggingface_hub,
 // where a file is named by its Xet hash. That looks like a SHA-256, but is a different function of the content.
 func blobName(path string) string {
-	target, _ := os.Readlink(path) // a file that is not a link has no target
-	if filepath.Base(filepath.Dir(target)) == "blobs" {
-		return filepath.Base(target)
-	}
-	if filepath.IsAbs(target) { // a link into another cache, as `cp -rs` makes
-		return blobName(target)
+	for range maxLinks {
+		target, err := os.Readlink(path)
+		if err != nil {
+			break
+		}
+		if filepath.Base(filepath.Dir(target)) == "blobs" {
+			return filepath.Base(target)
+		}
+
+		// The link may lead into the snapshot of another cache, as those of `cp -rs` and `ln -rs` do.
+		if !filepath.IsAbs(target) {
+			dir, _ := filepath.Split(path)
+			target = dir + target // filepath.Join would remove "..", which is wrong if dir contains a link
+		}
+		path = target
 	}
 	return ""
 }

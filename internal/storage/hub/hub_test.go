@@ -371,6 +371,15 @@ func TestWeightsInTheSharedStoreAreVerified(t *testing.T) {
 	check(t, os.Symlink(file, inOtherCache))
 	check(t, checkBlob(t.Context(), inOtherCache))
 
+	// The relative link is reached through a link to its folder, which lies at another depth.
+	otherSnapshot, alias := filepath.Join(c.cfg.CacheDir, "other", "snapshot"), filepath.Join(c.cfg.CacheDir, "alias")
+	relative, err := filepath.Rel(otherSnapshot, file)
+	check(t, err)
+	check(t, os.MkdirAll(otherSnapshot, 0o700))
+	check(t, os.Symlink(relative, filepath.Join(otherSnapshot, weights)))
+	check(t, os.Symlink(otherSnapshot, alias))
+	check(t, checkBlob(t.Context(), filepath.Join(alias, weights)))
+
 	damaged := bytes.Clone(m.files[weights])
 	damaged[500] ^= 1
 	check(t, os.WriteFile(shared, damaged, 0o600))
@@ -381,6 +390,7 @@ func TestWeightsInTheSharedStoreAreVerified(t *testing.T) {
 	}
 	refused("in the snapshot", m.fetch(t.Context(), c, ref, weights))
 	refused("through another cache", checkBlob(t.Context(), inOtherCache))
+	refused("through a relative link", checkBlob(t.Context(), filepath.Join(alias, weights)))
 	check(t, os.Remove(file))
 	refused("when a snapshot gets its link", m.fetch(t.Context(), c, ref, weights))
 
