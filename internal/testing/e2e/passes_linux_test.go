@@ -49,8 +49,9 @@ func newUser(t *testing.T) user {
 	u := user{t, t.TempDir()}
 	var system unix.Statfs_t
 	noError(t, unix.Statfs(u.dir, &system))
-	if system.Type == unix.TMPFS_MAGIC || system.Type == unix.OVERLAYFS_SUPER_MAGIC {
-		t.Skip("files on tmpfs and overlayfs are always read again; set TMPDIR to a folder on another file system")
+	if name := map[int64]string{unix.TMPFS_MAGIC: "tmpfs", unix.OVERLAYFS_SUPER_MAGIC: "overlayfs"}[int64(system.Type)]; name != "" {
+		t.Skipf("this test expects that unchanged files are not read again, but %s is on %s, where lockstep cannot detect every write "+
+			"and therefore always reads them; to run the test, set TMPDIR to a folder on ext4, XFS or Btrfs, such as a volume of the container", u.dir, name)
 	}
 
 	rows, random := []byte("a,b,note,y\n"), rand.New(rand.NewPCG(1, 2))
