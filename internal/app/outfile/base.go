@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
@@ -38,7 +39,7 @@ func errOwnBase(path string) error {
 func CheckBase(path string, sources delta.Sources) error {
 	out, err := os.Stat(path)
 	for _, b := range sources.Files {
-		if base, absent := os.Stat(b.Path); err == nil && absent == nil && os.SameFile(out, base) {
+		if base, absent := os.Stat(b.Path); err == nil && absent == nil && digest.SameFile(out, base) {
 			return errOwnBase(path)
 		}
 	}

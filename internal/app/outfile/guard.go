@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 )
 
@@ -36,7 +37,7 @@ type existing struct {
 func (e existing) isAny(paths ...string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool {
 		info, err := os.Stat(path)
-		return err == nil && os.SameFile(e.info, info)
+		return err == nil && digest.SameFile(e.info, info)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -22,7 +23,7 @@ func DefaultModel(name string, spec *job.Spec, root string, warn io.Writer) stri
 	if err != nil || spec.Start.Weights == "" {
 		return file
 	}
-	if start, err := os.Stat(spec.Start.Scope.Path(root, spec.Start.Weights)); err != nil || !os.SameFile(out, start) {
+	if start, err := os.Stat(spec.Start.Scope.Path(root, spec.Start.Weights)); err != nil || !digest.SameFile(out, start) {
 		return file
 	}
 	other := name + "-continued" + ModelSuffix

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
 // pollInterval is the time between two looks at the model file.
@@ -76,7 +77,7 @@ func (s *Server) watch(ctx context.Context, reloads <-chan os.Signal) {
 			s.reload(ctx)
 		case <-ticker.C:
 			now := s.stat()
-			if sameVersion(now, previous) && !sameVersion(now, s.loaded) {
+			if digest.SameFile(now, previous) && !digest.SameFile(now, s.loaded) {
 				s.reload(ctx)
 			}
 			previous = now
@@ -91,8 +92,4 @@ func (s *Server) stat() fs.FileInfo {
 		return nil
 	}
 	return info
-}
-
-func sameVersion(a, b fs.FileInfo) bool {
-	return a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }

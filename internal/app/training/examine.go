@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -30,5 +31,5 @@ func (t *Training) examinesLater(ctx context.Context, spec *job.Spec, root strin
 func (t *Training) isOut(path string) bool {
 	out, _ := os.Stat(t.Out) // SameFile is false after an error
 	other, _ := os.Stat(path)
-	return os.SameFile(out, other)
+	return digest.SameFile(out, other)
 }

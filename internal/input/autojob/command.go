@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
+	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
@@ -175,5 +176,5 @@ func sameFile(a, b string) bool {
 		info, _ := os.Stat(name) // nil is no file
 		return info
 	}
-	return os.SameFile(stat(a), stat(b))
+	return digest.SameFile(stat(a), stat(b))
 }

@@ -83,3 +83,10 @@ func isTrusted(f *os.File, now time.Time) bool {
 	}
 	return age > writeback
 }
+
+// SameFile is [os.SameFile], but it also compares the size and the modification time, because some FUSE file systems
+// give different files the same inode number. A file that was written between the two calls of Stat therefore counts as
+// another file. The result is false if a or b is nil.
+func SameFile(a, b fs.FileInfo) bool {
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+}
