@@ -132,7 +132,7 @@ func TestWrongTokensAreRefused(t *testing.T) {
 		g.enter(g.follower(), good, "w")
 
 		// No secret is in an error, a log or the state, and neither is the key of the authority.
-		state, err := g.nodes[g.leader()].c.fsm.clone().Snapshot()
+		state, err := g.nodes[g.leader()].c.fsm.Clone().Snapshot()
 		key, err2 := os.ReadFile(filepath.Join(g.dir, "ca-key.pem"))
 		if err := errors.Join(err, err2); err != nil || !bytes.Contains(state, []byte(good.Hash())) {
 			t.Fatalf("%v: the state lacks the hash: %s", err, state)

@@ -172,7 +172,7 @@ func TestAttachResumesWithTheCallback(t *testing.T) {
 
 		for range 2 { // the second is a retry
 			answer := p.submit(func(r *pb.SubmitRequest) { r.ResumeCancelled, r.RequestId = true, "again" })
-			j, err := g.nodes[g.leader()].c.fsm.job(answer.JobId)
+			j, err := g.nodes[g.leader()].c.fsm.Job(answer.JobId)
 			if err != nil || j.ID != id || j.Phase.Ended() || !j.Supervised {
 				t.Fatalf("got %+v, %v", j, err)
 			}

@@ -22,7 +22,7 @@ func (a *admin) Backup(r *pb.BackupRequest, stream grpc.ServerStreamingServer[pb
 	if _, err := a.jobs.leader(); err != nil {
 		return err
 	}
-	state := a.c.fsm.clone()
+	state := a.c.fsm.Clone()
 	packed, err := a.c.files.Backup(stream.Context(), state, !r.IgnoresUnknownFields)
 	if err != nil {
 		return a.c.toStatus(err)
@@ -54,7 +54,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 
 	a.c.restoring.Add(1)
 	defer a.c.restoring.Add(-1)
-	state := a.c.fsm.clone()
+	state := a.c.fsm.Clone()
 	merge := func(saved *cluster.State) ([]*cluster.Reconcile, error) {
 		return state.Merge(saved, source, source == backupSource && state.Empty(), a.c.conf.Faults.Now())
 	}

@@ -23,7 +23,7 @@ func (s *jobs) estimateBenchmark(ctx context.Context, r *pb.SubmitRequest, op *c
 		return nil, err
 	}
 
-	state := s.c.fsm.clone()
+	state := s.c.fsm.Clone()
 	usable := cluster.UsableBy(state, l.view(time.Now()), userOf(ctx).name, labels.Union(op.Labels, state.DataLabels(op.Data)))
 	var link cost.Link
 	if len(usable.Machines) > 1 {

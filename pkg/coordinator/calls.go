@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,7 +25,7 @@ func (l *leader) callsConfig() calls.Config {
 	c := l.c
 	return calls.Config{
 		Files: c.files, Room: c.files.Room, Text: c.files.Text, Status: c.toStatus,
-		Read: c.fsm.read, Propose: c.propose, Changed: c.fsm.changed.next, Notify: c.fsm.changed.fire,
+		Read: c.fsm.Read, Propose: c.propose, Changed: c.fsm.Changed, Notify: c.fsm.Notify,
 		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.countWait, FindModel: l.models().Find,
 		SameSettings: func(ctx context.Context, a, b []byte) bool {
 			same, err := c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: a}, Resolved: b})
@@ -72,10 +73,10 @@ func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *clus
 func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cluster.Job, error) {
 	l := g.c.leading.Load()
 	if l == nil {
-		return nil, nil, g.c.toStatus(errNotLeading)
+		return nil, nil, g.c.toStatus(replica.ErrNotLeading)
 	}
 
-	j, err := g.c.fsm.byKey(key)
+	j, err := g.c.fsm.ByKey(key)
 	if who := userOf(ctx); err == nil && who.Role == secure.Worker && j.Member(who.name) == nil {
 		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s does not train %s", who.name, j.ID)
 	}
@@ -92,7 +93,7 @@ func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op 
 	op.AttachKey = calls.Key(r.AttachKey)
 	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: truncate(r.ScaleOverride)}
 	_ = c.canQueue(ctx, op) // raises the log version if it can
-	c.fsm.read(func(s *cluster.State) { s.Trim(op) })
+	c.fsm.Read(func(s *cluster.State) { s.Trim(op) })
 
 	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
 		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3 // the two moments of Adam
@@ -115,7 +116,7 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 
 	id, retry, err = l.clients.Attach(ctx, op, r.ResumeCancelled)
 	if l.ctx.Err() != nil { // its leases are out of date
-		err = errNotLeading
+		err = replica.ErrNotLeading
 	}
 	return id, retry, s.c.toStatus(err)
 }
@@ -123,7 +124,7 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 // accepted completes the answer to a request that has got a job.
 func (s *jobs) accepted(ctx context.Context, op *cluster.Submit, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
 	s.wake()
-	j, err := s.c.fsm.job(id)
+	j, err := s.c.fsm.Job(id)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
@@ -138,6 +139,6 @@ func (s *jobs) accepted(ctx context.Context, op *cluster.Submit, id string, atta
 	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
 	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
 	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
-	s.c.fsm.read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(followsVersion) })
+	s.c.fsm.Read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(followsVersion) })
 	return answer, nil
 }

@@ -83,7 +83,7 @@ func TestCallsWorkWithoutLeasesDuringAnUpgrade(t *testing.T) {
 		g.stop("c3")
 		g.adapt = nil
 		g.start("c3", nil)
-		g.eventually("upgrade", func() bool { return g.nodes["c3"].c.fsm.logVersion() == buildinfo.LogVersion })
+		g.eventually("upgrade", func() bool { return g.nodes["c3"].c.fsm.LogVersion() == buildinfo.LogVersion })
 		if _, err := p.Abandon(t.Context(), first.JobId, nil); err != nil {
 			t.Errorf("after the upgrade: %v", err)
 		}

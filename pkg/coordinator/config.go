@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -170,11 +171,11 @@ func (c Config) withDefaults() Config {
 }
 
 // raftNode returns the settings of the Raft node. c must have its defaults.
-func (c Config) raftNode(state *fsm) raftnode.Config {
+func (c Config) raftNode(state *replica.FSM) raftnode.Config {
 	return raftnode.Config{
 		ID: c.ID, Advertise: c.Advertise, DataDir: c.DataDir, Peers: c.Peers, Join: c.Join, ElectionTimeout: c.ElectionTimeout,
 		Log: c.Log.Named(c.ID), Faults: c.Faults, NoSync: c.noSync, FSM: state,
-		CheckCommand: state.checkEntry,
+		CheckCommand: state.CheckEntry,
 	}
 }
 

@@ -32,6 +32,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -49,7 +50,7 @@ const (
 type Coordinator struct {
 	conf    Config
 	log     *zap.Logger
-	fsm     *fsm
+	fsm     *replica.FSM
 	revoked *secure.RevocationList // nil without TLS
 	mux     *mux.Mux
 	raft    *raftnode.Node
@@ -122,7 +123,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: newFSM(), throttles: newThrottles()}
+	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: replica.New(), throttles: newThrottles()}
 	c.prepare, c.intake = c.receive, intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.queue.Slots = conf.Children.Parallel
 	c.stopping, c.stop = context.WithCancel(context.Background())
@@ -192,7 +193,7 @@ func (c *Coordinator) startRaft() error {
 	listener = new(congestion.Tuner).Listener(listener) // for the rings that it relays
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked,
-		MembersAt: c.membersAt, ClusterAt: c.clusterAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed, LogVersion: c.fsm.logVersion}
+		MembersAt: c.membersAt, ClusterAt: c.clusterAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed, LogVersion: c.fsm.LogVersion}
 	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
 		c.conns.close()

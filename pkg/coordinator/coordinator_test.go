@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -323,11 +324,11 @@ func testSnapshotReachesANodeThatWasDown(t *testing.T) {
 	// Raft counts a snapshot shortly after it has restored the state. If the node caught
 	// up without a snapshot, the index would stay 0.
 	g.eventually("snapshot at "+away, func() bool {
-		return len(g.nodes[away].c.fsm.jobs()) == 5 && g.nodes[away].c.raft.Stats()["last_snapshot_index"] != "0"
+		return len(g.nodes[away].c.fsm.Recent()) == 5 && g.nodes[away].c.raft.Stats()["last_snapshot_index"] != "0"
 	})
 	g.crash(away)
 	g.start(away, nil)
-	g.eventually("restored state at "+away, func() bool { return len(g.nodes[away].c.fsm.jobs()) == 5 })
+	g.eventually("restored state at "+away, func() bool { return len(g.nodes[away].c.fsm.Recent()) == 5 })
 }
 
 // If opening fails, nothing stays open, so that a second attempt can succeed.
@@ -338,7 +339,7 @@ func TestOpenFailsCleanly(t *testing.T) {
 	if err := Run(g.ctx(), conf); err == nil || !strings.Contains(err.Error(), oserr.AddressInUse(t)) {
 		t.Errorf("port in use: %v", err)
 	}
-	n, err := raftnode.Open(conf.withDefaults().raftNode(newFSM()))
+	n, err := raftnode.Open(conf.withDefaults().raftNode(replica.New()))
 	if err != nil {
 		t.Fatalf("the store is still open: %v", err)
 	}
@@ -361,6 +362,6 @@ func testOldJobsAreDeleted(t *testing.T) {
 	if _, err := g.jobs(c1).Cancel(g.ctx(), &pb.CancelRequest{JobId: old}); err != nil {
 		t.Fatal(err)
 	}
-	g.eventually("deletion of "+old, func() bool { return len(g.nodes[c1].c.fsm.jobs()) == 1 })
+	g.eventually("deletion of "+old, func() bool { return len(g.nodes[c1].c.fsm.Recent()) == 1 })
 	g.get(c1, present)
 }

@@ -20,6 +20,7 @@ import (
 	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -134,7 +135,7 @@ func (c *crowd) allConnected() bool {
 
 // undisturbed returns the number of jobs that run in their first generation.
 func (c *crowd) undisturbed() (n int) {
-	for _, j := range c.nodes[c.leader()].c.fsm.jobs() {
+	for _, j := range c.nodes[c.leader()].c.fsm.Recent() {
 		if j.Phase == cluster.Running && j.Generation == 1 {
 			n++
 		}
@@ -241,7 +242,7 @@ func TestFewWorkersDoNotQueue(t *testing.T) {
 // A leader waits for as long as members return, but not for ever.
 func TestSettlingFollowsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := idleLeader(newFSM(), time.Now())
+		l := idleLeader(replica.New(), time.Now())
 		job := &cluster.Job{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "w2"}, {Worker: "w3"}, {Worker: "dead"}}}
 		limit := maxSettleFactor * l.c.conf.WorkerTTL
 		arrives := func(worker string, after time.Duration) (settled bool) {
@@ -271,7 +272,7 @@ func (l *leader) arrive(workers int) {
 // No coordinator refuses workers of a cluster this small, so one that died with the leader is lost after WorkerTTL.
 func TestSmallClusterSettlesAfterWorkerTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := idleLeader(newFSM(), time.Now())
+		l := idleLeader(replica.New(), time.Now())
 		l.arrive(unspread)
 		time.Sleep(l.c.conf.WorkerTTL)
 		if !l.settledLocked(time.Now(), []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "dead"}}}}) {
@@ -283,7 +284,7 @@ func TestSmallClusterSettlesAfterWorkerTTL(t *testing.T) {
 // A leader that waits reports no stalled job, and checks no address again.
 func TestEndlessCongestionEndsTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := idleLeader(newFSM(), time.Now())
+		l := idleLeader(replica.New(), time.Now())
 		l.arrive(2 * unspread)
 		jobs := []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}}}}
 		for limit := maxSettleFactor * l.c.conf.WorkerTTL; time.Since(l.since) <= limit; time.Sleep(50 * time.Millisecond) {
@@ -299,7 +300,7 @@ func TestEndlessCongestionEndsTheWait(t *testing.T) {
 }
 
 // idleLeader returns a leader without Raft and without a loop.
-func idleLeader(f *fsm, since time.Time) *leader {
+func idleLeader(f *replica.FSM, since time.Time) *leader {
 	c := &Coordinator{fsm: f, conf: Config{}.withDefaults(), throttles: newThrottles(), mux: mux.New(simnet.New(0).Port("c1").Listen("c1:1"), nil, nil, nil, nil)}
 	l := &leader{c: c, since: since, settling: settling{began: since, progress: since}, sessions: map[string]*session{}}
 	l.pace()

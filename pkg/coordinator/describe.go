@@ -28,7 +28,7 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if err != nil {
 		return nil, err
 	}
-	j, err := s.c.fsm.job(r.JobId)
+	j, err := s.c.fsm.Job(r.JobId)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}

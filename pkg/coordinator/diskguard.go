@@ -137,6 +137,6 @@ func cannotWrite(id string, cause error) string {
 // hungState is the part of [admin.State] that needs no disk.
 func (c *Coordinator) hungState(cause error) *pb.StateResponse {
 	return &pb.StateResponse{Id: c.conf.ID, ClusterId: c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
-		LogVersion: c.fsm.logVersion(), NewestLogVersion: c.conf.newestLog, Applied: c.raft.AppliedIndex(), Addresses: c.raft.Members(), Members: slices.Sorted(maps.Keys(c.raft.Members())),
+		LogVersion: c.fsm.LogVersion(), NewestLogVersion: c.conf.newestLog, Applied: c.raft.AppliedIndex(), Addresses: c.raft.Members(), Members: slices.Sorted(maps.Keys(c.raft.Members())),
 		Failure: cause.Error(), Stalled: errors.Is(cause, errStalled)}
 }

@@ -81,7 +81,7 @@ func testHungDisk(t *testing.T, victim string) {
 	g.eventually("recovery", func() bool { return g.troubles() == "" })
 	g.stop(other)
 	g.submit(g.leader(), "b")
-	if g.get(hung, id); len(g.nodes[hung].c.fsm.jobs()) > 2 {
+	if g.get(hung, id); len(g.nodes[hung].c.fsm.Recent()) > 2 {
 		t.Error("the entry of the hung write was applied")
 	}
 }
@@ -189,11 +189,11 @@ func testFullDiskOfSingleCoordinator(t *testing.T) {
 	if err := g.nodes["c1"].c.raft.Snapshot().Error(); err == nil {
 		t.Error("took a snapshot of a state that is ahead of Raft")
 	}
-	before, _ := g.nodes["c1"].c.fsm.job(j.id)
+	before, _ := g.nodes["c1"].c.fsm.Job(j.id)
 	full.Store(false)
 	g.submit("c1", "c")
 	reads(3)
-	if after, _ := g.nodes["c1"].c.fsm.job(j.id); after.Logged != before.Logged || g.troubles() != "" {
+	if after, _ := g.nodes["c1"].c.fsm.Job(j.id); after.Logged != before.Logged || g.troubles() != "" {
 		t.Errorf("the job had %d events, and has %d; nodes says %q", before.Logged, after.Logged, g.troubles())
 	}
 }

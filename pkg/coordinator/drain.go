@@ -27,7 +27,7 @@ func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainR
 	if err != nil {
 		return nil, err
 	}
-	state := l.c.fsm.clone()
+	state := l.c.fsm.Clone()
 	known := state.Drained()
 	for _, w := range state.JoinedWorkers() {
 		known = append(known, w.Name)

@@ -10,19 +10,16 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// errNotLeading means that this node does not lead, or lost the leadership during the
-// call. The caller must ask the leader. The command may have been committed anyway.
-var errNotLeading = errors.New("this coordinator does not lead")
 
 // toStatus turns an error into a gRPC status.
 func (c *Coordinator) toStatus(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errNotLeading):
+	case errors.Is(err, replica.ErrNotLeading):
 		return c.notLeader(codes.Unavailable, err.Error())
 	case errors.Is(err, cluster.ErrReplaced):
 		return withDetail(codes.FailedPrecondition, err.Error(), &pb.Replaced{})

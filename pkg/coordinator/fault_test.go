@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -62,10 +63,10 @@ func testForwardedCallEndsWithTheLeadership(t *testing.T) {
 
 // Only the last ended jobs keep their points.
 func TestPointsOfOldJobsAreDropped(t *testing.T) {
-	f := newFSM()
+	f := replica.New()
 	l := &leader{c: &Coordinator{fsm: f}, live: map[string]*live{"gone-1": {}}}
 	for range maxPast + 3 {
-		id, err := f.state.Apply(cluster.Command{Op: &cluster.Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1}})
+		id, err := stateOf(f).Apply(cluster.Command{Op: &cluster.Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +74,7 @@ func TestPointsOfOldJobsAreDropped(t *testing.T) {
 		if id == "a-1" {
 			continue
 		}
-		if _, err := f.state.Apply(cluster.Command{Op: &cluster.Cancel{Job: id}}); err != nil {
+		if _, err := stateOf(f).Apply(cluster.Command{Op: &cluster.Cancel{Job: id}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -101,7 +102,7 @@ func testLogOfANewerProgram(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
 	g.stop("c1")
-	n, err := raftnode.Open(Config{ID: "c1", Peers: g.peers, DataDir: g.dirs["c1"], noSync: true}.withDefaults().raftNode(newFSM()))
+	n, err := raftnode.Open(Config{ID: "c1", Peers: g.peers, DataDir: g.dirs["c1"], noSync: true}.withDefaults().raftNode(replica.New()))
 	if err != nil {
 		t.Fatal(err)
 	}

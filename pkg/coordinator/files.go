@@ -24,7 +24,7 @@ func (c *Coordinator) openFiles() (*filestore.Store, error) {
 	return filestore.Open(filestore.Config{
 		ID: conf.ID, Address: conf.Advertise, Dir: conf.DataDir, Limit: conf.SentData, Faults: conf.Faults, Log: c.log,
 		Prepared: conf.preparedDir(), KeepPrepared: conf.ImageCache != "", SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace,
-		Read: c.fsm.read, Propose: c.propose, Group: c.raft, Dial: c.conns.get, DialWorker: c.connTo, Status: c.toStatus,
+		Read: c.fsm.Read, Propose: c.propose, Group: c.raft, Dial: c.conns.get, DialWorker: c.connTo, Status: c.toStatus,
 		Workers: func() filestore.Workers {
 			if l := c.leading.Load(); l != nil {
 				return fileHolders{l}
@@ -88,7 +88,7 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err != nil {
 		return err
 	}
-	j, err := s.c.fsm.forSearches().ModelJob(r.JobId)
+	j, err := s.c.searchState().ModelJob(r.JobId)
 	if err != nil {
 		return s.c.toStatus(err)
 	}

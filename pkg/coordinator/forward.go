@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -163,12 +164,12 @@ func (f *forwarder) whileLeads(ctx context.Context, address string, call func(co
 	watch.Go(func() {
 		for ctxtime.Sleep(ctx, watchEvery) == nil {
 			if a := f.raft.LeaderAddress(); a != "" && a != address {
-				cancel(errNotLeading)
+				cancel(replica.ErrNotLeading)
 			}
 		}
 	})
 	err := call(ctx)
-	if err != nil && errors.Is(context.Cause(ctx), errNotLeading) {
+	if err != nil && errors.Is(context.Cause(ctx), replica.ErrNotLeading) {
 		err = f.unavailable("the leader changed")
 	}
 	cancel(nil)

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -41,12 +42,12 @@ func (noGroup) Members() raftnode.Peers { return nil }
 // retire hands over to the survivor, and returns the error that tells the operator what to do.
 func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 	conf = conf.withDefaults()
-	f, state := &former{conf: conf}, newFSM()
+	f, state := &former{conf: conf}, replica.New()
 	lock, err := raftnode.Load(conf.raftNode(state))
 	if err == nil {
 		defer lock.Close() // nothing was written
-		f.state = state.clone()
-		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.read, Group: noGroup{}})
+		f.state = state.Clone()
+		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.Read, Group: noGroup{}})
 	}
 	if err != nil {
 		return fmt.Errorf("%w. Keep %s, which may have the only copies of models, but cannot be read: %w", left, conf.DataDir, err)

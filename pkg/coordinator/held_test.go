@@ -24,7 +24,7 @@ func TestReleasedWorkerHoldsWhatItSaved(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := newGroup(t, 1)
 				id := g.submit("c1", "a")
-				j, err := g.nodes["c1"].c.fsm.job(id)
+				j, err := g.nodes["c1"].c.fsm.Job(id)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -74,7 +74,7 @@ func testKnownCheckpointIsNotCommittedAgain(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	c := g.nodes["c1"].c
-	j, err := c.fsm.job(id)
+	j, err := c.fsm.Job(id)
 	if err != nil {
 		t.Fatal(err)
 	}

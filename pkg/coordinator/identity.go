@@ -17,7 +17,7 @@ func (c Config) identity() identity.Settings {
 func (c *Coordinator) openIdentity() (*identity.Service, error) {
 	return identity.Open(identity.Config{
 		Settings: c.conf.identity(), Log: c.log, Revoked: c.revoked, Group: c.raft, Saved: c.raft.Variables(),
-		Read: c.fsm.read, Changed: c.fsm.changed.next, Propose: c.propose, Status: c.toStatus, Dial: c.conns.get,
+		Read: c.fsm.Read, Changed: c.fsm.Changed, Propose: c.propose, Status: c.toStatus, Dial: c.conns.get,
 		Caller: func(ctx context.Context) (string, *x509.Certificate) { return userOf(ctx).name, certifiedOf(ctx).cert },
 		Leads:  func() bool { return c.leading.Load() != nil },
 		Workers: func() (names []string) {

@@ -9,9 +9,9 @@ import (
 // jobLogger returns a function that logs the jobs that were queued or have ended since it was last
 // called. The log of each job says more, but an operator first looks at the coordinator's.
 func (l *leader) jobLogger() func() {
-	known := phases(l.c.fsm.jobs())
+	known := phases(l.c.fsm.Recent())
 	return func() {
-		jobs := l.c.fsm.jobs()
+		jobs := l.c.fsm.Recent()
 		changed := len(jobs) != len(known)
 		for _, j := range jobs {
 			before, old := known[j.Number]

@@ -55,13 +55,13 @@ func (s *jobs) owned(ctx context.Context, id string) (*leader, *cluster.Job, err
 		return nil, nil, err
 	}
 
-	j, err := s.c.fsm.job(id)
+	j, err := s.c.fsm.Job(id)
 	return l, j, s.c.toStatus(err)
 }
 
 // job returns a job as users see it now, but without a job file that is in the file store.
 func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
-	j, err := l.c.fsm.job(id)
+	j, err := l.c.fsm.Job(id)
 	if err != nil {
 		return nil, nil, l.c.toStatus(err)
 	}
@@ -70,7 +70,7 @@ func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 
 // occupants returns a function that says who holds the workers, and finds that out once.
 func (l *leader) occupants() func() string {
-	return sync.OnceValue(func() string { return cluster.Occupants(l.c.fsm.jobs()) })
+	return sync.OnceValue(func() string { return cluster.Occupants(l.c.fsm.Recent()) })
 }
 
 func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
@@ -100,7 +100,7 @@ func (l *leader) warnSlow(jobs ...*pb.Job) {
 	if !slices.ContainsFunc(jobs, func(j *pb.Job) bool { return j.State == pb.JobState_JOB_STATE_RUNNING }) {
 		return
 	}
-	slow := cluster.Slow(l.c.fsm.clone(), l.view(time.Now()))
+	slow := cluster.Slow(l.c.fsm.Clone(), l.view(time.Now()))
 	for _, j := range jobs {
 		if why := slow[j.Id]; why != "" {
 			j.Warnings = append(j.Warnings, why)
@@ -219,7 +219,7 @@ func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, e
 	if err != nil {
 		return nil, err
 	}
-	out, all, occupants := &pb.ListResponse{Archived: int64(len(s.c.fsm.archived()))}, s.c.fsm.allJobs(), l.occupants()
+	out, all, occupants := &pb.ListResponse{Archived: int64(len(s.c.fsm.Archived()))}, s.c.fsm.Jobs(), l.occupants()
 	ctx, cancel := context.WithTimeout(ctx, textPatience) // for all jobs together
 	defer cancel()
 	var last uint64
@@ -247,7 +247,7 @@ func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, e
 func (s *jobs) Get(ctx context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
 	job, err := s.get(ctx, r.JobId)
 	if l := s.c.leading.Load(); l != nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING {
-		job.UnusedWorkers = cluster.Unused(s.c.fsm.clone(), l.view(time.Now()), r.JobId)
+		job.UnusedWorkers = cluster.Unused(s.c.fsm.Clone(), l.view(time.Now()), r.JobId)
 		l.warnSlow(job)
 	}
 	return &pb.GetResponse{Job: job}, err
@@ -303,7 +303,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 			return nil, s.c.toStatus(err)
 		}
 	}
-	j, err := s.c.fsm.job(r.JobId)
+	j, err := s.c.fsm.Job(r.JobId)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
 const (
@@ -93,7 +94,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l.running.Go(l.awaitUpgrade)
 				l.running.Go(l.loop)
 				c.leading.Store(l)
-				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.jobs())))
+				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.Recent())))
 			}
 		case !c.readOnly() && c.raft.Alone() && c.raft.WriteError() != nil:
 			c.leadReadOnly(ctx)
@@ -161,7 +162,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 		sessions: map[string]*session{}, live: map[string]*live{}, places: lastPlaces{turn: make(chan struct{}, 1)},
 	}
 	l.settling = settling{began: l.since, progress: l.since}
-	if deleted := c.fsm.deleted(); len(deleted) > 0 {
+	if deleted := c.fsm.Deleted(); len(deleted) > 0 {
 		l.cleaned = deleted[len(deleted)-1]
 	}
 	l.searches, l.memos = newSearchDriver(l), newMemos(c)
@@ -210,7 +211,7 @@ func (l *leader) reconcile() error {
 	l.expire(time.Now())
 	l.pace()
 	for range planRounds {
-		decisions := l.c.fsm.plan(l.view(time.Now()))
+		decisions := l.c.fsm.Plan(l.view(time.Now()))
 		ops := make([]cluster.Op, len(decisions))
 		for i, d := range decisions {
 			ops[i] = d.Op
@@ -243,7 +244,7 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 		l.c.watchdog.scheduling.step()
 
 		done(i, err)
-		if errors.Is(err, errNotLeading) {
+		if errors.Is(err, replica.ErrNotLeading) {
 			lost = err
 		}
 	}
@@ -269,7 +270,7 @@ func (l *leader) expire(now time.Time) {
 // flush commits the progress that is due, and reports generations that have stalled.
 func (l *leader) flush(now time.Time) error {
 	ops := l.count(now)
-	for _, j := range l.c.fsm.jobs() {
+	for _, j := range l.c.fsm.Recent() {
 		if op := l.due(j, now); op != nil {
 			ops = append(ops, op)
 		}

@@ -32,7 +32,7 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 // users lists what the jobs of each user take and may take, as this node knows it.
 func (c *Coordinator) users() []*pb.UserLimit {
 	var all []*pb.UserLimit
-	for _, u := range c.fsm.users() {
+	for _, u := range c.fsm.Users() {
 		all = append(all, &pb.UserLimit{
 			User: u.User, Workers: toInt[int32](u.Limit.Workers), Jobs: toInt[int32](u.Limit.Jobs), Priority: toInt[int32](u.Limit.Priority),
 			WorkersNow: int32(u.Workers), JobsNow: int32(u.Jobs),

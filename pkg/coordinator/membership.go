@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -40,7 +41,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
-		LogVersion: a.c.fsm.logVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
+		LogVersion: a.c.fsm.LogVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure, out.Stalled = err.Error(), errors.Is(err, errStalled)
@@ -50,7 +51,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	}
 	slices.Sort(out.Members)
 	if r.Digest {
-		text, err := a.c.fsm.clone().Snapshot()
+		text, err := a.c.fsm.Clone().Snapshot()
 		if err != nil {
 			return nil, a.c.toStatus(err)
 		}
@@ -113,7 +114,7 @@ func (a *admin) changeStatus(err error) error {
 	if errors.Is(err, raftnode.ErrConflict) {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
-	return a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
+	return a.c.toStatus(fmt.Errorf("%w: %w", replica.ErrNotLeading, err))
 }
 
 // checkJoiner checks that the process at the address is the one to add.

@@ -76,7 +76,7 @@ func testMembersChange(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := len(g.nodes["c4"].c.fsm.jobs()); got != 1 {
+	if got := len(g.nodes["c4"].c.fsm.Recent()); got != 1 {
 		t.Errorf("the new member has %d jobs", got)
 	}
 
@@ -165,7 +165,7 @@ func testMemberReturnsToAnUnknownLeader(t *testing.T) {
 	}
 	g.peers = bootstrapPeers
 	g.start(absent, nil)
-	g.eventually("the job at "+absent, func() bool { return len(g.nodes[absent].c.fsm.jobs()) == 1 })
+	g.eventually("the job at "+absent, func() bool { return len(g.nodes[absent].c.fsm.Recent()) == 1 })
 }
 
 // A removal that would leave no quorum is refused.
@@ -314,7 +314,7 @@ func restoreOnNewGroup(t *testing.T, parts [][]byte) {
 		t.Fatalf("restored %d jobs, %v", n, err)
 	}
 	for id, n := range fresh.nodes {
-		fresh.eventually("the jobs on "+id, func() bool { return len(n.c.fsm.jobs()) == 2 })
+		fresh.eventually("the jobs on "+id, func() bool { return len(n.c.fsm.Recent()) == 2 })
 	}
 	if answer, err := jobs.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte("c")}); err != nil || !strings.HasPrefix(answer.JobId, "c-9466848") { // the Unix time of the test
 		t.Errorf("the next job is %q, %v", answer.GetJobId(), err)

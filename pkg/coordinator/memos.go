@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -27,7 +28,7 @@ const memoEvery, memoPerWorker = 100 * time.Millisecond, 10 * time.Millisecond
 
 // memos seals and opens what workers keep.
 type memos struct {
-	fsm     *fsm
+	fsm     *replica.FSM
 	key     cipher.AEAD
 	secret  bool // without an authority the key is public
 	current atomic.Pointer[pb.Memo]
@@ -67,7 +68,7 @@ func (m *memos) open(sealed []byte, own cluster.IDs) *cluster.Reconcile {
 
 func (m *memos) receipt(j *cluster.Job) []byte {
 	var content sealedMemo
-	m.fsm.read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Receipt(j)} })
+	m.fsm.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Receipt(j)} })
 	return m.seal(content)
 }
 
@@ -82,7 +83,7 @@ func (m *memos) renew(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var content sealedMemo
-	m.fsm.read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Memo()} })
+	m.fsm.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Memo()} })
 	if text, _ := json.Marshal(content); !bytes.Equal(text, m.text) { // as in seal
 		m.text, content.Op.At = text, now
 		m.current.Store(&pb.Memo{ClusterId: content.IDs.Own(), Sealed: m.seal(content)})
@@ -92,7 +93,7 @@ func (m *memos) renew(now time.Time) {
 // renewMemo keeps the memo up to date until the leadership ends.
 func (l *leader) renewMemo() {
 	for l.ctx.Err() == nil {
-		changed := l.c.fsm.changed.next()
+		changed := l.c.fsm.Changed()
 		l.memos.renew(l.c.conf.Faults.Now())
 		l.mu.Lock()
 		pause := max(memoEvery, time.Duration(len(l.sessions))*memoPerWorker)
@@ -109,7 +110,7 @@ func (l *leader) renewMemo() {
 func (l *leader) learn(worker string, sealed ...[]byte) error {
 	for _, one := range sealed {
 		var op *cluster.Reconcile
-		l.c.fsm.read(func(s *cluster.State) {
+		l.c.fsm.Read(func(s *cluster.State) {
 			if opened := l.memos.open(one, s.IDs()); opened != nil && s.Lacks(opened, l.c.conf.Faults.Now()) {
 				op = opened
 				s.Trim(op) // the cluster may have gone back to before an upgrade
@@ -141,7 +142,7 @@ func (l *leader) learnFromHello(hello *pb.Hello) error {
 // It gets no work until it has answered, because that may be work that it has done.
 func (l *leader) recallLocked(s *session) {
 	recall := &pb.Recall{}
-	l.c.fsm.read(func(state *cluster.State) {
+	l.c.fsm.Read(func(state *cluster.State) {
 		recall.Keep = len(state.Recovery().Findings) > 0
 		for _, h := range s.hello.Held {
 			j, _ := state.ByKey(h.JobId) // nil if it is unknown

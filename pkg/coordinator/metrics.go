@@ -98,10 +98,10 @@ func (c *Coordinator) raftStates(add func(float64, ...string)) {
 
 func (c *Coordinator) jobStates(add func(float64, ...string)) {
 	count := map[cluster.Phase]int{}
-	for _, j := range c.fsm.allJobs() {
+	for _, j := range c.fsm.Jobs() {
 		count[j.Phase]++
 	}
-	for _, u := range c.fsm.submissions() {
+	for _, u := range c.fsm.Submissions() {
 		count[u.Phase]++
 	}
 	for _, p := range []cluster.Phase{cluster.Uploading, cluster.Preparing, cluster.Queued, cluster.Running, cluster.Waiting, cluster.Succeeded, cluster.Failed, cluster.Cancelled} {
@@ -112,12 +112,12 @@ func (c *Coordinator) jobStates(add func(float64, ...string)) {
 func (c *Coordinator) jobWaits(add func(float64, ...string)) {
 	longest, now := map[string]float64{string(cluster.Uploading): 0, string(cluster.Preparing): 0}, c.conf.Faults.Now()
 	waits := func(cause string, since time.Time) { longest[cause] = max(longest[cause], now.Sub(since).Seconds()) }
-	for _, u := range c.fsm.submissions() {
+	for _, u := range c.fsm.Submissions() {
 		if !u.Phase.Ended() {
 			waits(string(u.Phase), u.Since)
 		}
 	}
-	for _, j := range c.fsm.jobs() {
+	for _, j := range c.fsm.Recent() {
 		if (j.Phase == cluster.Queued || j.Phase == cluster.Waiting) && !j.HeldAt.IsZero() {
 			waits(string(j.Why().Kind), j.HeldAt)
 		}
@@ -160,7 +160,7 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 
 // eachRunning calls do for every running job that has reported progress.
 func (l *leader) eachRunning(do func(*cluster.Job, *live)) {
-	jobs := l.c.fsm.jobs()
+	jobs := l.c.fsm.Recent()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, j := range jobs {

@@ -19,7 +19,7 @@ func testReportsAboutTheNetwork(t *testing.T) {
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
 	l := g.nodes[g.leader()].c.leading.Load()
-	j, err := l.c.fsm.job(id)
+	j, err := l.c.fsm.Job(id)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@ func TestNewDiskReturns(t *testing.T) {
 			g.get(g.leader(), id)
 			g.eventually("the job on all", func() bool {
 				for _, n := range g.nodes {
-					if _, err := n.c.fsm.job(id); err != nil {
+					if _, err := n.c.fsm.Job(id); err != nil {
 						return false
 					}
 				}

@@ -42,7 +42,7 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 }
 
 func (c *Coordinator) jobsWithoutModel() (ids []string) {
-	for _, j := range c.fsm.allJobs() {
+	for _, j := range c.fsm.Jobs() {
 		if j.LacksModel() {
 			ids = append(ids, j.ID)
 		}
@@ -129,7 +129,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 
 // workers lists the workers that have a session, had one recently, or are drained.
 func (l *leader) workers() []*pb.Worker {
-	state, now := l.c.fsm.clone(), time.Now()
+	state, now := l.c.fsm.Clone(), time.Now()
 	all := map[string]*pb.Worker{}
 	for _, id := range state.Drained() {
 		all[id] = &pb.Worker{Id: id, Drained: true}
@@ -189,7 +189,7 @@ func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 
 // sampleWorkers returns up to n of the workers that are alive, compute an edition and may get data that require some labels, others each time.
 func (l *leader) sampleWorkers(n int, required string, minEdition uint32) (all []cluster.Member) {
-	state := l.c.fsm.clone()
+	state := l.c.fsm.Clone()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {

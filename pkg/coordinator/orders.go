@@ -19,7 +19,7 @@ type place struct {
 
 // sendOrders sends every worker the assignments, invitations and releases that it has not received.
 func (l *leader) sendOrders() {
-	jobs, deleted := l.c.fsm.jobs(), l.c.fsm.deleted()
+	jobs, deleted := l.c.fsm.Recent(), l.c.fsm.Deleted()
 	places, byKey := map[string]place{}, make(map[string]*cluster.Job, len(jobs))
 	for _, j := range jobs {
 		byKey[j.Key] = j
@@ -92,7 +92,7 @@ func (l *leader) deleteLocked(s *session, jobs map[string]*cluster.Job, deleted 
 		if jobs[key] != nil {
 			continue
 		}
-		if j, err := l.c.fsm.byKey(key); err == nil && j.Archived && !j.LacksModel() {
+		if j, err := l.c.fsm.ByKey(key); err == nil && j.Archived && !j.LacksModel() {
 			s.forgetLocked(key)
 			continue
 		}
@@ -184,7 +184,7 @@ func (s *session) keepsLocked(j *cluster.Job) bool {
 // prepared records that a worker has answered an invitation. If that was withdrawn, even in an earlier
 // session, the worker gets a release.
 func (l *leader) prepared(s *session, key string) {
-	j, err := l.c.fsm.byKey(key)
+	j, err := l.c.fsm.ByKey(key)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, known := s.assigned[key]; !known {

@@ -81,7 +81,7 @@ func testOwnersOfJobs(t *testing.T) {
 			t.Errorf("ben submits on the web UI: %s", answer)
 		}
 	}
-	for _, j := range g.nodes[g.leader()].c.fsm.jobs() {
+	for _, j := range g.nodes[g.leader()].c.fsm.Recent() {
 		if want := map[string]string{"a": "sue", "b": "ben"}[j.Name]; j.Owner != want {
 			t.Errorf("%s belongs to %q, want %s", j.ID, j.Owner, want)
 		}

@@ -41,7 +41,7 @@ func pacingFor(workers, runningJobs int, conf Config) pacing {
 // pace adapts l.paced to the size of the cluster. A new leader knows that from the jobs, before their workers have arrived.
 func (l *leader) pace() {
 	var members, running int
-	for _, j := range l.c.fsm.jobs() {
+	for _, j := range l.c.fsm.Recent() {
 		if j.Phase == cluster.Running {
 			members, running = members+len(j.Members), running+1
 		}

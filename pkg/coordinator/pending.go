@@ -30,7 +30,7 @@ func (s *pending) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb.ListP
 	}
 
 	answer := &pb.ListPendingResponse{}
-	for _, u := range l.c.fsm.submissions() {
+	for _, u := range l.c.fsm.Submissions() {
 		if u.Phase == cluster.Uploading && l.c.conf.Faults.Now().Sub(u.SubmittedAt) < time.Second && l.requests.get(keyOf(u)).progress == nil {
 			continue // it is listed with its first progress, unless it is complete by then
 		}
@@ -75,7 +75,7 @@ func (s *pending) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.An
 		}
 	})
 
-	switch u := l.c.fsm.submission(key); {
+	switch u := l.c.submission(key); {
 	case u != nil && u.Phase == cluster.Cancelled:
 		return nil, cancelledError(u)
 	case u != nil && !u.Phase.Ended():
@@ -115,14 +115,14 @@ func (l *leader) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.AnnounceR
 
 // hasResult reports whether a request, whose files need not have arrived, repeats the call of a job that has succeeded.
 func (c *Coordinator) hasResult(ctx context.Context, r *pb.SubmitRequest) bool {
-	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(c.fsm.clone(), userOf(ctx).name, r.AttachKey) {
+	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(c.fsm.Clone(), userOf(ctx).name, r.AttachKey) {
 		return false
 	}
 	u, _ := c.describeSubmission(ctx, r)
 	if u == nil {
 		return false
 	}
-	j := calls.ByInput(c.fsm.clone(), u.Owner, u.AttachKey, u.Input)
+	j := calls.ByInput(c.fsm.Clone(), u.Owner, u.AttachKey, u.Input)
 	return j != nil && j.Phase.Ended()
 }
 
@@ -134,7 +134,7 @@ func (s *pending) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.With
 	}
 
 	key := callKey(ctx, r.RequestId)
-	for u := l.c.fsm.submission(key); u != nil && !u.Phase.Ended(); u = l.c.fsm.submission(key) {
+	for u := l.c.submission(key); u != nil && !u.Phase.Ended(); u = l.c.submission(key) {
 		if r.OnlyUpload && u.Phase == cluster.Preparing && u.Detached {
 			return &pb.WithdrawResponse{JobId: u.ID}, nil
 		}
@@ -143,7 +143,7 @@ func (s *pending) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.With
 		}
 	}
 
-	for _, j := range l.c.fsm.jobs() {
+	for _, j := range l.c.fsm.Recent() {
 		if key.id != "" && j.RequestID == key.id && j.Owner == key.user {
 			return &pb.WithdrawResponse{JobId: j.ID}, nil
 		}
@@ -154,7 +154,7 @@ func (s *pending) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.With
 // endSubmission cancels or deletes the submission with an id for a user, and returns nil if there is none.
 func (s *jobs) endSubmission(ctx context.Context, id string, to cluster.Phase) (*cluster.Submission, error) {
 	for {
-		l, u := s.c.leading.Load(), s.c.fsm.submissionByID(id)
+		l, u := s.c.leading.Load(), s.c.fsm.SubmissionByID(id)
 		if l == nil || u == nil {
 			return nil, nil
 		}
@@ -181,8 +181,8 @@ func (s *jobs) endSubmission(ctx context.Context, id string, to cluster.Phase) (
 // awaitJob waits while the submission with an id may still become a job. If it ends without one, awaitJob returns the reason as a gRPC status.
 func (l *leader) awaitJob(ctx context.Context, id string) error {
 	for {
-		changed := l.c.fsm.changed.next()
-		switch u := l.c.fsm.submissionByID(id); {
+		changed := l.c.fsm.Changed()
+		switch u := l.c.fsm.SubmissionByID(id); {
 		case u == nil:
 			return nil
 		case u.Phase.Ended():

@@ -30,7 +30,7 @@ import (
 // prepareSlowly makes each preparation take ten seconds, and counts them.
 func (g *group) prepareSlowly() *atomic.Int32 {
 	var count atomic.Int32
-	g.eventually("upgrade of the log", func() bool { return g.nodes[g.leader()].c.fsm.clone().Writes(submissionsVersion) })
+	g.eventually("upgrade of the log", func() bool { return g.nodes[g.leader()].c.fsm.Clone().Writes(submissionsVersion) })
 	for _, n := range g.nodes {
 		n.c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			count.Add(1)

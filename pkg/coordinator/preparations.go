@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -49,7 +50,7 @@ type preparation struct {
 func (l *leader) superviseSubmissions() {
 	defer l.requests.wait()
 	for ctxtime.Sleep(l.ctx, time.Second) == nil {
-		for _, u := range l.c.fsm.submissions() { // what fails is done again in the next round
+		for _, u := range l.c.fsm.Submissions() { // what fails is done again in the next round
 			switch {
 			case u.Phase == cluster.Preparing && u.Detached:
 				l.prepare(keyOf(u))
@@ -81,7 +82,7 @@ func (l *leader) prepareInCall(ctx context.Context, u *cluster.Submission, work 
 		err = work(ctx)
 	}
 
-	switch now := l.c.fsm.submission(keyOf(u)); {
+	switch now := l.c.submission(keyOf(u)); {
 	case now != nil && now.Phase == cluster.Cancelled:
 		return cancelledError(now)
 	case now != nil && now.Phase == cluster.Preparing && now.Digest == u.Digest && l.requests.get(keyOf(u)).calls == 1 && status.Code(err) != codes.Unavailable:
@@ -94,7 +95,7 @@ func (l *leader) prepareInCall(ctx context.Context, u *cluster.Submission, work 
 // It returns nil if the state no longer has the submission in that phase, or if the leadership has ended.
 func (l *leader) prepare(key requestKey) (p *preparation) {
 	l.requests.change(key, func(q *request) {
-		if u := l.c.fsm.submission(key); q.preparation == nil && u != nil && u.Phase == cluster.Preparing && u.Detached && l.ctx.Err() == nil {
+		if u := l.c.submission(key); q.preparation == nil && u != nil && u.Phase == cluster.Preparing && u.Detached && l.ctx.Err() == nil {
 			q.preparation, q.stop = l.startPreparation(u)
 		}
 		p = q.preparation
@@ -166,10 +167,10 @@ func (l *leader) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submit
 // finish records the outcome of a preparation, and hands it to those who wait. If a proposal fails, the next round finds the same.
 func (l *leader) finish(ctx context.Context, u *cluster.Submission, p *preparation) {
 	key := keyOf(u)
-	now, hasClient := l.c.fsm.submission(key), l.requests.get(key).calls > 0
+	now, hasClient := l.c.submission(key), l.requests.get(key).calls > 0
 	switch {
 	case p.err != nil && l.ctx.Err() != nil:
-		p.err = l.c.toStatus(errNotLeading)
+		p.err = l.c.toStatus(replica.ErrNotLeading)
 	case now != nil && now.Phase == cluster.Cancelled:
 		p.answer, p.err = nil, cancelledError(now)
 	case p.err != nil && ctx.Err() != nil: // a retry that has just arrived begins anew

@@ -56,7 +56,7 @@ type jobVersion struct {
 }
 
 func (l *leader) jobVersion(id string) jobVersion {
-	j, _ := l.c.fsm.job(id)
+	j, _ := l.c.fsm.Job(id)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := jobVersion{job: j}
@@ -68,7 +68,7 @@ func (l *leader) jobVersion(id string) jobVersion {
 
 // forget drops the live parts of ended jobs, except the last maxPast of them.
 func (l *leader) forget() {
-	jobs := l.c.fsm.jobs()
+	jobs := l.c.fsm.Recent()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	kept := make(map[string]*live, len(l.live))
@@ -132,13 +132,13 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 			s.holdsLocked(j.Key, cursor.Back(j.StepsPerEpoch))
 		}
 	}
-	l.c.fsm.changed.fire()
+	l.c.fsm.Notify()
 }
 
 // countWait records that a running job has waited for its client, and tells its watchers if that lasts.
 func (l *leader) countWait(j *cluster.Job, waited time.Duration) {
 	var logged bool
-	l.c.fsm.read(func(s *cluster.State) { logged = s.Writes(5) })
+	l.c.fsm.Read(func(s *cluster.State) { logged = s.Writes(5) })
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,14 +154,14 @@ func (l *leader) countWait(j *cluster.Job, waited time.Duration) {
 	if _, waits := l.clients.Wait(j, time.Now()); waits {
 		p.rate = 0
 		p.reports++
-		l.c.fsm.changed.fire()
+		l.c.fsm.Notify()
 	}
 }
 
 // pending returns the command that commits a job's newest progress, or nil if that is
 // committed already.
 func (l *leader) pending(id string) cluster.Op {
-	j, err := l.c.fsm.job(id)
+	j, err := l.c.fsm.Job(id)
 	if err != nil {
 		return nil
 	}

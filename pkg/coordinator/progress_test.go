@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // A report without a cursor, of a worker that still reads the data or whose generation has ended, only
 // shows that it is alive, and the last steps.
 func TestReportWithoutCursor(t *testing.T) {
-	f := newFSM()
+	f := replica.New()
 	l := &leader{c: &Coordinator{fsm: f}, live: map[string]*live{}, sessions: map[string]*session{
 		"w1": {hello: &pb.Hello{WorkerId: "w1"}, held: map[string]cluster.Cursor{}},
 	}}
@@ -19,13 +20,13 @@ func TestReportWithoutCursor(t *testing.T) {
 		&cluster.Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1, Epochs: 2, StepsPerEpoch: 10},
 		&cluster.Start{Job: "a-1", Generation: 1, Members: []cluster.Member{{Worker: "w1", Lanes: []int{0}}}},
 	} {
-		if _, err := f.state.Apply(cluster.Command{Op: op}); err != nil {
+		if _, err := stateOf(f).Apply(cluster.Command{Op: op}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	at := cluster.Cursor{Epoch: 1, Step: 3}
 	l.live["a-1"] = &live{generation: 1, cursor: at, reported: time.Now().Add(-time.Hour)}
-	j, err := f.job("a-1")
+	j, err := f.Job("a-1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,10 +39,10 @@ func TestReportWithoutCursor(t *testing.T) {
 		t.Errorf("the last step is %v", p.steps.Last())
 	}
 
-	if _, err := f.state.Apply(cluster.Command{Op: &cluster.Start{Job: "a-1", Generation: 2, Members: []cluster.Member{{Worker: "w2", Lanes: []int{0}}}}}); err != nil {
+	if _, err := stateOf(f).Apply(cluster.Command{Op: &cluster.Start{Job: "a-1", Generation: 2, Members: []cluster.Member{{Worker: "w2", Lanes: []int{0}}}}}); err != nil {
 		t.Fatal(err)
 	}
-	j, _ = f.job("a-1")
+	j, _ = f.Job("a-1")
 	l.report("w1", j, &pb.Progress{JobId: "a-1", Generation: 1, Cursor: &pb.Cursor{Epoch: 1, Step: 5}, Points: []*pb.StepPoint{{GlobalStep: 15}}})
 	if p.steps.Last().GetGlobalStep() != 15 || p.cursor != j.Reached {
 		t.Errorf("after a late report, the last step is %v and the cursor %v; want its step, but not its cursor", p.steps.Last(), p.cursor)
@@ -50,12 +51,12 @@ func TestReportWithoutCursor(t *testing.T) {
 
 // A new leader replaces no ring while many workers still arrive, but not for ever.
 func TestLeaderWaitsWhileWorkersArrive(t *testing.T) {
-	f := newFSM()
+	f := replica.New()
 	for _, op := range []cluster.Op{
 		&cluster.Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1, Epochs: 2, StepsPerEpoch: 10},
 		&cluster.Start{Job: "a-1", Generation: 1, Members: []cluster.Member{{Worker: "w1", Lanes: []int{0}}}},
 	} {
-		if _, err := f.state.Apply(cluster.Command{Op: op}); err != nil {
+		if _, err := stateOf(f).Apply(cluster.Command{Op: op}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -74,4 +75,10 @@ func TestLeaderWaitsWhileWorkersArrive(t *testing.T) {
 			t.Errorf("%s after the election, %s after an arrival: settled %v", c.after, c.after-c.arrived, got)
 		}
 	}
+}
+
+// stateOf returns the state of an FSM that no Raft node uses.
+func stateOf(f *replica.FSM) (state *cluster.State) {
+	f.Read(func(s *cluster.State) { state = s })
+	return state
 }

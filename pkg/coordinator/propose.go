@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
 // drainProposals refuses further proposals, and waits for the answers to those whose callers have
@@ -32,7 +33,7 @@ func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.
 // proposeAsync gives a command to Raft. The function that it returns waits for the answer, as propose
 // does. Commands are applied in the order in which one goroutine offers them.
 func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, err error)) {
-	if err := c.fsm.allows(op); err != nil {
+	if err := c.fsm.Allows(op); err != nil {
 		return func() (string, error) { return "", err }
 	}
 	data, err := cluster.Command{At: c.conf.Faults.Now(), Node: c.conf.ID, Op: op}.Encode()
@@ -41,7 +42,7 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 	}
 	if c.proposals.Add(1); c.closing.Load() {
 		c.proposals.Add(-1)
-		return func() (string, error) { return "", fmt.Errorf("%w: %w", errNotLeading, raft.ErrRaftShutdown) }
+		return func() (string, error) { return "", fmt.Errorf("%w: %w", replica.ErrNotLeading, raft.ErrRaftShutdown) }
 	}
 	future := c.raft.Apply(data, proposeTimeout)
 	result := make(chan error, 1)
@@ -57,9 +58,9 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 			err = raft.ErrRaftShutdown
 		}
 		if err != nil {
-			return "", fmt.Errorf("%w: %w", errNotLeading, err)
+			return "", fmt.Errorf("%w: %w", replica.ErrNotLeading, err)
 		}
-		answer := future.Response().(applied)
-		return answer.job, answer.err
+		answer := future.Response().(replica.Applied)
+		return answer.Job, answer.Err
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
 // Survivor describes a coordinator that ForgetOthers has made the only one.
@@ -22,10 +23,10 @@ func ForgetOthers(conf Config) (Survivor, error) {
 		return Survivor{}, fmt.Errorf("coordinator: %w", err)
 	}
 	conf = conf.withDefaults()
-	state := newFSM()
+	state := replica.New()
 	last, err := raftnode.ForgetOthers(conf.raftNode(state), secure.Direct(conf.Security))
 	if err != nil {
 		return Survivor{}, fmt.Errorf("coordinator: %w", err)
 	}
-	return Survivor{Jobs: len(state.jobs()), Last: last}, nil
+	return Survivor{Jobs: len(state.Recent()), Last: last}, nil
 }

@@ -19,7 +19,7 @@ func TestSurvivorContinues(t *testing.T) {
 	id := g.submit(g.leader(), "a")
 	g.eventually("all have the job", func() bool {
 		for _, n := range g.nodes {
-			if _, err := n.c.fsm.job(id); err != nil {
+			if _, err := n.c.fsm.Job(id); err != nil {
 				return false
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
 // Clients name a job or search by its cluster.Reference once they know that. The leader replaces it by the id
@@ -64,12 +65,12 @@ func (c *Coordinator) resolve(ctx context.Context, req any) error {
 
 func (c *Coordinator) awaitID(ctx context.Context, reference string) (id string, err error) {
 	for deadline := time.Now().Add(returnTimeout); ; {
-		if c.fsm.read(func(s *cluster.State) { id, err = s.Resolve(reference) }); err == nil {
+		if c.fsm.Read(func(s *cluster.State) { id, err = s.Resolve(reference) }); err == nil {
 			return id, nil
 		}
 		switch {
 		case c.leading.Load() == nil: // its state may be behind
-			return "", errNotLeading
+			return "", replica.ErrNotLeading
 		case c.restoring.Load() > 0:
 			deadline = time.Now().Add(returnTimeout)
 		case time.Now().After(deadline):
@@ -79,15 +80,4 @@ func (c *Coordinator) awaitID(ctx context.Context, reference string) (id string,
 			return "", err
 		}
 	}
-}
-
-// reference returns the reference of a job or search, or "" if it is gone.
-func (f *fsm) reference(id string) string {
-	if j, err := f.job(id); err == nil {
-		return cluster.Reference(id, j.SubmittedAt)
-	}
-	if h, err := f.search(id); err == nil {
-		return cluster.Reference(id, h.SubmittedAt)
-	}
-	return ""
 }

@@ -33,11 +33,11 @@ func testReleasedDirectoryOpens(t *testing.T) {
 	for range 2 { // the second time from a snapshot of this version
 		g.start("c1", nil)
 		g.leader()
-		if ids := g.nodes["c1"].c.fsm.clone().IDs(); ids.Own() == "" || !ids.Admit("unnamed") {
+		if ids := g.nodes["c1"].c.fsm.Clone().IDs(); ids.Own() == "" || !ids.Admit("unnamed") {
 			t.Errorf("the ids after the upgrade: %q", ids)
 		}
 		phases := map[string]cluster.Phase{}
-		for _, j := range g.nodes["c1"].c.fsm.jobs() {
+		for _, j := range g.nodes["c1"].c.fsm.Recent() {
 			phases[j.ID] = j.Phase
 		}
 		want := map[string]cluster.Phase{"line-1": cluster.Succeeded, "long-2": cluster.Running, "next-3": cluster.Queued, "gone-4": cluster.Cancelled}
@@ -51,7 +51,7 @@ func testReleasedDirectoryOpens(t *testing.T) {
 		if done.Result.GetEpoch() != 2 || done.Result.GetTrainLoss() != done.History[2].TrainLoss {
 			t.Errorf("its result: %v", done.Result)
 		}
-		next, err := g.nodes["c1"].c.fsm.job("next-3")
+		next, err := g.nodes["c1"].c.fsm.Job("next-3")
 		if err != nil || next.Events[len(next.Events)-1].Message != "after the snapshot" {
 			t.Errorf("the entry after the snapshot: %v, %v", next, err)
 		}

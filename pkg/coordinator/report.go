@@ -32,7 +32,7 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 	if err != nil {
 		return nil, err
 	}
-	state, out := l.c.fsm.clone(), &pb.ReportResponse{}
+	state, out := l.c.fsm.Clone(), &pb.ReportResponse{}
 	for _, f := range state.Recovery().Findings {
 		m := &pb.Finding{At: toTime(f.At), Source: f.Source, Jobs: int64(f.Jobs), JobIds: f.Named, Datasets: f.Data, Revoked: f.Revoked}
 		if strings.HasPrefix(f.Source, workerSource) || strings.HasPrefix(f.Source, formerSource) {

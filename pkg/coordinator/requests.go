@@ -106,3 +106,8 @@ func (all *requests) wait() {
 	all.mu.Unlock()
 	preparing.Wait()
 }
+
+// submission returns the submission of a request, or nil.
+func (c *Coordinator) submission(key requestKey) *cluster.Submission {
+	return c.fsm.FindSubmission(func(u *cluster.Submission) bool { return keyOf(u) == key })
+}

@@ -144,11 +144,11 @@ func (c caller) onBehalf(ctx context.Context) context.Context {
 func (s *jobs) checkOwner(ctx context.Context, id string) error {
 	who := userOf(ctx)
 	var owner string
-	if h, err := s.c.fsm.search(id); err == nil {
+	if h, err := s.c.fsm.Search(id); err == nil {
 		owner = h.Owner
-	} else if j, err := s.c.fsm.job(id); err == nil {
+	} else if j, err := s.c.fsm.Job(id); err == nil {
 		owner = j.Owner
-	} else if u := s.c.fsm.submissionByID(id); u != nil {
+	} else if u := s.c.fsm.SubmissionByID(id); u != nil {
 		owner = u.Owner
 	}
 	if who.Role > secure.Submit || owner == "" || owner == who.name {

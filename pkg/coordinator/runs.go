@@ -54,7 +54,7 @@ func newRecords(c *Coordinator) *records {
 	store := runs.Store{Dir: filepath.Join(c.conf.DataDir, runsDir)}
 	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{},
 		catchingUp: make(slots, 4), beginning: make(slots, 2), describing: make(slots, 8),
-		trials: hpsearch.Labeler{State: c.fsm.forSearches(), Runs: store, Log: c.log}}
+		trials: hpsearch.Labeler{State: c.searchState(), Runs: store, Log: c.log}}
 }
 
 // run records jobs until ctx ends, and returns when all their files are written.
@@ -72,7 +72,7 @@ func (r *records) run(ctx context.Context) {
 
 // beginAll starts to record the jobs that need it, and returns their number.
 func (r *records) beginAll(ctx context.Context) (begun int) {
-	jobs := r.c.fsm.jobs()
+	jobs := r.c.fsm.Recent()
 	complete := make(map[*cluster.Job]bool, len(jobs))
 	for _, j := range jobs {
 		switch {
@@ -100,7 +100,7 @@ func (r *records) recording(job string) bool {
 // prune deletes the runs beyond KeepRuns, except those of jobs that are not archived, which would be recorded again.
 func (r *records) prune() {
 	if err := r.index.Prune(r.c.conf.KeepRuns, func(id string) bool {
-		j, err := r.c.fsm.job(id)
+		j, err := r.c.fsm.Job(id)
 		return err == nil && !j.Archived
 	}); err != nil {
 		r.c.log.Warn("could not delete the measurements of old jobs", zap.Error(err))
@@ -114,7 +114,7 @@ func (r *records) follow(ctx context.Context, id string) {
 		defer r.mu.Unlock()
 		delete(r.busy, id)
 	}()
-	j, err := r.c.fsm.job(id)
+	j, err := r.c.fsm.Job(id)
 	release := sync.OnceFunc(r.catchingUp.takeIf(err == nil && j.Phase.Ended()))
 	defer release()
 	if ctx.Err() != nil {
@@ -134,7 +134,7 @@ func (r *records) follow(ctx context.Context, id string) {
 
 // begin records what never changes of a job, and reports whether that includes its job file.
 func (r *records) begin(ctx context.Context, run *runs.Recorder) (hasSpec bool, err error) {
-	j, err := r.c.fsm.job(run.ID())
+	j, err := r.c.fsm.Job(run.ID())
 	if err != nil {
 		return false, nil // it was deleted
 	}
@@ -203,7 +203,7 @@ func (r *records) describe(ctx context.Context, run *runs.Recorder) error {
 	if err != nil {
 		return err
 	}
-	if j, err := r.c.fsm.job(run.ID()); err == nil {
+	if j, err := r.c.fsm.Job(run.ID()); err == nil {
 		defer r.describing.takeIf(j.Texts != cluster.Texts{})()
 	}
 	d, err := pb.NewHistoryClient(conn).Describe(ctx, &pb.DescribeRequest{JobId: run.ID()})
@@ -215,7 +215,7 @@ func (r *records) describe(ctx context.Context, run *runs.Recorder) error {
 
 // events returns the log of a job as this node knows it.
 func (r *records) events(id string) []*pb.Event {
-	j, err := r.c.fsm.job(id)
+	j, err := r.c.fsm.Job(id)
 	if err != nil {
 		return nil
 	}
@@ -229,7 +229,7 @@ func (r *records) steps(id string, after int64) []*pb.StepPoint {
 		return nil
 	}
 	var before cluster.Follows
-	if j, err := r.c.fsm.job(id); err == nil {
+	if j, err := r.c.fsm.Job(id); err == nil {
 		before = j.Follows
 	}
 

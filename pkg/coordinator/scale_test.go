@@ -69,7 +69,7 @@ func BenchmarkLeader(b *testing.B) {
 	l, stop := crowdedLeader(b)
 	defer stop()
 	turn(b, l)
-	for _, j := range l.c.fsm.jobs() {
+	for _, j := range l.c.fsm.Recent() {
 		if j.Phase != cluster.Running {
 			b.Fatalf("%s: %s", j.ID, j.Reason)
 		}

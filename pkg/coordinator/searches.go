@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -45,7 +46,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
-	if err := s.c.fsm.clone().AllowsPriority(userOf(ctx).name, baseline.Priority); err != nil {
+	if err := s.c.fsm.Clone().AllowsPriority(userOf(ctx).name, baseline.Priority); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	op, warnings, err := hpsearch.Start(ctx, s.c.intake, r, &baseline.Submit)
@@ -71,7 +72,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 		}
 	}
 	answer.SearchId, err = s.c.files.Propose(ctx, op)
-	answer.Reference = s.c.fsm.reference(answer.SearchId)
+	answer.Reference = s.c.fsm.Reference(answer.SearchId)
 	return answer, s.c.toStatus(err)
 }
 
@@ -82,7 +83,7 @@ func (s *searches) List(context.Context, *pb.ListSearchesRequest) (*pb.ListSearc
 		return nil, err
 	}
 	answer := &pb.ListSearchesResponse{}
-	for _, h := range s.c.fsm.searches() {
+	for _, h := range s.c.fsm.Searches() {
 		m, err := l.toSearch(h)
 		if err != nil {
 			return nil, err
@@ -106,7 +107,7 @@ func (s *searches) get(ctx context.Context, id string) (*pb.Search, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.c.fsm.search(id)
+	h, err := s.c.fsm.Search(id)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
@@ -122,8 +123,8 @@ func (s *searches) Watch(r *pb.WatchSearchRequest, stream pb.Searches_WatchServe
 	var sent *cluster.Search
 	var reason string
 	for {
-		changed := s.c.fsm.changed.next()
-		h, err := s.c.fsm.search(r.SearchId)
+		changed := s.c.fsm.Changed()
+		h, err := s.c.fsm.Search(r.SearchId)
 		if err != nil {
 			return s.c.toStatus(err)
 		}
@@ -181,28 +182,14 @@ func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
 	return m, l.c.toStatus(hpsearch.Describe(m, h))
 }
 
-// search returns one search, which the caller may read without a lock.
-func (f *fsm) search(id string) (*cluster.Search, error) {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.state.Search(id)
-}
-
-// searches returns all searches, oldest first.
-func (f *fsm) searches() []*cluster.Search {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.state.Searches()
-}
-
-func (f *fsm) forSearches() hpsearch.State {
-	return hpsearch.State{Job: f.job, Search: f.search, Searches: f.searches}
+func (c *Coordinator) searchState() hpsearch.State {
+	return hpsearch.State{Job: c.fsm.Job, Search: c.fsm.Search, Searches: c.fsm.Searches}
 }
 
 func newSearchDriver(l *leader) *hpsearch.Driver {
 	c, t := l.c, trialJobs{l}
-	return &hpsearch.Driver{State: c.fsm.forSearches(), Propose: t.propose, NotLeading: errNotLeading, Jobs: t, Intake: c.intake, Log: l.log,
-		Changed: c.fsm.changed.next, Await: l.awaitChange, Notify: c.fsm.changed.fire, Workers: t.workers, Settled: l.since.Add(c.conf.WorkerTTL),
+	return &hpsearch.Driver{State: c.searchState(), Propose: t.propose, NotLeading: replica.ErrNotLeading, Jobs: t, Intake: c.intake, Log: l.log,
+		Changed: c.fsm.Changed, Await: l.awaitChange, Notify: c.fsm.Notify, Workers: t.workers, Settled: l.since.Add(c.conf.WorkerTTL),
 		HoldShards: c.files.HoldShards, ToJob: func(j *cluster.Job) *pb.Job { return toJob(j, nil) }}
 }
 

@@ -64,17 +64,17 @@ func testOwnersOfSearches(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	g.eventually("baseline", func() bool { return len(leader.fsm.jobs()) == 1 })
+	g.eventually("baseline", func() bool { return len(leader.fsm.Recent()) == 1 })
 	addData("50,510\n")
 	propose(&cluster.Restrict{User: "sue", Limit: cluster.Limit{Jobs: new(0)}})
-	propose(&cluster.Cancel{Job: leader.fsm.jobs()[0].ID})
+	propose(&cluster.Cancel{Job: leader.fsm.Recent()[0].ID})
 	g.eventually("reason", func() bool {
 		got, _ := as("eve").Get(g.ctx(), &pb.GetSearchRequest{SearchId: id})
 		return strings.HasPrefix(got.GetSearch().GetReason(), "trial 1 waits: ") && strings.Contains(got.Search.Reason, "limit reached")
 	})
 	propose(&cluster.Restrict{User: "sue", Remove: true})
-	g.eventually("trial", func() bool { return len(leader.fsm.jobs()) == 2 })
-	if j := leader.fsm.jobs()[1]; j.Owner != "sue" || j.Data != "flats@1" || j.Search != id {
+	g.eventually("trial", func() bool { return len(leader.fsm.Recent()) == 2 })
+	if j := leader.fsm.Recent()[1]; j.Owner != "sue" || j.Data != "flats@1" || j.Search != id {
 		t.Errorf("the trial is of %q in %q, on %s", j.Owner, j.Search, j.Data)
 	}
 	_, cancel := as("ben").Cancel(g.ctx(), &pb.CancelSearchRequest{SearchId: id})
@@ -127,7 +127,7 @@ func testOnlySettingsFailATrial(t *testing.T, field, want string) {
 		t.Fatalf("while the disk fails: %v", s)
 	}
 	broken.Store(false)
-	g.eventually("job of trial 2", func() bool { return len(leader.fsm.jobs()) == 2 })
+	g.eventually("job of trial 2", func() bool { return len(leader.fsm.Recent()) == 2 })
 	if s := get(); !strings.Contains(s.Trials[1].Error, want) || s.Trials[2].JobId == "" {
 		t.Errorf("want trial 1 to fail with %q: %v", want, s.Trials)
 	}
@@ -146,7 +146,7 @@ func TestTrialWaitsForDataAfterRestore(t *testing.T) {
 		if _, err := pb.NewSearchesClient(old.dial(node)).Submit(old.ctx(), flatsSearch("{trials: 2, fields: {seed: [1, 2]}}")); err != nil {
 			t.Fatal(err)
 		}
-		old.eventually("baseline", func() bool { return len(leader.fsm.jobs()) == 1 })
+		old.eventually("baseline", func() bool { return len(leader.fsm.Recent()) == 1 })
 		saved, _ = backup(t, pb.NewGroupClient(old.dial(node)))
 	})
 	synctest.Test(t, func(t *testing.T) { restoreSearch(t, saved, p) })
@@ -165,8 +165,8 @@ func restoreSearch(t *testing.T, saved [][]byte, p *blobstore.Upload) {
 	}
 	g.connect(&pb.Hello{WorkerId: "w1"})
 	fail := func(why string) {
-		g.eventually("running job", func() bool { return leader.fsm.jobs()[0].Phase == cluster.Running })
-		if _, err := leader.propose(&cluster.Fail{Job: "flats-2", Generation: leader.fsm.jobs()[0].Generation, Worker: "w1", Error: why}); err != nil {
+		g.eventually("running job", func() bool { return leader.fsm.Recent()[0].Phase == cluster.Running })
+		if _, err := leader.propose(&cluster.Fail{Job: "flats-2", Generation: leader.fsm.Recent()[0].Generation, Worker: "w1", Error: why}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -174,7 +174,7 @@ func testWorkerOfAnotherEditionIsRefused(t *testing.T) {
 	}
 	w := g.connect(&pb.Hello{WorkerId: "w2"})
 	checkMembers(t, w.assignment(), 1, "w2")
-	if j, err := g.nodes["c1"].c.fsm.job("a-1"); err != nil || j.Edition != buildinfo.Protocol {
+	if j, err := g.nodes["c1"].c.fsm.Job("a-1"); err != nil || j.Edition != buildinfo.Protocol {
 		t.Errorf("the job's edition is not recorded: %+v, %v", j, err)
 	}
 }
@@ -332,7 +332,7 @@ func TestDeletedJobs(t *testing.T) { synctest.Test(t, testDeletedJobs) }
 func testDeletedJobs(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
-	key, err := g.nodes["c1"].c.fsm.job(id)
+	key, err := g.nodes["c1"].c.fsm.Job(id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -368,7 +368,7 @@ func testDeletedJobs(t *testing.T) {
 	}
 	// Of this job no worker has files, but one may have copied its checkpoints.
 	id = g.submit("c1", "b")
-	if key, err = g.nodes["c1"].c.fsm.job(id); err != nil {
+	if key, err = g.nodes["c1"].c.fsm.Job(id); err != nil {
 		t.Fatal(err)
 	}
 	_, err = jobs.Cancel(g.ctx(), &pb.CancelRequest{JobId: id})

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -192,7 +193,7 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 		return l.handleStatus(s, m)
 	}
 	worker := s.hello.WorkerId
-	j, err := l.c.fsm.byKey(key)
+	j, err := l.c.fsm.ByKey(key)
 	if err != nil {
 		l.log.Info("dropped a report", zap.String("worker", worker), zap.Error(err))
 		return nil
@@ -255,13 +256,13 @@ func (l *leader) handleStatus(s *session, m *pb.ConnectRequest) error {
 // proposeReport proposes a worker's report, after the progress that came before it.
 func (l *leader) proposeReport(worker, job string, op cluster.Op) error {
 	if before := l.pending(job); before != nil {
-		if _, err := l.c.propose(before); errors.Is(err, errNotLeading) {
+		if _, err := l.c.propose(before); errors.Is(err, replica.ErrNotLeading) {
 			return l.c.notLeader(codes.FailedPrecondition, err.Error())
 		}
 	}
 	_, err := l.c.propose(op)
 	switch {
-	case errors.Is(err, errNotLeading):
+	case errors.Is(err, replica.ErrNotLeading):
 		return l.c.notLeader(codes.FailedPrecondition, err.Error())
 	case err != nil:
 		l.log.Info("refused a report", zap.String("worker", worker), zap.String("report", fmt.Sprintf("%T", op)), zap.Error(err))

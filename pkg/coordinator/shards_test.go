@@ -36,7 +36,7 @@ func submitTable(g *group) (*pb.SubmitResponse, *cluster.Job) {
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	j, _ := leader.fsm.job(answer.JobId)
+	j, _ := leader.fsm.Job(answer.JobId)
 	return answer, j
 }
 
@@ -82,7 +82,7 @@ func TestQuarantinedWorkerEncodesNothing(t *testing.T) {
 		g.connect(&pb.Hello{WorkerId: "faulty"})
 		id := g.submit(at, "job")
 		g.eventually("the job has the worker", func() bool { return len(g.get(at, id).Members) > 0 })
-		j, _ := leader.fsm.job(id)
+		j, _ := leader.fsm.Job(id)
 		if _, err := leader.propose(&cluster.Mismatch{Job: id, Key: j.Key, Suspects: []string{"faulty"}, Outvoted: true}); err != nil {
 			t.Fatal(err)
 		}

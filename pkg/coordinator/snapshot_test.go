@@ -57,7 +57,7 @@ func testDamagedSnapshot(t *testing.T) {
 		g.spoil("c1")
 		g.start("c1", nil)
 		g.leader()
-		if got := len(g.nodes["c1"].c.fsm.jobs()); got != want {
+		if got := len(g.nodes["c1"].c.fsm.Recent()); got != want {
 			t.Errorf("%d jobs are left of %d", got, want)
 		}
 		g.snapshot("c1") // an intact one for the next round

@@ -63,7 +63,7 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	if op.MaxWorkers < op.Lanes || op.Cost.Plan.Machines > 0 { // the user chose that limit
 		return nil
 	}
-	free := len(l.freeWorkers(labels.Union(op.Labels, l.c.fsm.clone().DataLabels(op.Data))))
+	free := len(l.freeWorkers(labels.Union(op.Labels, l.c.fsm.Clone().DataLabels(op.Data))))
 	if free <= op.Lanes {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 
 // freeWorkers returns the workers that are alive, have no job, are not quarantined, and may get data that require some labels.
 func (l *leader) freeWorkers(required string) (free []*pb.Hello) {
-	busy, state := map[string]bool{}, l.c.fsm.clone()
+	busy, state := map[string]bool{}, l.c.fsm.Clone()
 	for _, j := range state.Recent() {
 		for _, m := range j.Members {
 			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()

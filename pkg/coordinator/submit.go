@@ -16,11 +16,11 @@ import (
 // admits returns an error if the limits of its user keep a job out, before its data are read.
 func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
 	user := userOf(ctx).name
-	if r.ValidateOnly || c.fsm.admits(user, r.RequestId, math.MaxInt) == nil || calls.MayAttach(c.fsm.clone(), user, r.AttachKey) {
+	if r.ValidateOnly || c.fsm.Admits(user, r.RequestId, math.MaxInt) == nil || calls.MayAttach(c.fsm.Clone(), user, r.AttachKey) {
 		return nil
 	}
 	head, _ := c.intake.Read(ctx, intake.Request{Job: r}) // receive reports an error
-	return c.fsm.admits(user, r.RequestId, head.MinWorkers)
+	return c.fsm.Admits(user, r.RequestId, head.MinWorkers)
 }
 
 // fits returns an error if the job needs more memory than any worker has. Without workers, or if

@@ -21,7 +21,7 @@ import (
 // file was sent with it, and its data root has the files of both.
 func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	ref := head.Dataset
-	if u := c.fsm.submission(callKey(ctx, r.RequestId)); u != nil && u.Data != "" { // a later version may have been added since
+	if u := c.submission(callKey(ctx, r.RequestId)); u != nil && u.Data != "" { // a later version may have been added since
 		ref = u.Data
 	}
 

@@ -67,7 +67,7 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 // inTurn calls check when the queue of preparations allows it.
 func (c *Coordinator) inTurn(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
 	claim := intake.Claim{Owner: userOf(ctx).name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
-	if c.fsm.clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
+	if c.fsm.Clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
 		claim.Priority = 0
 	}
 
@@ -138,7 +138,7 @@ func (c *Coordinator) checkSent(ctx context.Context, r *pb.SubmitRequest, requir
 	}
 	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root,
 		OmitClusterNotes: r.OmitClusterNotes, Benchmark: r.Benchmark, Feeds: r.Feeds || r.ValidateOnly},
-		intake.Files{Tree: tree.Dir(), List: tree.List}, labels.Union(required, c.fsm.clone().DataLabels(dataset)))
+		intake.Files{Tree: tree.Dir(), List: tree.List}, labels.Union(required, c.fsm.Clone().DataLabels(dataset)))
 	if err == nil {
 		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)
 	} else if !errors.Is(err, child.ErrStart) {

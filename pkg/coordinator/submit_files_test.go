@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -40,7 +41,7 @@ func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 		}{{secure.Submit, nil, ""}, {secure.Submit, []string{dir}, "t.csv"}, {secure.Admin, nil, "t.csv"}} {
 			conf.DataRoots = user.roots
 			ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: caller{Role: user.role}})
-			_, err := (&Coordinator{fsm: newFSM(), conf: conf, files: new(filestore.Store), intake: intake.New(conf.Kinds, conf.Children, 0, nil)}).receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
+			_, err := (&Coordinator{fsm: replica.New(), conf: conf, files: new(filestore.Store), intake: intake.New(conf.Kinds, conf.Children, 0, nil)}).receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
 			quoted := strings.Contains(fmt.Sprint(err), "confidential")
 			if quoted != (file == user.readable) || !quoted && !errors.As(err, new(*intake.MissingData)) {
 				t.Errorf("%s for %+v: %v", file, user, err)
@@ -67,8 +68,8 @@ func TestCheckedShardsSurviveAFullDiskUntilTheyAreStored(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		g.eventually("a trial", func() bool { return len(leader.fsm.jobs()) > 1 })
-		for _, j := range leader.fsm.jobs() {
+		g.eventually("a trial", func() bool { return len(leader.fsm.Recent()) > 1 })
+		for _, j := range leader.fsm.Recent() {
 			if j.Shards == "" {
 				t.Errorf("job %s has no shards", j.ID)
 			}

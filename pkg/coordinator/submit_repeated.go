@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -61,7 +62,7 @@ func (s *jobs) attachByInput(ctx context.Context, l *leader, r *pb.SubmitRequest
 	if err := l.awaitOrphans(ctx, u); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	j := calls.ByInput(s.c.fsm.clone(), u.Owner, u.AttachKey, u.Input)
+	j := calls.ByInput(s.c.fsm.Clone(), u.Owner, u.AttachKey, u.Input)
 	if j == nil {
 		return nil, nil
 	}
@@ -77,7 +78,7 @@ func (s *jobs) attachByInput(ctx context.Context, l *leader, r *pb.SubmitRequest
 		return nil, err
 	}
 
-	if own := s.c.fsm.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
+	if own := s.c.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
 		l.drop(own, nil)
 	}
 	return s.accepted(ctx, op, id, !retry, &pb.SubmitResponse{Notes: op.Notes})
@@ -91,12 +92,12 @@ func (l *leader) awaitOrphans(ctx context.Context, u *cluster.Submission) error 
 	}
 
 	for {
-		all := l.c.fsm.submissions()
+		all := l.c.fsm.Submissions()
 		i := slices.IndexFunc(all, isOrphan)
 		if i < 0 {
 			return nil
 		}
-		if own := l.c.fsm.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
+		if own := l.c.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
 			_, _ = l.endSubmission(own, "", "it repeats the call of "+all[i].ID) // or after silentAfter
 		}
 
@@ -106,7 +107,7 @@ func (l *leader) awaitOrphans(ctx context.Context, u *cluster.Submission) error 
 			return err
 		}
 		if l.ctx.Err() != nil {
-			return errNotLeading
+			return replica.ErrNotLeading
 		}
 	}
 }

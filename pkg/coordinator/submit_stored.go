@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,7 +29,7 @@ const submissionsVersion = 7
 func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
 	l := s.c.leading.Load()
 	if l == nil {
-		return nil, s.c.toStatus(errNotLeading)
+		return nil, s.c.toStatus(replica.ErrNotLeading)
 	}
 	if err := calls.CheckStepCallbacks(r.StepCallbacks); err != nil {
 		return nil, err
@@ -40,7 +41,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.Subm
 	defer leave()
 
 	u, head := s.c.describeSubmission(ctx, r)
-	own := s.c.fsm.submission(key)
+	own := s.c.submission(key)
 	isNew := own == nil || own.Phase == cluster.Uploading
 	if u != nil && isNew {
 		if answer, err := s.attachByInput(ctx, l, r, u); answer != nil || err != nil {
@@ -99,7 +100,7 @@ func (s *jobs) submitDetached(ctx context.Context, l *leader, r *pb.SubmitReques
 	case <-p.done:
 		return proto.CloneOf(p.answer), p.err
 	case <-l.ctx.Done():
-		return nil, s.c.toStatus(errNotLeading)
+		return nil, s.c.toStatus(replica.ErrNotLeading)
 	case <-ctx.Done():
 		return nil, s.c.toStatus(ctx.Err())
 	}
@@ -120,7 +121,7 @@ func (l *leader) checkListed(ctx context.Context, r *pb.SubmitRequest, work func
 func (l *leader) putUploading(ctx context.Context, r *pb.SubmitRequest, upload string) (id string, err error) {
 	key := callKey(ctx, r.RequestId)
 	l.requests.change(key, func(q *request) { q.heard = time.Now() })
-	if own := l.c.fsm.submission(key); own != nil && own.Phase == cluster.Uploading && own.Upload == upload {
+	if own := l.c.submission(key); own != nil && own.Phase == cluster.Uploading && own.Upload == upload {
 		return own.ID, nil
 	}
 
@@ -151,7 +152,7 @@ func (l *leader) dropPredecessorsOf(ctx context.Context, r *pb.SubmitRequest) {
 	isOther := func(u *cluster.Submission) bool {
 		return u.Phase == cluster.Uploading && u.Owner == key.user && u.RequestID != key.id
 	}
-	if l.c.fsm.findSubmission(isOther) == nil {
+	if l.c.fsm.FindSubmission(isOther) == nil {
 		return
 	}
 	if u, _ := l.c.describeSubmission(ctx, withoutFiles(r)); u != nil {
@@ -161,7 +162,7 @@ func (l *leader) dropPredecessorsOf(ctx context.Context, r *pb.SubmitRequest) {
 
 // put stores a submission, if the limits of its owner allow it. It returns no id if the request has a job. The error is a gRPC status.
 func (l *leader) put(ctx context.Context, u *cluster.Submission) (id string, err error) {
-	old := l.c.fsm.submission(keyOf(u))
+	old := l.c.submission(keyOf(u))
 	if old == nil {
 		l.dropPredecessors(ctx, u)
 	}
@@ -170,7 +171,7 @@ func (l *leader) put(ctx context.Context, u *cluster.Submission) (id string, err
 	}
 
 	op := &cluster.PutSubmission{Submission: *u}
-	op.Submission.MayAttach = l.isAtLimit(u) && calls.MayRepeat(l.c.fsm.clone(), u)
+	op.Submission.MayAttach = l.isAtLimit(u) && calls.MayRepeat(l.c.fsm.Clone(), u)
 	id, err = l.c.files.Propose(ctx, op)
 	if id != "" && (old == nil || old.Phase != u.Phase) {
 		l.log.Info("job "+string(u.Phase), zap.String("job", id), zap.String("owner", u.Owner))
@@ -180,7 +181,7 @@ func (l *leader) put(ctx context.Context, u *cluster.Submission) (id string, err
 }
 
 func (l *leader) isAtLimit(u *cluster.Submission) bool {
-	return l.c.fsm.admits(u.Owner, u.RequestID, 1) != nil
+	return l.c.fsm.Admits(u.Owner, u.RequestID, 1) != nil
 }
 
 // dropPredecessors drops the uploads of the same job whose clients have gone, so that a user can start over at once. If one may
@@ -189,7 +190,7 @@ func (l *leader) dropPredecessors(ctx context.Context, u *cluster.Submission) {
 	const goneAfter = 5 * time.Second // five heartbeats
 
 	began := time.Now()
-	for _, other := range l.c.fsm.submissions() {
+	for _, other := range l.c.fsm.Submissions() {
 		if other.Phase != cluster.Uploading || other.RequestID == u.RequestID || other.Owner != u.Owner || other.Name != u.Name || !slices.Equal(other.Settings, u.Settings) {
 			continue
 		}
@@ -206,7 +207,7 @@ func (l *leader) dropPredecessors(ctx context.Context, u *cluster.Submission) {
 // describeSubmission returns what the state keeps of a request whose files have arrived. It returns nil if the request has a mistake
 // that the check reports at once, or if the state cannot keep it.
 func (c *Coordinator) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submission, intake.Head) {
-	state := c.fsm.clone()
+	state := c.fsm.Clone()
 	isTemporary := c.conf.BaseInPlace // the cluster ends with its only client
 	if r.DataRoot == blobstore.Unsent || isTemporary || !state.Writes(submissionsVersion) {
 		return nil, intake.Head{}

@@ -31,7 +31,7 @@ type planning struct {
 
 // Survey describes the workers that a job of the caller may use.
 func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
-	if j := calls.Planned(p.jobs.c.fsm.clone(), userOf(ctx).name, r); j != nil {
+	if j := calls.Planned(p.jobs.c.fsm.Clone(), userOf(ctx).name, r); j != nil {
 		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil
 	}
 
@@ -62,7 +62,7 @@ func (s *jobs) survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster
 		return nil, err
 	}
 
-	state := s.c.fsm.clone()
+	state := s.c.fsm.Clone()
 	required := labels.Union(r.Labels, state.DataLabels(r.Dataset))
 	usable := cluster.UsableBy(state, l.view(time.Now()), userOf(ctx).name, required)
 	if len(usable.Workers) == 0 {
@@ -84,7 +84,7 @@ func (c *Coordinator) available(ctx context.Context, r *pb.SubmitRequest, requir
 	if l == nil || r.OmitClusterNotes {
 		return nil
 	}
-	usable := cluster.UsableBy(c.fsm.clone(), l.view(time.Now()), userOf(ctx).name, required)
+	usable := cluster.UsableBy(c.fsm.Clone(), l.view(time.Now()), userOf(ctx).name, required)
 	if len(usable.Workers) == 0 {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried []
 	}
 
 	r = proto.CloneOf(r)
-	for _, j := range s.c.fsm.clone().Recent() {
+	for _, j := range s.c.fsm.Clone().Recent() {
 		if r.RequestId != "" && j.RequestID == r.RequestId && j.Owner == userOf(ctx).name && len(j.Settings) > 0 {
 			r.Overrides = append(r.Overrides, j.Settings[len(j.Settings)-1]) // a retry is the same job, even if the workers have changed
 			return expansion{request: r}, nil
@@ -169,7 +169,7 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried []
 	}
 
 	r.CallDigest = calls.Key(fmt.Sprintf("%q %q", r.JobYaml, r.Overrides))
-	if j := calls.Planned(s.c.fsm.clone(), userOf(ctx).name, r, tried...); j != nil {
+	if j := calls.Planned(s.c.fsm.Clone(), userOf(ctx).name, r, tried...); j != nil {
 		r.Overrides, r.ScaleOverride = append(r.Overrides, j.Call.Scale), j.Call.Scale
 		note := fmt.Sprintf("the plan for all machines is taken from %s, which the same call has started: %s", j.ID, j.Call.Scale)
 		return expansion{request: r, notes: []string{note}, borrowed: true}, nil

@@ -86,7 +86,7 @@ func (t *assignedTexts) assignment(j *cluster.Job) *pb.Assignment {
 func (l *leader) loadTexts(ctx context.Context, j *cluster.Job, into *textLoad) {
 	for first := true; first || ctxtime.Sleep(ctx, textRetry) == nil; first = false {
 		whole, err := l.c.files.LoadJob(ctx, j)
-		now, gone := l.c.fsm.byKey(j.Key)
+		now, gone := l.c.fsm.ByKey(j.Key)
 		switch {
 		case err == nil:
 			into.job.Store(whole)

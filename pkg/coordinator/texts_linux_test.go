@@ -116,7 +116,7 @@ func BenchmarkGeneratedJobs(b *testing.B) {
 	}
 	g.settle()
 	_, _, unlisted := g.user.JobSummaries(ctx, true)
-	snapshot, err := g.nodes[0].fsm.clone().Snapshot()
+	snapshot, err := g.nodes[0].fsm.Clone().Snapshot()
 	g.must(errors.Join(err, unlisted))
 	b.Logf("snapshot: %d bytes", len(snapshot))
 	g.reportPeak("jobs")

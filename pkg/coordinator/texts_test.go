@@ -34,7 +34,7 @@ func (g *group) submitLarge(requestID string) string {
 
 func (g *group) wantSmallState() {
 	g.t.Helper()
-	if text, err := g.nodes[g.leader()].c.fsm.clone().Snapshot(); err != nil || len(text) > 10_000 {
+	if text, err := g.nodes[g.leader()].c.fsm.Clone().Snapshot(); err != nil || len(text) > 10_000 {
 		g.t.Errorf("the state has %d bytes: %v", len(text), err)
 	}
 }
@@ -98,7 +98,7 @@ func TestLostJobFile(t *testing.T) {
 		g, path := newGroup(t, 1), filepath.Join(t.TempDir(), "backup")
 		id, c := g.submitLarge(""), g.backupClient()
 		wantBackup(t, c, path, "", 1)
-		spec := g.nodes["c1"].c.fsm.jobs()[0].Texts.Spec
+		spec := g.nodes["c1"].c.fsm.Recent()[0].Texts.Spec
 		if err := os.WriteFile(filepath.Join(g.dirs["c1"], "sent", "files", spec.SHA256), make([]byte, spec.Size), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestLargeSearch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.eventually("baseline", func() bool { return len(leader.fsm.jobs()) == 1 })
+		g.eventually("baseline", func() bool { return len(leader.fsm.Recent()) == 1 })
 		g.wantSmallState()
 		got, err := searches.Get(g.ctx(), &pb.GetSearchRequest{SearchId: made.SearchId})
 		if _, unlisted := searches.List(g.ctx(), &pb.ListSearchesRequest{}); err != nil || unlisted != nil || !bytes.Equal(got.Search.Request.Job.JobYaml, r.Job.JobYaml) {

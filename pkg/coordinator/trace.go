@@ -20,7 +20,7 @@ func (s *jobs) Trace(ctx context.Context, r *pb.TraceRequest) (*pb.TraceResponse
 	if err != nil {
 		return nil, err
 	}
-	j, err := s.c.fsm.job(r.JobId)
+	j, err := s.c.fsm.Job(r.JobId)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -109,7 +110,7 @@ func (c *Coordinator) connTo(worker, address string) (*grpc.ClientConn, error) {
 	return c.toWorkers.getTunnel(worker, address, func(ctx context.Context) (net.Conn, error) {
 		l := c.leading.Load()
 		if l == nil {
-			return nil, errNotLeading
+			return nil, replica.ErrNotLeading
 		}
 		conn, _, err := l.callBack(ctx, worker, &pb.Callback{Ticket: rand.Text()})
 		return conn, err

@@ -28,7 +28,7 @@ const upgradeEvery = time.Second
 
 // upgradePending reports whether this program reads a newer log version than the cluster writes.
 func (c *Coordinator) upgradePending() (pending bool) {
-	c.fsm.read(func(s *cluster.State) { pending = !s.Writes(c.conf.newestLog) })
+	c.fsm.Read(func(s *cluster.State) { pending = !s.Writes(c.conf.newestLog) })
 	return pending
 }
 
@@ -49,7 +49,7 @@ func (c *Coordinator) upgrade(ctx context.Context) error {
 
 	members := c.raft.Members()
 	version, obstacle := c.commonLog(ctx, members)
-	if c.fsm.clone().Writes(version) {
+	if c.fsm.Clone().Writes(version) {
 		return obstacle
 	}
 
@@ -93,16 +93,16 @@ func (c *Coordinator) commonLog(ctx context.Context, members raftnode.Peers) (ve
 
 // noteFresh sets c.fresh. A new leader calls it before it gives the cluster an id.
 func (c *Coordinator) noteFresh() {
-	c.fsm.read(func(s *cluster.State) { c.fresh.Store(len(s.IDs()) == 0 && s.Empty()) })
+	c.fsm.Read(func(s *cluster.State) { c.fresh.Store(len(s.IDs()) == 0 && s.Empty()) })
 }
 
 // canQueue returns an error unless all coordinators can read a job. One that cannot would not know, as the leader,
 // which workers compute its edition.
 func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
-	if c.fsm.allows(op) == nil {
+	if c.fsm.Allows(op) == nil {
 		return nil
 	}
-	if err := c.upgrade(ctx); err != nil && c.fsm.allows(op) != nil { // a new cluster may not have got to it yet
+	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil { // a new cluster may not have got to it yet
 		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w; if it has its edition only for mixed or int8 precision, use %s",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}
@@ -116,7 +116,7 @@ func newestLogOf(state *pb.StateResponse) uint32 {
 // incompatible says why another coordinator cannot be in this group, or returns "".
 func (c *Coordinator) incompatible(state *pb.StateResponse) string {
 	var why string
-	switch own := c.fsm.logVersion(); {
+	switch own := c.fsm.LogVersion(); {
 	case state.Edition != buildinfo.Protocol:
 		why = fmt.Sprintf("has protocol %d, and the cluster has %d", state.Edition, buildinfo.Protocol)
 	case newestLogOf(state) < own:

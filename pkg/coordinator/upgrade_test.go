@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -70,7 +71,7 @@ func TestLogVersionWaitsForAllCoordinators(t *testing.T) {
 			g.stop(id)
 		}
 		g.start("c1", nil)
-		if got := g.nodes["c1"].c.fsm.logVersion(); got != buildinfo.LogVersion {
+		if got := g.nodes["c1"].c.fsm.LogVersion(); got != buildinfo.LogVersion {
 			t.Errorf("it states log version %d before it has applied its log", got)
 		}
 	})
@@ -98,8 +99,8 @@ func TestIncompatibleCoordinators(t *testing.T) {
 		{old, old, 0, true}, {old, old - 1, 0, false}, {now, old, 0, false},
 		{now, old, now, true}, {now, now, now + 1, true}, {now, now + 1, now + 1, false},
 	} {
-		c := &Coordinator{fsm: newFSM(), conf: Config{newestLog: now}}
-		c.fsm.logged = test.cluster
+		c := &Coordinator{fsm: replica.New(), conf: Config{newestLog: now}}
+		c.fsm.Logged = test.cluster
 		why := c.incompatible(&pb.StateResponse{Edition: buildinfo.Protocol, LogVersion: test.writes, NewestLogVersion: test.reads})
 		if (why == "") != test.compatible {
 			t.Errorf("%+v: %q", test, why)
@@ -164,7 +165,7 @@ func TestMixedRingBlamesNoMachine(t *testing.T) {
 			reporter.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Mismatch{Mismatch: mismatch}})
 			time.Sleep(time.Second)
 
-			state := g.nodes["c1"].c.fsm.clone()
+			state := g.nodes["c1"].c.fsm.Clone()
 			record := state.Recent()[0].Provenance
 			if len(record.Rollbacks) != 1 || state.Quarantined("w3", "first") != test.blamed || strings.Contains(record.Cause, "w3") != test.blamed {
 				t.Errorf("%s: %+v", name, record)

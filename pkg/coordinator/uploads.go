@@ -68,7 +68,7 @@ func (c *Coordinator) ownList(ctx context.Context, r *pb.SubmitRequest) (string,
 func (c *Coordinator) admitHere(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	answer, err := handler(ctx, req)
 	if r, ok := req.(*pb.SubmitRequest); ok && err == nil && info.FullMethod == pb.Uploads_CheckRoom_FullMethodName && c.leading.Load() == nil {
-		if id, err := c.ownList(ctx, r); err == nil && !(r.Detach && c.fsm.clone().Writes(submissionsVersion)) {
+		if id, err := c.ownList(ctx, r); err == nil && !(r.Detach && c.fsm.Clone().Writes(submissionsVersion)) {
 			c.files.Blobs.Admit(id)
 		}
 	}

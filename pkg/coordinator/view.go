@@ -18,7 +18,7 @@ const (
 
 // view describes the live workers to cluster.Plan.
 func (l *leader) view(now time.Time) cluster.View {
-	jobs := l.c.fsm.jobs()
+	jobs := l.c.fsm.Recent()
 	slow := map[string]time.Duration{} // job -> how long its measurements count, if longer than throughputTTL
 	for _, j := range jobs {
 		if ttl := throughputSteps * j.Timing.Step(); ttl > throughputTTL {

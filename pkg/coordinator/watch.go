@@ -60,7 +60,7 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	step, known := r.AfterStep, max(int(r.Rollbacks), 0)
 	var last jobVersion
 	for {
-		changed := s.c.fsm.changed.next()
+		changed := s.c.fsm.Changed()
 		now := l.jobVersion(r.JobId)
 		if now == last && now.job != nil { // another job has changed
 			if err := l.awaitChange(stream.Context(), changed); err != nil {
@@ -130,7 +130,7 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 	if err != nil {
 		return err
 	}
-	if u := s.c.fsm.submissionByID(r.JobId); u != nil && (!r.Follow || u.Phase.Ended()) {
+	if u := s.c.fsm.SubmissionByID(r.JobId); u != nil && (!r.Follow || u.Phase.Ended()) {
 		return stream.Send(submissionLog(stream.Context(), u))
 	}
 	if err := l.awaitJob(stream.Context(), r.JobId); err != nil {
@@ -139,8 +139,8 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 
 	var sent int64
 	for {
-		changed := s.c.fsm.changed.next()
-		j, err := s.c.fsm.job(r.JobId)
+		changed := s.c.fsm.Changed()
+		j, err := s.c.fsm.Job(r.JobId)
 		if err != nil {
 			return s.c.toStatus(err)
 		}

@@ -114,7 +114,7 @@ func (l *loopWatch) overdue(passed time.Duration, applied bool, doublings int) t
 }
 
 // checkLoops is called every second while the disk works.
-func (c *Coordinator) checkLoops() error { return c.watchdog.check(time.Now(), c.fsm.changed.next()) }
+func (c *Coordinator) checkLoops() error { return c.watchdog.check(time.Now(), c.fsm.Changed()) }
 
 // stalled returns errStalled while a loop stands still. That loop may hold the leader's lock.
 func (c *Coordinator) stalled() error {

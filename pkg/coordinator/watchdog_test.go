@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -97,16 +98,16 @@ func TestWatchdogSparesSlowLeaders(t *testing.T) {
 		"Raft is blocked":       {(*loopWatch).awaitRaft, time.Second, 1000, 1000, 1},
 	} {
 		var w watchdog
-		now, changed := time.Unix(0, 0), newSignal()
+		now, changed := time.Unix(0, 0), replica.New()
 		for i := range 1001 {
 			if i%c.stepEvery == 0 {
 				c.begin(&w.scheduling)
 			}
 			if i%c.applies == 0 {
-				changed.fire()
+				changed.Notify()
 			}
 			now = now.Add(c.checkEvery)
-			_ = w.check(now, changed.next()) // it counts its alarms
+			_ = w.check(now, changed.Changed()) // it counts its alarms
 		}
 		if w.alarms != c.alarms {
 			t.Errorf("%s: %d alarms, want %d", name, w.alarms, c.alarms)

@@ -198,7 +198,7 @@ func (a webBackend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (
 
 // dataRoot implements web.Config.DataRoot.
 func (a webBackend) dataRoot(job string) (string, error) {
-	j, err := a.c.fsm.job(job)
+	j, err := a.c.fsm.Job(job)
 	if err != nil || j.Abridged() {
 		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: %s", job, chooseData)
 	}

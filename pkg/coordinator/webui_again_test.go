@@ -43,7 +43,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	}
 	again := func(who caller, id, want string) {
 		t.Helper()
-		old, err := leader.fsm.job(id)
+		old, err := leader.fsm.Job(id)
 		must(err)
 		root, err := page.dataRoot(id)
 		must(err)
@@ -52,7 +52,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 			if err == nil || want == "" || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s submits %s again: %v, want %q", who.name, id, err, want)
 			}
-		} else if j, _ := leader.fsm.job(made.JobId); j.Owner != who.name || string(j.TrainManifest) != string(old.TrainManifest) {
+		} else if j, _ := leader.fsm.Job(made.JobId); j.Owner != who.name || string(j.TrainManifest) != string(old.TrainManifest) {
 			t.Errorf("%s submits %s again: the owner is %s, or the data differ", who.name, id, j.Owner)
 		}
 	}
