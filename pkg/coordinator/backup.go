@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -93,7 +94,7 @@ func receiveBackup(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.Resto
 			return nil, "", status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(backupfile.MaxBytes))
 		}
 		if m.FormerCoordinator != "" {
-			source = formerSource + truncate(m.FormerCoordinator)
+			source = formerSource + convert.Truncate(m.FormerCoordinator)
 		}
 	}
 }

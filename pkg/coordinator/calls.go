@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -89,9 +90,9 @@ func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op 
 	op.Owner, op.RequestID = userOf(ctx).name, r.RequestId
 	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
 	op.Callbacks = calls.FromStepCallbacks(r.StepCallbacks, op.Cost.Steps)
-	op.Follows = cluster.Follows{Job: truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}
+	op.Follows = cluster.Follows{Job: convert.Truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}
 	op.AttachKey = calls.Key(r.AttachKey)
-	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: truncate(r.ScaleOverride)}
+	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: convert.Truncate(r.ScaleOverride)}
 	_ = c.canQueue(ctx, op) // raises the log version if it can
 	c.fsm.Read(func(s *cluster.State) { s.Trim(op) })
 

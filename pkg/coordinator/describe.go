@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -58,7 +59,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	budget := min(max(j.EndedAt.Sub(j.StartedAt)/50, minExamineTime), maxExamineTime)
 	ctx, cancel := context.WithTimeout(ctx, budget+loadTimeout)
 	defer cancel()
-	request := &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(), ModelSha256: j.WeightsSHA, ModelBytes: j.Model.Size}
+	request := &pb.ExamineRequest{Job: convert.ToAssignment(j), BudgetMs: budget.Milliseconds(), ModelSha256: j.WeightsSHA, ModelBytes: j.Model.Size}
 	if len(j.ModelParts) > 0 {
 		request.Delta = blobstore.File(j.ModelParts[0]).Part()
 	}

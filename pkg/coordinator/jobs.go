@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -77,7 +78,11 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	reason := j.WithOccupants(occupants)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	job := toJob(j, l.live[j.ID])
+	var progress *convert.Progress
+	if p := l.live[j.ID]; p != nil {
+		progress = &convert.Progress{Generation: p.generation, Cursor: p.cursor, History: p.history, Rate: p.rate, Fraction: p.fraction}
+	}
+	job := convert.ToJob(j, progress)
 	if job.Reason = reason; l.readOnly && !j.Phase.Ended() {
 		job.Warnings = append(job.Warnings, l.c.forward.leaderless())
 	}
@@ -87,7 +92,7 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	job.FeedLimit = l.clients.FeedLimit(j)
 	if wait, waits := l.clients.Wait(j, time.Now()); waits && j.Phase == cluster.Running {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
-		job.Wait, job.RecordsPerSecond = toWait(wait.Cause(), false), 0
+		job.Wait, job.RecordsPerSecond = convert.ToWait(wait.Cause(), false), 0
 		if wait.Kind == cluster.AwaitsStore {
 			job.FeedLimit = "" // it would blame the loader
 		}
@@ -270,7 +275,7 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	if u, err := s.endSubmission(ctx, r.JobId, cluster.Cancelled); err != nil {
 		return nil, err
 	} else if u != nil {
-		return &pb.CancelResponse{Job: &pb.Job{Id: u.ID, Name: u.Name, Owner: u.Owner, State: pb.JobState_JOB_STATE_CANCELLED, SubmittedAt: toTime(u.SubmittedAt)}}, nil
+		return &pb.CancelResponse{Job: &pb.Job{Id: u.ID, Name: u.Name, Owner: u.Owner, State: pb.JobState_JOB_STATE_CANCELLED, SubmittedAt: convert.ToTime(u.SubmittedAt)}}, nil
 	}
 
 	l, _, err := s.owned(ctx, r.JobId) // it must be a job: the operation would also cancel a search

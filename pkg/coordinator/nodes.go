@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -75,7 +76,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 }
 
 func (c *Coordinator) describeSelf(node *pb.Coordinator) {
-	node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
+	node.Version, node.CertificateEnds = buildinfo.Version(), convert.ToTime(c.conf.Security.Ends())
 	if err := c.raft.WriteError(); err != nil && c.raft.Alone() {
 		node.Trouble = logTrouble + err.Error()
 	}
@@ -141,7 +142,7 @@ func (l *leader) workers() []*pb.Worker {
 		}
 		w := &pb.Worker{
 			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), Faulty: state.Quarantined(id, s.hello.Incarnation), Drained: all[id] != nil,
-			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: toTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
+			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: convert.ToTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
 			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels),
 		}
 		if all[id] = w; w.Alive {
@@ -178,7 +179,7 @@ func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 		}
 	}
 	if j.Phase.Holds() {
-		for _, m := range toMembers(j.Members) {
+		for _, m := range convert.ToMembers(j.Members) {
 			needs(m.WorkerId, j.ID, m.Lanes)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -35,7 +36,7 @@ func (s *pending) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb.ListP
 			continue // it is listed with its first progress, unless it is complete by then
 		}
 
-		j := &pb.PendingJob{Id: u.ID, Name: u.Name, Owner: u.Owner, Priority: int32(u.Priority), Phase: string(u.Phase), SubmittedAt: toTime(u.SubmittedAt),
+		j := &pb.PendingJob{Id: u.ID, Name: u.Name, Owner: u.Owner, Priority: int32(u.Priority), Phase: string(u.Phase), SubmittedAt: convert.ToTime(u.SubmittedAt),
 			Settings: u.Settings, Error: visibleError(ctx, u)}
 		if !u.Phase.Ended() {
 			j.Progress = l.requests.get(keyOf(u)).progress
@@ -71,7 +72,7 @@ func (s *pending) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.An
 	l.requests.change(key, func(q *request) {
 		q.heard = time.Now()
 		if q.preparation == nil {
-			q.progress = &pb.SubmissionProgressResponse{Doing: truncate(p.GetDoing()), Done: p.GetDone(), Total: p.GetTotal()}
+			q.progress = &pb.SubmissionProgressResponse{Doing: convert.Truncate(p.GetDoing()), Done: p.GetDone(), Total: p.GetTotal()}
 		}
 	})
 
@@ -200,5 +201,5 @@ func submissionLog(ctx context.Context, u *cluster.Submission) *pb.LogsResponse 
 	if u.Since.After(u.SubmittedAt) {
 		events = slices.Insert(events, 0, cluster.Event{At: u.SubmittedAt, Message: "submitted"})
 	}
-	return &pb.LogsResponse{Events: toEvents(events)}
+	return &pb.LogsResponse{Events: convert.ToEvents(events)}
 }

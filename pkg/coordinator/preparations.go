@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -179,7 +180,7 @@ func (l *leader) finish(ctx context.Context, u *cluster.Submission, p *preparati
 	case p.err != nil && !hasClient:
 		l.c.refused.invalid.Add(1)
 		l.log.Info("job failed", zap.String("job", u.ID), zap.String("owner", u.Owner), zap.String("error", firstLineOf(p.err)))
-		_, _ = l.c.propose(ending(u, cluster.Failed, truncate(status.Convert(p.err).Message())))
+		_, _ = l.c.propose(ending(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
 	case status.Code(p.err) == codes.Unavailable: // its client repeats the call, or else the next round does
 	case missesFiles(p.err): // its client sends them
 		again := *u

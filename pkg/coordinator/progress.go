@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -115,7 +116,7 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	if !current || m.Cursor == nil {
 		return // the work of this rank advances, or its generation has ended: nothing else counts
 	}
-	cursor, history := fromCursor(m.Cursor), cluster.Continue(p.history, fromHistory(m.History))
+	cursor, history := convert.FromCursor(m.Cursor), cluster.Continue(p.history, convert.FromHistory(m.History))
 	if cluster.Epochs(history) > j.Epochs {
 		history = p.history
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -119,7 +120,7 @@ func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) strin
 	}
 	who := &pb.IdentifyRequest{WorkerId: hello.WorkerId, Incarnation: hello.Incarnation}
 	if err := tunnel.Identify(ctx, secure.Direct(c.conf.Security), c.toWorkers.options, hello.Address, who, reachPatience); err != nil {
-		return truncate(err.Error())
+		return convert.Truncate(err.Error())
 	}
 	return ""
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -42,7 +43,7 @@ func (all *refusals) recent(now time.Time) refusals {
 }
 
 func (r refusedWorker) worker(drained bool) *pb.Worker {
-	return &pb.Worker{Id: r.id, Address: r.address, Version: r.version, LastSeen: toTime(r.at), Drained: drained,
+	return &pb.Worker{Id: r.id, Address: r.address, Version: r.version, LastSeen: convert.ToTime(r.at), Drained: drained,
 		Incompatible: fmt.Sprintf("it has protocol %d, the leader has %d; install lockstep %s there, and start it again", r.protocol, buildinfo.Protocol, buildinfo.Version())}
 }
 

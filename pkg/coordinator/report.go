@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -34,7 +35,7 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 	}
 	state, out := l.c.fsm.Clone(), &pb.ReportResponse{}
 	for _, f := range state.Recovery().Findings {
-		m := &pb.Finding{At: toTime(f.At), Source: f.Source, Jobs: int64(f.Jobs), JobIds: f.Named, Datasets: f.Data, Revoked: f.Revoked}
+		m := &pb.Finding{At: convert.ToTime(f.At), Source: f.Source, Jobs: int64(f.Jobs), JobIds: f.Named, Datasets: f.Data, Revoked: f.Revoked}
 		if strings.HasPrefix(f.Source, workerSource) || strings.HasPrefix(f.Source, formerSource) {
 			out.Found = append(out.Found, m)
 		} else {
@@ -45,7 +46,7 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 		out.CameBack[n-1].Source += " (unfinished; repeat the restore if it has stopped)"
 	}
 	for _, t := range state.Recovery().Lost {
-		out.Lost = append(out.Lost, &pb.LostJob{Id: t.ID, Owner: t.Owner, SubmittedAt: toTime(t.SubmittedAt)})
+		out.Lost = append(out.Lost, &pb.LostJob{Id: t.ID, Owner: t.Owner, SubmittedAt: convert.ToTime(t.SubmittedAt)})
 	}
 	l.c.files.ReportMissing(state, out)
 	l.reportWorkers(state, out)

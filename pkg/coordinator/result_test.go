@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -38,7 +39,7 @@ func testJobHasTheResultOfItsModel(t *testing.T) {
 			t.Errorf("%s: a result before the first epoch: %v", name, got)
 		}
 
-		for _, op := range []cluster.Op{&cluster.Done{Job: id, Generation: a.Generation, WeightsSHA: "beef", History: fromHistory(c.history)}, &cluster.Archive{Job: id}} {
+		for _, op := range []cluster.Op{&cluster.Done{Job: id, Generation: a.Generation, WeightsSHA: "beef", History: convert.FromHistory(c.history)}, &cluster.Archive{Job: id}} {
 			if _, err := g.nodes["c1"].c.propose(op); err != nil {
 				t.Fatal(err)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -219,7 +220,7 @@ func (r *records) events(id string) []*pb.Event {
 	if err != nil {
 		return nil
 	}
-	return toEvents(j.Events)
+	return convert.ToEvents(j.Events)
 }
 
 // steps returns the recorded steps of a job after the given one.

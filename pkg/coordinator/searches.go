@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
@@ -174,8 +175,8 @@ func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Sear
 
 // toSearch returns a search as users see it, but without a request that is in the file store. Its error is a gRPC status.
 func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
-	m := &pb.Search{Id: h.ID, Reference: cluster.Reference(h.ID, h.SubmittedAt), Name: h.Name, State: toState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
-		SubmittedAt: toTime(h.SubmittedAt), EndedAt: toTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}
+	m := &pb.Search{Id: h.ID, Reference: cluster.Reference(h.ID, h.SubmittedAt), Name: h.Name, State: convert.ToState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
+		SubmittedAt: convert.ToTime(h.SubmittedAt), EndedAt: convert.ToTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}
 	if l.readOnly && !h.Phase.Ended() {
 		m.Reason = l.c.forward.leaderless()
 	}
@@ -190,7 +191,7 @@ func newSearchDriver(l *leader) *hpsearch.Driver {
 	c, t := l.c, trialJobs{l}
 	return &hpsearch.Driver{State: c.searchState(), Propose: t.propose, NotLeading: replica.ErrNotLeading, Jobs: t, Intake: c.intake, Log: l.log,
 		Changed: c.fsm.Changed, Await: l.awaitChange, Notify: c.fsm.Notify, Workers: t.workers, Settled: l.since.Add(c.conf.WorkerTTL),
-		HoldShards: c.files.HoldShards, ToJob: func(j *cluster.Job) *pb.Job { return toJob(j, nil) }}
+		HoldShards: c.files.HoldShards, ToJob: func(j *cluster.Job) *pb.Job { return convert.ToJob(j, nil) }}
 }
 
 // trialJobs implements hpsearch.Jobs.

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -137,10 +138,10 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 // noteHeld records the states that the worker of a new session has announced.
 func (s *session) noteHeld() {
 	for _, h := range s.hello.Held {
-		s.held[h.JobId], s.joined[h.JobId] = fromCursor(h.Cursor), h.Generation
+		s.held[h.JobId], s.joined[h.JobId] = convert.FromCursor(h.Cursor), h.Generation
 		s.assigned[h.JobId] = 0
 		if h.Generation == 0 {
-			s.saved[h.JobId] = fromCursor(h.Cursor)
+			s.saved[h.JobId] = convert.FromCursor(h.Cursor)
 		}
 	}
 }
@@ -185,12 +186,12 @@ func (s *session) holdsLocked(job string, at cluster.Cursor) {
 // brokeLocked records the state that the worker has after its ring broke. That may be less than it
 // had announced, if a checkpoint on its disk was damaged.
 func (s *session) brokeLocked(j *cluster.Job, b *pb.RingBroken) {
-	if saved, ok := s.saved[j.Key]; ok && b.Generation == j.Generation && (b.Held == nil || fromCursor(b.Held).Compare(saved) < 0) {
+	if saved, ok := s.saved[j.Key]; ok && b.Generation == j.Generation && (b.Held == nil || convert.FromCursor(b.Held).Compare(saved) < 0) {
 		delete(s.saved, j.Key)
 		delete(s.held, j.Key)
 	}
 	if b.Held != nil {
-		s.holdsLocked(j.Key, fromCursor(b.Held))
+		s.holdsLocked(j.Key, convert.FromCursor(b.Held))
 	}
 }
 

@@ -15,12 +15,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// maxText is the maximum length of a text that a worker sends, in bytes.
-const maxText = 64 << 10
 
 // helloTimeout bounds the wait for the first message of a session.
 const helloTimeout = 5 * time.Second
@@ -298,25 +296,22 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_CheckpointSaved:
 		r := m.CheckpointSaved
-		return &cluster.Saved{Job: job, Worker: worker, Cursor: fromCursor(r.Cursor), SHA256: truncate(r.Sha256), Bytes: r.Bytes, Copied: r.Copied, Key: r.JobId}
+		return &cluster.Saved{Job: job, Worker: worker, Cursor: convert.FromCursor(r.Cursor), SHA256: convert.Truncate(r.Sha256), Bytes: r.Bytes, Copied: r.Copied, Key: r.JobId}
 	case *pb.ConnectRequest_Mismatch:
 		r := m.Mismatch
-		return &cluster.Mismatch{Job: job, Key: r.JobId, Worker: worker, Suspects: r.SuspectWorkerIds, Outvoted: r.Outvoted, Error: truncate(r.Error)}
+		return &cluster.Mismatch{Job: job, Key: r.JobId, Worker: worker, Suspects: r.SuspectWorkerIds, Outvoted: r.Outvoted, Error: convert.Truncate(r.Error)}
 	case *pb.ConnectRequest_RingBroken:
 		r := m.RingBroken
 		return &cluster.Broken{Job: job, Generation: r.Generation, Blame: cluster.Blame{
-			Worker: worker, Suspect: truncate(r.SuspectWorkerId), Error: truncate(r.Error),
+			Worker: worker, Suspect: convert.Truncate(r.SuspectWorkerId), Error: convert.Truncate(r.Error),
 		}}
 	case *pb.ConnectRequest_JobDone:
 		r := m.JobDone
-		return &cluster.Done{Job: job, Generation: r.Generation, WeightsSHA: truncate(r.WeightsSha256), History: fromHistory(r.History), Stopped: truncate(r.Stopped)}
+		return &cluster.Done{Job: job, Generation: r.Generation, WeightsSHA: convert.Truncate(r.WeightsSha256), History: convert.FromHistory(r.History), Stopped: convert.Truncate(r.Stopped)}
 	case *pb.ConnectRequest_JobFailed:
 		r := m.JobFailed
-		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: truncate(r.Error), WorkerOnly: r.WorkerOnly, History: new(fromHistory(r.History))}
+		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: convert.Truncate(r.Error), WorkerOnly: r.WorkerOnly, History: new(convert.FromHistory(r.History))}
 	}
-	topic := truncate(m.GetNote().GetTopic())
-	return &cluster.Note{Job: job, Worker: worker, Message: truncate(m.GetNote().GetMessage()), Topic: topic, Lasting: topic == wire.TopicUnderflow}
+	topic := convert.Truncate(m.GetNote().GetTopic())
+	return &cluster.Note{Job: job, Worker: worker, Message: convert.Truncate(m.GetNote().GetMessage()), Topic: topic, Lasting: topic == wire.TopicUnderflow}
 }
-
-// truncate cuts a text that a worker sent to maxText bytes.
-func truncate(s string) string { return s[:min(len(s), maxText)] }

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -49,13 +50,13 @@ func (c *Coordinator) noteRefusal(ctx context.Context, r *pb.SubmitRequest, err 
 	default:
 		return
 	}
-	c.log.Info("submission refused", zap.String("file", truncate(r.FileName)), zap.String("owner", userOf(ctx).name), zap.String("reason", firstLineOf(err)))
+	c.log.Info("submission refused", zap.String("file", convert.Truncate(r.FileName)), zap.String("owner", userOf(ctx).name), zap.String("reason", firstLineOf(err)))
 }
 
 // firstLineOf returns the beginning of the message of a gRPC status.
 func firstLineOf(err error) string {
 	line, _, _ := strings.Cut(status.Convert(err).Message(), "\n")
-	return truncate(line)
+	return convert.Truncate(line)
 }
 
 // idleWarning returns a note if a job has too few lanes for the workers that are free, or else nil.

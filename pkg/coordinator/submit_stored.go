@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -252,7 +253,7 @@ func (c *Coordinator) describeSubmission(ctx context.Context, r *pb.SubmitReques
 func settingsOf(r *pb.SubmitRequest) (settings []string) {
 	for _, s := range pathscope.RedactAll(r.Overrides) {
 		if s != defaults.DropField {
-			settings = append(settings, truncate(s))
+			settings = append(settings, convert.Truncate(s))
 		}
 	}
 	return settings

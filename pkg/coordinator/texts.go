@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -77,7 +78,7 @@ func (t *assignedTexts) assignment(j *cluster.Job) *pb.Assignment {
 			return nil
 		}
 	}
-	a := toAssignment(j)
+	a := convert.ToAssignment(j)
 	a.SpecYaml, a.TrainManifest, a.TestManifest, a.ValidationManifest = whole.Spec, whole.TrainManifest, whole.TestManifest, whole.ValidationManifest
 	return a
 }

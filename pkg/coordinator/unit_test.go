@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -40,14 +39,6 @@ func TestValidateReportsAll(t *testing.T) {
 	}
 	if err := (Config{ID: "c1", Listen: "127.0.0.1:7400", DataDir: "d"}).Validate(); err != nil {
 		t.Errorf("a single node: %v", err)
-	}
-}
-
-func TestHistoryIsConverted(t *testing.T) {
-	loss := 0.5
-	in := []*pb.EpochResult{{Epoch: 1, TrainLoss: 2, TestLoss: &loss, TrainMetrics: map[string]float64{"a": 3}, TestMetrics: map[string]float64{"a": 4}, Seconds: 5, GlobalStep: 6, Kept: true}, {}}
-	if diff := cmp.Diff(in, toHistory(fromHistory(in)), cmp.Comparer(func(a, b *pb.EpochResult) bool { return a.String() == b.String() })); diff != "" {
-		t.Error(diff)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -139,7 +140,7 @@ func (l *leader) excuse(j *cluster.Job, op *cluster.Mismatch) {
 
 	l.log.Warn("mismatch in a ring of several releases", zap.String("job", j.ID), zap.String("report", op.Error))
 	op.Outvoted = false
-	op.Error = truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
+	op.Error = convert.Truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
 		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -145,7 +146,7 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 			return s.c.toStatus(err)
 		}
 		if events := eventsAfter(j, sent); len(events) > 0 {
-			if err := stream.Send(&pb.LogsResponse{Events: toEvents(events)}); err != nil {
+			if err := stream.Send(&pb.LogsResponse{Events: convert.ToEvents(events)}); err != nil {
 				return err
 			}
 		}

@@ -1,9 +1,11 @@
-package coordinator
+package convert
 
 import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -15,10 +17,18 @@ func TestJobWarnsIfItsModelIsItsStart(t *testing.T) {
 		phase              cluster.Phase
 		start, epoch, want bool
 	}{{cluster.Succeeded, true, false, true}, {cluster.Succeeded, true, true, false}, {cluster.Succeeded, false, false, false}, {cluster.Running, true, false, false}} {
-		history := fromHistory([]*pb.EpochResult{{Kept: c.epoch, Start: &pb.EpochResult{Epoch: -1, Kept: c.start, Seen: !c.start}}, {Epoch: 1}})
-		j := toJob(&cluster.Job{Phase: c.phase, History: history}, nil)
+		history := FromHistory([]*pb.EpochResult{{Kept: c.epoch, Start: &pb.EpochResult{Epoch: -1, Kept: c.start, Seen: !c.start}}, {Epoch: 1}})
+		j := ToJob(&cluster.Job{Phase: c.phase, History: history}, nil)
 		if strings.Contains(fmt.Sprint(j.Warnings), "the model has the start parameters") != c.want || j.History[0].Start.Seen == c.start {
 			t.Errorf("%+v: %v", c, j)
 		}
+	}
+}
+
+func TestHistoryIsConverted(t *testing.T) {
+	loss := 0.5
+	in := []*pb.EpochResult{{Epoch: 1, TrainLoss: 2, TestLoss: &loss, TrainMetrics: map[string]float64{"a": 3}, TestMetrics: map[string]float64{"a": 4}, Seconds: 5, GlobalStep: 6, Kept: true}, {}}
+	if diff := cmp.Diff(in, ToHistory(FromHistory(in)), cmp.Comparer(func(a, b *pb.EpochResult) bool { return a.String() == b.String() })); diff != "" {
+		t.Error(diff)
 	}
 }
