@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,7 +25,7 @@ func (s *jobs) estimateBenchmark(ctx context.Context, r *pb.SubmitRequest, op *c
 	}
 
 	state := s.c.fsm.Clone()
-	usable := cluster.UsableBy(state, l.view(time.Now()), userOf(ctx).name, labels.Union(op.Labels, state.DataLabels(op.Data)))
+	usable := cluster.UsableBy(state, l.view(time.Now()), auth.UserOf(ctx).Name, labels.Union(op.Labels, state.DataLabels(op.Data)))
 	var link cost.Link
 	if len(usable.Machines) > 1 {
 		c := describeWorkers(usable, l.probes.get(usable))

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
@@ -78,8 +79,8 @@ func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cl
 	}
 
 	j, err := g.c.fsm.ByKey(key)
-	if who := userOf(ctx); err == nil && who.Role == secure.Worker && j.Member(who.name) == nil {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s does not train %s", who.name, j.ID)
+	if who := auth.UserOf(ctx); err == nil && who.Role == secure.Worker && j.Member(who.Name) == nil {
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "worker %s does not train %s", who.Name, j.ID)
 	}
 	return &l.clients, j, g.c.toStatus(err)
 }
@@ -87,7 +88,7 @@ func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cl
 // describeCall adds to op what a request says about its client. During an upgrade, the client does without what
 // some coordinators cannot read.
 func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) {
-	op.Owner, op.RequestID = userOf(ctx).name, r.RequestId
+	op.Owner, op.RequestID = auth.UserOf(ctx).Name, r.RequestId
 	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
 	op.Callbacks = calls.FromStepCallbacks(r.StepCallbacks, op.Cost.Steps)
 	op.Follows = cluster.Follows{Job: convert.Truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}

@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/congestion"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
@@ -229,7 +230,7 @@ func (c *Coordinator) openServer() {
 		// A ping may wait behind a whole download. It only frees what a dead caller has left: sessions have their heartbeats.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		grpc.Creds(newCallers()),
+		grpc.Creds(auth.Credentials()),
 		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, c.guard.unary, c.dismissUnary, c.admitHere, c.forward.unary, c.resolveUnary),
 		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, c.guard.stream, c.forward.stream, c.resolveStream),
 	)

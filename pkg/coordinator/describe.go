@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -50,7 +51,7 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if err != nil {
 		d.Problem = err.Error()
 	}
-	d.Examination = l.withPlaces(ctx, j, userOf(ctx).visible(j.Owner, d.Examination))
+	d.Examination = l.withPlaces(ctx, j, auth.UserOf(ctx).Visible(j.Owner, d.Examination))
 	return d, nil
 }
 

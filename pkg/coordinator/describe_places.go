@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 )
 
 // lastPlaces keeps keptPlaces results, because the folds or trials of a command can end within moments. Only
@@ -67,7 +68,7 @@ func (l *leader) withPlaces(ctx context.Context, j *cluster.Job, examination []b
 }
 
 func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []byte) ([]byte, error) {
-	e := intake.Examined{Examination: examination, Spec: j.Spec, Root: j.DataRoot, Files: c.filesFor(userOf(ctx).Role),
+	e := intake.Examined{Examination: examination, Spec: j.Spec, Root: j.DataRoot, Files: c.filesFor(auth.UserOf(ctx).Role),
 		Cache: c.conf.preparedDir(), Threads: c.conf.Threads}
 	for _, m := range [][]byte{j.TrainManifest, j.ValidationManifest, j.TestManifest} { // the last is examined
 		if len(m) > 0 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -43,7 +44,7 @@ func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainR
 	if _, err := l.c.propose(&cluster.Drain{Workers: r.WorkerIds, Return: r.Undo}); err != nil {
 		return nil, l.c.toStatus(err)
 	}
-	l.log.Info("workers drained or returned", zap.Strings("workers", r.WorkerIds), zap.Bool("returned", r.Undo), zap.String("by", userOf(ctx).name))
+	l.log.Info("workers drained or returned", zap.Strings("workers", r.WorkerIds), zap.Bool("returned", r.Undo), zap.String("by", auth.UserOf(ctx).Name))
 	l.wake()
 	return &pb.DrainResponse{}, nil
 }

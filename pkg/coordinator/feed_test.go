@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -27,7 +28,7 @@ func testOnlyTheOwnerFeeds(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	outsider := peer.NewContext(g.ctx(), &peer.Peer{AuthInfo: caller{secure.Worker, "w9"}})
+	outsider := peer.NewContext(g.ctx(), &peer.Peer{AuthInfo: auth.Caller{Role: secure.Worker, Name: "w9"}})
 	if _, _, err := (callGate{&jobs{c: c}}).OfWorker(outsider, id); status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a worker that does not train the job: %v", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -32,8 +33,8 @@ func (c *Coordinator) openFiles() (*filestore.Store, error) {
 			return nil
 		},
 		User: func(ctx context.Context) filestore.User {
-			who := userOf(ctx)
-			return filestore.User{Name: who.name, Role: who.Role}
+			who := auth.UserOf(ctx)
+			return filestore.User{Name: who.Name, Role: who.Role}
 		},
 	})
 }
@@ -92,16 +93,16 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err != nil {
 		return s.c.toStatus(err)
 	}
-	if err := userOf(stream.Context()).checkModel(j); err != nil {
+	if err := auth.UserOf(stream.Context()).CheckModel(j); err != nil {
 		return err
 	}
-	if r.Optimizer && !userOf(stream.Context()).seesRecordsOf(j.Owner) { // it holds the gradients of the last batches
+	if r.Optimizer && !auth.UserOf(stream.Context()).SeesRecordsOf(j.Owner) { // it holds the gradients of the last batches
 		return status.Errorf(codes.PermissionDenied, "the optimizer's state of %s is as private as its data; ask its owner or an administrator for the file", j.ID)
 	}
 	if j.Phase != cluster.Succeeded {
 		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
 	}
-	if r.BaseSha256 != "" && userOf(stream.Context()).Role < secure.Admin {
+	if r.BaseSha256 != "" && auth.UserOf(stream.Context()).Role < secure.Admin {
 		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")
 	}
 	return l.models().Download(j, r, stream)

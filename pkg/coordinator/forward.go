@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -243,7 +244,7 @@ func relay(ctx context.Context, stream grpc.ServerStream, conn *grpc.ClientConn,
 
 // outgoing returns the context for a forwarded call, with the mark of forwardedKey and the user.
 func outgoing(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(userOf(ctx).onBehalf(ctx), forwardedKey, "1")
+	return metadata.AppendToOutgoingContext(auth.UserOf(ctx).OnBehalf(ctx), forwardedKey, "1")
 }
 
 // messages returns empty request and response messages for a method.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 )
 
@@ -18,8 +19,10 @@ func (c *Coordinator) openIdentity() (*identity.Service, error) {
 	return identity.Open(identity.Config{
 		Settings: c.conf.identity(), Log: c.log, Revoked: c.revoked, Group: c.raft, Saved: c.raft.Variables(),
 		Read: c.fsm.Read, Changed: c.fsm.Changed, Propose: c.propose, Status: c.toStatus, Dial: c.conns.get,
-		Caller: func(ctx context.Context) (string, *x509.Certificate) { return userOf(ctx).name, certifiedOf(ctx).cert },
-		Leads:  func() bool { return c.leading.Load() != nil },
+		Caller: func(ctx context.Context) (string, *x509.Certificate) {
+			return auth.UserOf(ctx).Name, auth.CertifiedOf(ctx).Cert
+		},
+		Leads: func() bool { return c.leading.Load() != nil },
 		Workers: func() (names []string) {
 			if l := c.leading.Load(); l != nil {
 				l.mu.Lock()

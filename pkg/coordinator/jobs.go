@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -202,7 +203,7 @@ func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*intake.Check
 
 // audit records in the log of a job who changed it.
 func (s *jobs) audit(ctx context.Context, job, change string) {
-	user := userOf(ctx).name
+	user := auth.UserOf(ctx).Name
 	if user == "" {
 		return
 	}
@@ -337,7 +338,7 @@ func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteRespo
 	if _, err := s.c.propose(&cluster.Delete{Job: r.JobId}); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.c.log.Info("job deleted", zap.String("job", r.JobId), zap.String("by", userOf(ctx).name))
+	s.c.log.Info("job deleted", zap.String("job", r.JobId), zap.String("by", auth.UserOf(ctx).Name))
 	s.wake()
 	return &pb.DeleteResponse{}, nil
 }

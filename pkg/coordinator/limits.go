@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -17,7 +18,7 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 		return nil, err
 	}
 	if r.Workers != nil || r.Jobs != nil || r.Priority != nil || r.Remove {
-		if who := userOf(ctx); who.Role < secure.Admin {
+		if who := auth.UserOf(ctx); who.Role < secure.Admin {
 			return nil, status.Errorf(codes.PermissionDenied, "your certificate has the role %s, and only administrators may change limits: ask one", who.Role)
 		}
 		op := &cluster.Restrict{User: r.User, Limit: cluster.Limit{Workers: toInt[int](r.Workers), Jobs: toInt[int](r.Jobs), Priority: toInt[int](r.Priority)}, Remove: r.Remove}

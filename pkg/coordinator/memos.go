@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -49,7 +50,7 @@ func newMemos(c *Coordinator) *memos {
 }
 
 // trusts reports whether a worker may carry memos. A public key will do for those that could call Revoke anyway.
-func (m *memos) trusts(worker caller) bool { return m.secret || worker.Role == secure.Machine }
+func (m *memos) trusts(worker auth.Caller) bool { return m.secret || worker.Role == secure.Machine }
 
 func (m *memos) seal(content sealedMemo) []byte {
 	text, _ := json.Marshal(content) // it is part of the replicated state

@@ -14,6 +14,7 @@ import (
 	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -23,7 +24,7 @@ func TestWorkersCannotForgeMemos(t *testing.T) {
 		t.Fatal(err)
 	}
 	of := func(authority string) *memos { return newMemos(&Coordinator{conf: Config{Authority: authority}}) }
-	ids, worker := cluster.IDs{"a"}, caller{Role: secure.Worker}
+	ids, worker := cluster.IDs{"a"}, auth.Caller{Role: secure.Worker}
 	content := sealedMemo{ids, &cluster.Reconcile{Source: "secret"}}
 	if sealed := of(dir).seal(content); of(dir).open(sealed, ids) == nil || bytes.Contains(sealed, []byte("secret")) || of(dir).open(sealed[:5], ids) != nil {
 		t.Error("only a whole memo must open, and it must be encrypted")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -48,7 +49,7 @@ func (s *pending) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb.ListP
 
 // visibleError returns why a submission has ended, as far as the caller may know.
 func visibleError(ctx context.Context, u *cluster.Submission) string {
-	if u.Phase == cluster.Failed && !userOf(ctx).seesRecordsOf(u.Owner) { // it may quote them
+	if u.Phase == cluster.Failed && !auth.UserOf(ctx).SeesRecordsOf(u.Owner) { // it may quote them
 		return "refused; its owner and administrators see why"
 	}
 	return u.Error
@@ -116,7 +117,7 @@ func (l *leader) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.AnnounceR
 
 // hasResult reports whether a request, whose files need not have arrived, repeats the call of a job that has succeeded.
 func (c *Coordinator) hasResult(ctx context.Context, r *pb.SubmitRequest) bool {
-	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(c.fsm.Clone(), userOf(ctx).name, r.AttachKey) {
+	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(c.fsm.Clone(), auth.UserOf(ctx).Name, r.AttachKey) {
 		return false
 	}
 	u, _ := c.describeSubmission(ctx, r)
@@ -172,7 +173,7 @@ func (s *jobs) endSubmission(ctx context.Context, id string, to cluster.Phase) (
 			return nil, status.Errorf(codes.FailedPrecondition, "%s is %s; cancel it first", id, u.Phase)
 		}
 
-		ended, err := l.endSubmission(u, to, "cancelled by "+cmp.Or(userOf(ctx).name, "the user"))
+		ended, err := l.endSubmission(u, to, "cancelled by "+cmp.Or(auth.UserOf(ctx).Name, "the user"))
 		if ended || err != nil { // otherwise it has moved on
 			return u, s.c.toStatus(err)
 		}

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -105,7 +105,7 @@ func (l *leader) prepare(key requestKey) (p *preparation) {
 }
 
 func (l *leader) startPreparation(u *cluster.Submission) (*preparation, context.CancelFunc) {
-	ctx := peer.NewContext(l.ctx, &peer.Peer{AuthInfo: caller{secure.ParseRole(u.Role), u.Owner}})
+	ctx := auth.NewContext(l.ctx, auth.Caller{Role: secure.ParseRole(u.Role), Name: u.Owner})
 	ctx, stop := context.WithCancel(l.requests.track(ctx, keyOf(u)))
 
 	p := &preparation{done: make(chan struct{})}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -19,10 +20,10 @@ func TestARecommenderIsAsPrivateAsItsRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := &cluster.Job{ID: "shop-1", Owner: "sue", TrainManifest: manifest}
-		for who, private := range map[caller]bool{{secure.View, "eve"}: true, {secure.Submit, "ben"}: true,
-			{secure.Submit, "sue"}: false, {secure.Admin, "ada"}: false, {secure.Machine, ""}: false} {
-			if err := who.checkModel(j); (status.Code(err) == codes.PermissionDenied) != (private && fit.Interactions != nil) {
-				t.Errorf("%s asks for a model with %+v: %v", who.name, fit.Interactions, err)
+		for who, private := range map[auth.Caller]bool{{Role: secure.View, Name: "eve"}: true, {Role: secure.Submit, Name: "ben"}: true,
+			{Role: secure.Submit, Name: "sue"}: false, {Role: secure.Admin, Name: "ada"}: false, {Role: secure.Machine, Name: ""}: false} {
+			if err := who.CheckModel(j); (status.Code(err) == codes.PermissionDenied) != (private && fit.Interactions != nil) {
+				t.Errorf("%s asks for a model with %+v: %v", who.Name, fit.Interactions, err)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -26,7 +27,7 @@ type requestKey struct{ user, id string }
 func keyOf(u *cluster.Submission) requestKey { return requestKey{u.Owner, u.RequestID} }
 
 func callKey(ctx context.Context, requestID string) requestKey {
-	return requestKey{userOf(ctx).name, requestID}
+	return requestKey{auth.UserOf(ctx).Name, requestID}
 }
 
 type request struct {

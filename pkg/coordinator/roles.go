@@ -5,22 +5,17 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"net"
 	"net/http"
 	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -69,80 +64,10 @@ func forWorkers(method string) bool {
 		method == pb.Feed_Await_FullMethodName || method == pb.Feed_Read_FullMethodName
 }
 
-// A machine that calls for a user names the user and their role under these keys.
-const (
-	userKey = "lockstep-user-bin"
-	roleKey = "lockstep-role"
-)
-
-// caller describes the other side of a connection, as gRPC keeps it.
-type caller struct {
-	secure.Role
-	name string // in its certificate; empty in plain mode
-}
-
-// AuthType implements credentials.AuthInfo.
-func (caller) AuthType() string { return "role" }
-
-// certified is the caller of a connection, with the certificate that it has shown.
-type certified struct {
-	caller
-	cert *x509.Certificate // nil in plain mode
-}
-
-// callers tells gRPC the roles of connections that the mux has secured.
-type callers struct {
-	credentials.TransportCredentials
-}
-
-func newCallers() callers { return callers{insecure.NewCredentials()} }
-
-func (callers) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return conn, certified{caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}, secure.CertificateOf(mux.Unwrap(conn))}, nil
-}
-
-func (c callers) Clone() credentials.TransportCredentials { return c }
-
-func roleOf(conn net.Conn) secure.Role { return secure.RoleOf(mux.Unwrap(conn)) }
-
-func callerOf(ctx context.Context) caller { return certifiedOf(ctx).caller }
-
-func certifiedOf(ctx context.Context) (who certified) {
-	if p, _ := peer.FromContext(ctx); p != nil {
-		switch info := p.AuthInfo.(type) {
-		case certified:
-			who = info
-		case caller:
-			who.caller = info
-		}
-	}
-	return who
-}
-
-// userOf returns who made a call: the caller or, if a machine calls for a user, that user. In plain
-// mode nobody has a name.
-func userOf(ctx context.Context) caller {
-	who := callerOf(ctx)
-	md, _ := metadata.FromIncomingContext(ctx)
-	if who.Role != secure.Machine || len(md.Get(userKey)) == 0 {
-		return who
-	}
-	who.name = md.Get(userKey)[0]
-	if role := md.Get(roleKey); len(role) > 0 {
-		who.Role = secure.ParseRole(role[0])
-	}
-	return who
-}
-
-// onBehalf returns the context of a call that this node makes for a user.
-func (c caller) onBehalf(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, userKey, c.name, roleKey, c.Role.String())
-}
-
 // checkOwner returns an error if the user may change only jobs and searches of their own, and this is
 // another's.
 func (s *jobs) checkOwner(ctx context.Context, id string) error {
-	who := userOf(ctx)
+	who := auth.UserOf(ctx)
 	var owner string
 	if h, err := s.c.fsm.Search(id); err == nil {
 		owner = h.Owner
@@ -151,7 +76,7 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 	} else if u := s.c.fsm.SubmissionByID(id); u != nil {
 		owner = u.Owner
 	}
-	if who.Role > secure.Submit || owner == "" || owner == who.name {
+	if who.Role > secure.Submit || owner == "" || owner == who.Name {
 		return nil // what follows reports a job that is not there
 	}
 	return status.Errorf(codes.PermissionDenied, "%s belongs to %s: your certificate has the role %s, which only allows to change your own jobs; ask %s or an administrator",
@@ -183,14 +108,14 @@ func (g gate) serves(cert *x509.Certificate) error {
 
 // allow returns an error if the caller may not call the method.
 func (g gate) allow(ctx context.Context, method string) error {
-	who, admit := certifiedOf(ctx), g.identity.Admit
+	who, admit := auth.CertifiedOf(ctx), g.identity.Admit
 	if method == pb.Group_Restore_FullMethodName {
 		admit = g.identity.AdmitToRestore
 	}
-	if err := admit(ctx, who.cert); err != nil {
+	if err := admit(ctx, who.Cert); err != nil {
 		return err
 	}
-	if err := g.serves(who.cert); err != nil && !stateless(method) {
+	if err := g.serves(who.Cert); err != nil && !stateless(method) {
 		return err
 	}
 	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {
@@ -228,7 +153,7 @@ func (g gate) page(next http.Handler) http.Handler {
 			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
 			return
 		}
-		who, known := r.Context().Value(callerKey{}).(caller)
+		who, known := r.Context().Value(callerKey{}).(auth.Caller)
 		if known && who.Role == secure.Worker {
 			http.Error(w, "your certificate is that of a worker: ask an administrator for a token for a user", http.StatusForbidden)
 			return
@@ -239,12 +164,4 @@ func (g gate) page(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-// checkName refuses a worker that has joined and calls itself by another name than its certificate does.
-func checkName(ctx context.Context, id string) error {
-	if who := callerOf(ctx); who.Role == secure.Worker && who.name != id {
-		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", id, who.name)
-	}
-	return nil
 }

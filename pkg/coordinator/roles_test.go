@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -121,17 +122,17 @@ func TestRoles(t *testing.T) {
 // The log names the user, also if another coordinator forwarded the call; users cannot borrow a name.
 func TestUserOfForwardedCall(t *testing.T) {
 	for _, c := range []struct {
-		who  caller
+		who  auth.Caller
 		want string
 	}{
-		{caller{secure.Machine, "c2"}, "sue"}, {caller{secure.Admin, "eve"}, "eve"}, {caller{secure.Submit, "eve"}, "eve"},
+		{auth.Caller{Role: secure.Machine, Name: "c2"}, "sue"}, {auth.Caller{Role: secure.Admin, Name: "eve"}, "eve"}, {auth.Caller{Role: secure.Submit, Name: "eve"}, "eve"},
 	} {
-		ctx := peer.NewContext(metadata.NewIncomingContext(t.Context(), metadata.Pairs(userKey, "sue")), &peer.Peer{AuthInfo: c.who})
-		if got := userOf(ctx).name; got != c.want {
+		ctx := peer.NewContext(metadata.NewIncomingContext(t.Context(), metadata.Pairs(auth.UserKey, "sue")), &peer.Peer{AuthInfo: c.who})
+		if got := auth.UserOf(ctx).Name; got != c.want {
 			t.Errorf("%v: %q, want %q", c.who, got, c.want)
 		}
 		sent, _ := metadata.FromOutgoingContext(outgoing(ctx))
-		if got := sent.Get(userKey); len(got) != 1 || got[0] != c.want {
+		if got := sent.Get(auth.UserKey); len(got) != 1 || got[0] != c.want {
 			t.Errorf("%v: forwarded as %q", c.who, got)
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
@@ -47,14 +47,14 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
-	if err := s.c.fsm.Clone().AllowsPriority(userOf(ctx).name, baseline.Priority); err != nil {
+	if err := s.c.fsm.Clone().AllowsPriority(auth.UserOf(ctx).Name, baseline.Priority); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	op, warnings, err := hpsearch.Start(ctx, s.c.intake, r, &baseline.Submit)
 	if err != nil {
 		return nil, refusal(err)
 	}
-	op.Owner, op.Role = userOf(ctx).name, userOf(ctx).Role.String()
+	op.Owner, op.Role = auth.UserOf(ctx).Name, auth.UserOf(ctx).Role.String()
 	answer := &pb.SubmitSearchResponse{Warnings: append(warnings, baseline.StartWarnings...)}
 	if r.Job.ValidateOnly {
 		return answer, nil
@@ -214,7 +214,7 @@ func (l trialJobs) Check(ctx context.Context, h *cluster.Search, r *pb.SubmitReq
 	if err := l.Fetch(ctx, h, l.c.files.CopyTimeout); err != nil {
 		return nil, err
 	}
-	checked, err := (&jobs{c: l.c}).checkJob(peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{secure.ParseRole(h.Role), h.Owner}}), r)
+	checked, err := (&jobs{c: l.c}).checkJob(auth.NewContext(ctx, auth.Caller{Role: secure.ParseRole(h.Role), Name: h.Owner}), r)
 	if err != nil {
 		return nil, err
 	}

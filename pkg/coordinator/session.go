@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -85,13 +86,13 @@ type session struct {
 // another protocol, and a worker whose id belongs to another process that is still alive.
 func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	if hello.Edition != buildinfo.Protocol {
-		if checkName(ctx, hello.WorkerId) == nil {
+		if auth.CheckWorkerName(ctx, hello.WorkerId) == nil {
 			l.refuse(hello)
 		}
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has protocol %d, but coordinator %s (version %s) has protocol %d: "+
 			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Protocol)
 	}
-	if err := checkName(ctx, hello.WorkerId); err != nil {
+	if err := auth.CheckWorkerName(ctx, hello.WorkerId); err != nil {
 		return nil, err
 	}
 	s := &session{
@@ -100,7 +101,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
 		finishing: map[string]bool{}, handOvers: map[string]handOver{},
 	}
-	if l.memos.trusts(callerOf(ctx)) {
+	if l.memos.trusts(auth.CallerOf(ctx)) {
 		if err := l.learnFromHello(hello); err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -50,7 +51,7 @@ func (c *Coordinator) noteRefusal(ctx context.Context, r *pb.SubmitRequest, err 
 	default:
 		return
 	}
-	c.log.Info("submission refused", zap.String("file", convert.Truncate(r.FileName)), zap.String("owner", userOf(ctx).name), zap.String("reason", firstLineOf(err)))
+	c.log.Info("submission refused", zap.String("file", convert.Truncate(r.FileName)), zap.String("owner", auth.UserOf(ctx).Name), zap.String("reason", firstLineOf(err)))
 }
 
 // firstLineOf returns the beginning of the message of a gRPC status.

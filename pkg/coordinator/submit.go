@@ -9,13 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // admits returns an error if the limits of its user keep a job out, before its data are read.
 func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
-	user := userOf(ctx).name
+	user := auth.UserOf(ctx).Name
 	if r.ValidateOnly || c.fsm.Admits(user, r.RequestId, math.MaxInt) == nil || calls.MayAttach(c.fsm.Clone(), user, r.AttachKey) {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -60,13 +61,13 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 		return c.receiveSent(ctx, r, head, "")
 	}
 	return c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
-		return c.check(ctx, r, c.filesFor(userOf(ctx).Role), head.Labels)
+		return c.check(ctx, r, c.filesFor(auth.UserOf(ctx).Role), head.Labels)
 	})
 }
 
 // inTurn calls check when the queue of preparations allows it.
 func (c *Coordinator) inTurn(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
-	claim := intake.Claim{Owner: userOf(ctx).name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
+	claim := intake.Claim{Owner: auth.UserOf(ctx).Name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
 	if c.fsm.Clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
 		claim.Priority = 0
 	}

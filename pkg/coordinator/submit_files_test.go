@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -40,7 +41,7 @@ func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 			readable string
 		}{{secure.Submit, nil, ""}, {secure.Submit, []string{dir}, "t.csv"}, {secure.Admin, nil, "t.csv"}} {
 			conf.DataRoots = user.roots
-			ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: caller{Role: user.role}})
+			ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: auth.Caller{Role: user.role}})
 			_, err := (&Coordinator{fsm: replica.New(), conf: conf, files: new(filestore.Store), intake: intake.New(conf.Kinds, conf.Children, 0, nil)}).receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
 			quoted := strings.Contains(fmt.Sprint(err), "confidential")
 			if quoted != (file == user.readable) || !quoted && !errors.As(err, new(*intake.MissingData)) {

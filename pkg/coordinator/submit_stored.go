@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
@@ -64,7 +65,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.Subm
 		}
 	}
 	if isNew && u.Upload == "" && len(r.FileDigests) > 0 { // the client asks whether it must upload
-		if err := s.c.intake.CompareFiles(ctx, intake.Request{Job: r, Files: s.c.filesFor(userOf(ctx).Role), Cache: s.c.conf.preparedDir()}); err != nil {
+		if err := s.c.intake.CompareFiles(ctx, intake.Request{Job: r, Files: s.c.filesFor(auth.UserOf(ctx).Role), Cache: s.c.conf.preparedDir()}); err != nil {
 			return nil, refusal(err)
 		}
 	}
@@ -223,9 +224,9 @@ func (c *Coordinator) describeSubmission(ctx context.Context, r *pb.SubmitReques
 		return nil, head
 	}
 
-	who, texts := userOf(ctx), append([]string{string(r.JobYaml)}, r.Overrides...)
+	who, texts := auth.UserOf(ctx), append([]string{string(r.JobYaml)}, r.Overrides...)
 	hasSecrets := !slices.Equal(pathscope.RedactAll(texts), texts) // which the log must not keep
-	u := &cluster.Submission{Phase: cluster.Preparing, Name: cmp.Or(head.Name, "job"), Owner: who.name, Role: who.Role.String(), RequestID: r.RequestId,
+	u := &cluster.Submission{Phase: cluster.Preparing, Name: cmp.Or(head.Name, "job"), Owner: who.Name, Role: who.Role.String(), RequestID: r.RequestId,
 		Priority: head.Priority, MinWorkers: head.MinWorkers, Settings: settingsOf(r), CheckOnly: r.ValidateOnly}
 	if !r.ValidateOnly {
 		u.AttachKey, u.Detached = calls.Key(r.AttachKey), r.Detach && !hasSecrets

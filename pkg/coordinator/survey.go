@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -31,7 +32,7 @@ type planning struct {
 
 // Survey describes the workers that a job of the caller may use.
 func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
-	if j := calls.Planned(p.jobs.c.fsm.Clone(), userOf(ctx).name, r); j != nil {
+	if j := calls.Planned(p.jobs.c.fsm.Clone(), auth.UserOf(ctx).Name, r); j != nil {
 		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil
 	}
 
@@ -64,7 +65,7 @@ func (s *jobs) survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster
 
 	state := s.c.fsm.Clone()
 	required := labels.Union(r.Labels, state.DataLabels(r.Dataset))
-	usable := cluster.UsableBy(state, l.view(time.Now()), userOf(ctx).name, required)
+	usable := cluster.UsableBy(state, l.view(time.Now()), auth.UserOf(ctx).Name, required)
 	if len(usable.Workers) == 0 {
 		if required != "" {
 			required = " with the labels " + required
@@ -84,7 +85,7 @@ func (c *Coordinator) available(ctx context.Context, r *pb.SubmitRequest, requir
 	if l == nil || r.OmitClusterNotes {
 		return nil
 	}
-	usable := cluster.UsableBy(c.fsm.Clone(), l.view(time.Now()), userOf(ctx).name, required)
+	usable := cluster.UsableBy(c.fsm.Clone(), l.view(time.Now()), auth.UserOf(ctx).Name, required)
 	if len(usable.Workers) == 0 {
 		return nil
 	}
@@ -162,14 +163,14 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried []
 
 	r = proto.CloneOf(r)
 	for _, j := range s.c.fsm.Clone().Recent() {
-		if r.RequestId != "" && j.RequestID == r.RequestId && j.Owner == userOf(ctx).name && len(j.Settings) > 0 {
+		if r.RequestId != "" && j.RequestID == r.RequestId && j.Owner == auth.UserOf(ctx).Name && len(j.Settings) > 0 {
 			r.Overrides = append(r.Overrides, j.Settings[len(j.Settings)-1]) // a retry is the same job, even if the workers have changed
 			return expansion{request: r}, nil
 		}
 	}
 
 	r.CallDigest = calls.Key(fmt.Sprintf("%q %q", r.JobYaml, r.Overrides))
-	if j := calls.Planned(s.c.fsm.Clone(), userOf(ctx).name, r, tried...); j != nil {
+	if j := calls.Planned(s.c.fsm.Clone(), auth.UserOf(ctx).Name, r, tried...); j != nil {
 		r.Overrides, r.ScaleOverride = append(r.Overrides, j.Call.Scale), j.Call.Scale
 		note := fmt.Sprintf("the plan for all machines is taken from %s, which the same call has started: %s", j.ID, j.Call.Scale)
 		return expansion{request: r, notes: []string{note}, borrowed: true}, nil

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -34,7 +35,7 @@ func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 	if l == nil {
 		return t.c.notLeader(codes.Unavailable, "coordinator "+t.c.conf.ID+" does not lead")
 	}
-	if err := checkName(stream.Context(), r.Caller); err != nil {
+	if err := auth.CheckWorkerName(stream.Context(), r.Caller); err != nil {
 		return err
 	}
 	l.mu.Lock()

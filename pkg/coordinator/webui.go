@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -33,18 +34,18 @@ func newWebUI(c *Coordinator) *http.Server {
 		case !c.conf.Security.Enabled():
 			return ctx
 		case !mux.Certified(conn):
-			return context.WithValue(ctx, callerKey{}, caller{secure.Machine, identity.PageUser})
+			return context.WithValue(ctx, callerKey{}, auth.Caller{Role: secure.Machine, Name: identity.PageUser})
 		}
 		ctx = context.WithValue(ctx, certificateKey{}, secure.CertificateOf(mux.Unwrap(conn)))
-		return web.Trusted(context.WithValue(ctx, callerKey{}, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}))
+		return web.Trusted(context.WithValue(ctx, callerKey{}, auth.OfConn(conn)))
 	}
 	return server
 }
 
 // visibleOnPage returns what the visitor of the web UI may see of an examination.
 func visibleOnPage(ctx context.Context, owner string, examination []byte) []byte {
-	if who, known := ctx.Value(callerKey{}).(caller); known {
-		return who.visible(owner, examination)
+	if who, known := ctx.Value(callerKey{}).(auth.Caller); known {
+		return who.Visible(owner, examination)
 	}
 	return examination // plain mode
 }
@@ -75,8 +76,8 @@ type webBackend struct{ c *Coordinator }
 
 // connect returns a connection to this node, and the context in which to call it for the visitor of the web UI.
 func (a webBackend) connect(ctx context.Context) (context.Context, *grpc.ClientConn, error) {
-	if who, ok := ctx.Value(callerKey{}).(caller); ok {
-		ctx = who.onBehalf(ctx)
+	if who, ok := ctx.Value(callerKey{}).(auth.Caller); ok {
+		ctx = who.OnBehalf(ctx)
 	}
 	conn, err := a.c.conns.get(a.c.conf.Advertise)
 	return ctx, conn, err

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -41,7 +42,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 		must(err)
 		return made.JobId
 	}
-	again := func(who caller, id, want string) {
+	again := func(who auth.Caller, id, want string) {
 		t.Helper()
 		old, err := leader.fsm.Job(id)
 		must(err)
@@ -50,13 +51,13 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 		made, err := page.Submit(context.WithValue(g.ctx(), callerKey{}, who), &pb.SubmitRequest{JobYaml: old.Spec, DataRoot: root})
 		if want != "" || err != nil {
 			if err == nil || want == "" || !strings.Contains(err.Error(), want) {
-				t.Errorf("%s submits %s again: %v, want %q", who.name, id, err, want)
+				t.Errorf("%s submits %s again: %v, want %q", who.Name, id, err, want)
 			}
-		} else if j, _ := leader.fsm.Job(made.JobId); j.Owner != who.name || string(j.TrainManifest) != string(old.TrainManifest) {
-			t.Errorf("%s submits %s again: the owner is %s, or the data differ", who.name, id, j.Owner)
+		} else if j, _ := leader.fsm.Job(made.JobId); j.Owner != who.Name || string(j.TrainManifest) != string(old.TrainManifest) {
+			t.Errorf("%s submits %s again: the owner is %s, or the data differ", who.Name, id, j.Owner)
 		}
 	}
-	sue, ben, ada := caller{secure.Submit, "sue"}, caller{secure.Submit, "ben"}, caller{secure.Admin, "ada"}
+	sue, ben, ada := auth.Caller{Role: secure.Submit, Name: "sue"}, auth.Caller{Role: secure.Submit, Name: "ben"}, auth.Caller{Role: secure.Admin, Name: "ada"}
 
 	upload := send("train.csv", []byte(flats))
 	uploaded, inFolder := submit("sue", upload, "data.name=null"), submit("ada", dir, "data.name=null")

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -33,7 +34,7 @@ func testUploadOnPage(t *testing.T) {
 		return fmt.Sprintf(`{"file": %q, "upload": %s}`, strings.Replace(flatsJob, "name: flats, ", "", 1), upload)
 	}
 	send := func(content string) error {
-		sue, sent := context.WithValue(g.ctx(), callerKey{}, caller{secure.Submit, "sue"}), false
+		sue, sent := context.WithValue(g.ctx(), callerKey{}, auth.Caller{Role: secure.Submit, Name: "sue"}), false
 		return webBackend{g.nodes[node].c}.Send(sue, func() (*pb.FileChunk, error) {
 			if sent {
 				return nil, io.EOF

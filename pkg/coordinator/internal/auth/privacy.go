@@ -1,4 +1,4 @@
-package coordinator
+package auth
 
 import (
 	"encoding/json"
@@ -18,22 +18,23 @@ import (
 // publicFindings lists the parts of a model.Examination that show no record.
 var publicFindings = []string{"data", "output", "records", "of", "classes", "confusion"}
 
-func (c caller) seesRecordsOf(owner string) bool {
-	return c.Role >= secure.Admin || owner != "" && c.name == owner
+// SeesRecordsOf reports whether the caller may see the training records of a user.
+func (c Caller) SeesRecordsOf(owner string) bool {
+	return c.Role >= secure.Admin || owner != "" && c.Name == owner
 }
 
-// checkModel returns an error if the model of a job holds records that the caller may not see. That of a
+// CheckModel returns an error if the model of a job holds records that the caller may not see. That of a
 // recommender has the items of every user.
-func (c caller) checkModel(j *cluster.Job) error {
-	if c.seesRecordsOf(j.Owner) || !j.HoldsRecords() {
+func (c Caller) CheckModel(j *cluster.Job) error {
+	if c.SeesRecordsOf(j.Owner) || !j.HoldsRecords() {
 		return nil
 	}
 	return status.Errorf(codes.PermissionDenied, "the model of %s is a recommender, which holds the items of every user in its data; ask its owner or an administrator for the file", j.ID)
 }
 
-// visible returns what the caller may see of the examination of an owner's model.
-func (c caller) visible(owner string, examination []byte) []byte {
-	if c.seesRecordsOf(owner) {
+// Visible returns what the caller may see of the examination of an owner's model.
+func (c Caller) Visible(owner string, examination []byte) []byte {
+	if c.SeesRecordsOf(owner) {
 		return examination
 	}
 	var parts map[string]json.RawMessage
