@@ -75,7 +75,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err := a.c.reconcile(ops[min(len(ops), 1):]...); err != nil {
 		return err
 	}
-	if err := l.askWorkers(); err != nil {
+	if err := l.sessions.AskWorkers(); err != nil {
 		return err
 	}
 	return stream.SendAndClose(&pb.RestoreResponse{Jobs: int64(len(saved.Jobs()))})

@@ -28,7 +28,7 @@ func (l *leader) callsConfig() calls.Config {
 	return calls.Config{
 		Files: c.files, Room: c.files.Room, Text: c.files.Text, Status: c.toStatus,
 		Read: c.fsm.Read, Propose: c.propose, Changed: c.fsm.Changed, Notify: c.fsm.Notify,
-		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.countWait, FindModel: l.models().Find,
+		Resumption: l.resumption, FirstRank: l.firstRank, Waited: l.progress.CountWait, FindModel: l.models().Find,
 		SameSettings: func(ctx context.Context, a, b []byte) bool {
 			same, err := c.intake.SameSettings(ctx, intake.Request{Job: &pb.SubmitRequest{JobYaml: a}, Resolved: b})
 			return err == nil && same
@@ -49,7 +49,7 @@ func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
 	if j.Phase != cluster.Running || len(j.Members) == 0 {
 		return nil, nil
 	}
-	address := l.addressOf(j.Members[0].Worker)
+	address := l.sessions.AddressOf(j.Members[0].Worker)
 	if address == "" {
 		return nil, nil
 	}

@@ -34,6 +34,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -69,7 +70,7 @@ type Coordinator struct {
 
 	toWorkers *connPool // see connTo
 	tunnels   *tunnels
-	throttles throttles
+	throttles sessions.Throttles
 	watchdog  watchdog
 
 	refused refusedSubmissions
@@ -124,7 +125,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: replica.New(), throttles: newThrottles()}
+	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: replica.New(), throttles: sessions.NewThrottles()}
 	c.prepare, c.intake = c.receive, intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.queue.Slots = conf.Children.Parallel
 	c.stopping, c.stop = context.WithCancel(context.Background())
@@ -246,7 +247,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
-	pb.RegisterSessionsServer(c.server, &sessions{c: c})
+	pb.RegisterSessionsServer(c.server, &sessionService{c: c})
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
 	pb.RegisterPlanningServer(c.server, &planning{jobs: jobs})
 	pb.RegisterRecoveryServer(c.server, &recovery{jobs: jobs})

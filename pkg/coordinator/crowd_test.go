@@ -19,8 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/pacing"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -172,14 +171,10 @@ func TestCrowdQueuesAfterAnOutage(t *testing.T) {
 		const workers = 160
 		c := newCrowd(t, workers, workers/4)
 		l := c.nodes[c.leader()].c.leading.Load()
-		c.eventually("calm", func() bool { return !l.admitting() })
+		c.eventually("calm", func() bool { return !l.sessions.Admitting() })
 		time.Sleep(planEvery)
 		c.network.Slow("lab", "127.0.0.1", 30*time.Millisecond)
-		l.mu.Lock()
-		for _, s := range l.sessions {
-			s.leaveLocked(time.Now(), errors.New("a router restarts"))
-		}
-		l.mu.Unlock()
+		l.sessions.DisconnectAll(errors.New("a router restarts"))
 		time.Sleep(l.c.conf.ReconnectGrace + planEvery)
 		if c.allConnected() {
 			t.Fatal("the workers did not have to queue")
@@ -197,7 +192,7 @@ func TestCrowdQueuesAfterAnOutage(t *testing.T) {
 func TestCrowdSurvivesALeaderWithoutPower(t *testing.T) {
 	tier.From(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
-		const workers, jobs = unspread + 20, 2
+		const workers, jobs = pacing.Unspread + 20, 2
 		c := newCrowd(t, workers, jobs)
 		time.Sleep(time.Second) // for a heartbeat with the spread
 		old := c.leader()
@@ -239,80 +234,12 @@ func TestFewWorkersDoNotQueue(t *testing.T) {
 	})
 }
 
-// A leader waits for as long as members return, but not for ever.
-func TestSettlingFollowsProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := idleLeader(replica.New(), time.Now())
-		job := &cluster.Job{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "w2"}, {Worker: "w3"}, {Worker: "dead"}}}
-		limit := maxSettleFactor * l.c.conf.WorkerTTL
-		arrives := func(worker string, after time.Duration) (settled bool) {
-			time.Sleep(after)
-			l.sessions[worker] = &session{connected: true, opened: time.Now(), reach: reachability{verdict: &pb.Reachability{}}}
-			l.arrivals.add(time.Now())
-			return l.settledLocked(time.Now(), []*cluster.Job{job})
-		}
-		if arrives("w1", limit-1) || arrives("w2", limit-1) || arrives("w3", limit-1) || arrives("w3", limit-1) {
-			t.Error("settled while members return")
-		}
-		if !arrives("w3", 1) {
-			t.Error("a member that reconnects again and again keeps the leader waiting")
-		}
-	})
-}
-
-// arrive opens the sessions of some workers at once.
-func (l *leader) arrive(workers int) {
-	for i := range workers {
-		l.sessions[fmt.Sprint("w", i)] = &session{connected: true, opened: time.Now(), reach: reachability{verdict: &pb.Reachability{}}}
-		l.arrivals.add(time.Now())
-	}
-	l.pace()
-}
-
-// No coordinator refuses workers of a cluster this small, so one that died with the leader is lost after WorkerTTL.
-func TestSmallClusterSettlesAfterWorkerTTL(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := idleLeader(replica.New(), time.Now())
-		l.arrive(unspread)
-		time.Sleep(l.c.conf.WorkerTTL)
-		if !l.settledLocked(time.Now(), []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "dead"}}}}) {
-			t.Error("the leader still waits")
-		}
-	})
-}
-
-// A leader that waits reports no stalled job, and checks no address again.
-func TestEndlessCongestionEndsTheWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := idleLeader(replica.New(), time.Now())
-		l.arrive(2 * unspread)
-		jobs := []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}}}}
-		for limit := maxSettleFactor * l.c.conf.WorkerTTL; time.Since(l.since) <= limit; time.Sleep(50 * time.Millisecond) {
-			l.arrivals.add(time.Now()) // a worker that loses every session at once
-			if l.settledLocked(time.Now(), jobs); l.admitting() != (time.Since(l.since) < limit) {
-				t.Fatalf("after %s: %+v", time.Since(l.since), l.settling)
-			}
-		}
-		if !l.settling.settled {
-			t.Error("the leader still waits")
-		}
-	})
-}
-
-// idleLeader returns a leader without Raft and without a loop.
-func idleLeader(f *replica.FSM, since time.Time) *leader {
-	c := &Coordinator{fsm: f, conf: Config{}.withDefaults(), throttles: newThrottles(), mux: mux.New(simnet.New(0).Port("c1").Listen("c1:1"), nil, nil, nil, nil)}
-	l := &leader{c: c, since: since, settling: settling{began: since, progress: since}, sessions: map[string]*session{}}
-	l.pace()
-	return l
-}
-
 func TestPacingFollowsTheSize(t *testing.T) {
 	conf := Config{}.withDefaults()
-	if p := pacingFor(10, 5, conf); p.heartbeat != conf.HeartbeatInterval || p.watch != watchEvery || p.spread != 0 || p.rest > planEvery/10 {
+	if p := pacing.For(10, 5, conf.HeartbeatInterval, conf.WorkerTTL); p.Heartbeat != conf.HeartbeatInterval || p.Watch != watchEvery || p.Spread != 0 || p.Rest > planEvery/10 {
 		t.Errorf("a small cluster is slowed down: %+v", p)
 	}
-	if p := pacingFor(100_000, 10_000, conf); 3*p.heartbeat != conf.WorkerTTL || p.watch != maxWatchEvery || p.rest > time.Second {
+	if p := pacing.For(100_000, 10_000, conf.HeartbeatInterval, conf.WorkerTTL); 3*p.Heartbeat != conf.WorkerTTL || p.Watch != pacing.MaxWatch || p.Rest > time.Second {
 		t.Errorf("a large cluster has %+v", p)
 	}
 }

@@ -28,13 +28,13 @@
 // survive the loss of any minority of the nodes, and a restart of all. Sessions and the
 // measurements of single steps exist only in the leader's memory. A new leader
 // starts without them. It gives the workers time to find it, WorkerTTL or for as long as they queue,
-// before it declares any of them lost (settling.go).
+// before it declares any of them lost (internal/sessions).
 //
 // # Many workers
 //
 // After a failover all workers connect at once. Only a few TLS handshakes, greetings and checks of addresses run at a time
-// (throttles.go), so that Raft keeps its lease. A worker that has queued for too long is refused, and backs off.
-// Heartbeats, planning and watching slow down as the cluster grows (pacing.go).
+// (internal/sessions), so that Raft keeps its lease. A worker that has queued for too long is refused, and backs off.
+// Heartbeats, planning and watching slow down as the cluster grows (internal/pacing).
 //
 // # Goroutines
 //

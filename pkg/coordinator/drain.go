@@ -3,7 +3,6 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"go.uber.org/zap"
@@ -33,9 +32,7 @@ func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainR
 	for _, w := range state.JoinedWorkers() {
 		known = append(known, w.Name)
 	}
-	l.mu.Lock()
-	known = slices.AppendSeq(known, maps.Keys(l.sessions))
-	l.mu.Unlock()
+	known = append(known, l.sessions.Known()...)
 	for _, id := range r.WorkerIds {
 		if !slices.Contains(known, id) {
 			return nil, status.Errorf(codes.NotFound, "the cluster has no worker %.100q%s", id, cmp.Or(suggest.DidYouMean(id, known), "; `lockstep nodes` lists them"))

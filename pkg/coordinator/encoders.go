@@ -62,7 +62,7 @@ func (c *Coordinator) newEncoders(ctx context.Context, required string) *encoder
 	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
 	p.free = func() []*pb.Hello {
 		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
-			return slices.DeleteFunc(l.freeWorkers(required), ofAnotherRelease)
+			return slices.DeleteFunc(l.sessions.Free(required), ofAnotherRelease)
 		}
 		return nil
 	}

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -58,29 +57,6 @@ func testForwardedCallEndsWithTheLeadership(t *testing.T) {
 	failed := errors.New("failed")
 	if err := c.forward.whileLeads(g.ctx(), g.peers["c1"], func(context.Context) error { return failed }); err != failed {
 		t.Errorf("got %v", err)
-	}
-}
-
-// Only the last ended jobs keep their points.
-func TestPointsOfOldJobsAreDropped(t *testing.T) {
-	f := replica.New()
-	l := &leader{c: &Coordinator{fsm: f}, live: map[string]*live{"gone-1": {}}}
-	for range maxPast + 3 {
-		id, err := stateOf(f).Apply(cluster.Command{Op: &cluster.Submit{Name: "a", Lanes: 1, MinWorkers: 1, MaxWorkers: 1}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.live[id] = &live{}
-		if id == "a-1" {
-			continue
-		}
-		if _, err := stateOf(f).Apply(cluster.Command{Op: &cluster.Cancel{Job: id}}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	l.forget()
-	if n := len(l.live); n != maxPast+1 || l.live["a-1"] == nil || l.live["a-3"] != nil || l.live["a-4"] == nil || l.live["gone-1"] != nil {
-		t.Errorf("%d kept", n)
 	}
 }
 

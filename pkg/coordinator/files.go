@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,7 +27,7 @@ func (c *Coordinator) openFiles() (*filestore.Store, error) {
 		Read: c.fsm.Read, Propose: c.propose, Group: c.raft, Dial: c.conns.get, DialWorker: c.connTo, Status: c.toStatus,
 		Workers: func() filestore.Workers {
 			if l := c.leading.Load(); l != nil {
-				return fileHolders{l}
+				return fileHolders{l.sessions}
 			}
 			return nil
 		},
@@ -51,36 +50,14 @@ func (c Config) disk() *pb.Disk {
 }
 
 // fileHolders implements filestore.Workers.
-type fileHolders struct{ *leader }
+type fileHolders struct{ *sessions.Table }
 
-func (l fileHolders) Sample(n int, labels string) []cluster.Member {
-	return l.sampleWorkers(n, labels, 0)
-}
-
-func (l fileHolders) LastArrival() time.Time {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.arrivals.last[0]
-}
-
-func (l fileHolders) Holders(ctx context.Context, j *cluster.Job) ([]cluster.Member, error) {
-	err := l.awaitAny(ctx, j.Members)
-	all := slices.Clone(j.Members)
-	l.mu.Lock()
-	for id, s := range l.sessions {
-		if _, ok := s.saved[j.Key]; ok && j.Member(id) == nil {
-			all = append(all, cluster.Member{Worker: id})
-		}
-	}
-	l.mu.Unlock()
-	for i, m := range all {
-		all[i].Address = l.addressOf(m.Worker)
-	}
-	return all, err
+func (h fileHolders) Sample(n int, labels string) []cluster.Member {
+	return h.Table.Sample(n, labels, 0)
 }
 
 func (l *leader) models() filestore.Models {
-	return filestore.Models{Store: l.c.files, Workers: fileHolders{l}}
+	return filestore.Models{Store: l.c.files, Workers: fileHolders{l.sessions}}
 }
 
 // Download sends the model of a job or of the winner of a search.

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -42,9 +43,7 @@ func TestReleasedWorkerHoldsWhatItSaved(t *testing.T) {
 				w.assignment()
 				held := func() int64 {
 					l := g.nodes["c1"].c.leading.Load()
-					l.mu.Lock()
-					defer l.mu.Unlock()
-					return l.sessions["w1"].held[j.Key].Step
+					return l.view(time.Now()).Workers[0].Held[j.Key].Step
 				}
 				if c.save > 0 {
 					w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{

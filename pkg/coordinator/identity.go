@@ -23,17 +23,11 @@ func (c *Coordinator) openIdentity() (*identity.Service, error) {
 			return auth.UserOf(ctx).Name, auth.CertifiedOf(ctx).Cert
 		},
 		Leads: func() bool { return c.leading.Load() != nil },
-		Workers: func() (names []string) {
+		Workers: func() []string {
 			if l := c.leading.Load(); l != nil {
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				for id, s := range l.sessions {
-					if s.connected {
-						names = append(names, id)
-					}
-				}
+				return l.sessions.Connected()
 			}
-			return names
+			return nil
 		},
 	})
 }

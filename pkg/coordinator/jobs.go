@@ -77,13 +77,7 @@ func (l *leader) occupants() func() string {
 
 func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	reason := j.WithOccupants(occupants)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var progress *convert.Progress
-	if p := l.live[j.ID]; p != nil {
-		progress = &convert.Progress{Generation: p.generation, Cursor: p.cursor, History: p.history, Rate: p.rate, Fraction: p.fraction}
-	}
-	job := convert.ToJob(j, progress)
+	job := l.progress.ToJob(j)
 	if job.Reason = reason; l.readOnly && !j.Phase.Ended() {
 		job.Warnings = append(job.Warnings, l.c.forward.leaderless())
 	}
@@ -188,7 +182,7 @@ func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*intake.Check
 		op, err = s.c.prepare(ctx, r)
 	}
 	if l := s.c.leading.Load(); err == nil && l != nil {
-		err = l.fits(&op.Submit)
+		err = l.sessions.Fits(&op.Submit)
 	}
 	switch cause := context.Cause(ctx); {
 	case err == nil:

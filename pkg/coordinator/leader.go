@@ -3,9 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,14 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 )
 
 const (
-	planEvery     = 100 * time.Millisecond
-	planRounds    = 4 // rounds of planning and committing per turn of the loop
-	flushEvery    = 2 * time.Second
-	lostWorkerTTL = time.Hour // how long a lost worker stays in the list of nodes
+	planEvery  = 100 * time.Millisecond
+	planRounds = 4 // rounds of planning and committing per turn of the loop
 	// countEvery is the time between two entries in the log that count the time for Config.KeepFor.
 	countEvery = time.Minute
 )
@@ -40,24 +38,17 @@ type leader struct {
 	// readOnly means that the log cannot be written. There are no loops and no sessions then.
 	readOnly bool
 	// counted is when the loop last counted the time that passes.
-	counted  time.Time
+	counted time.Time
+
+	sessions *sessions.Table
+	streams  *sessions.Server
+	orders   *sessions.Dispatcher
+	progress *live.Tracker
 	searches *hpsearch.Driver
-	memos    *memos
-	places   lastPlaces
-	texts    assignedTexts
 	clients  calls.Clients
+	places   lastPlaces
 	probes   linkProbes
-	paced    atomic.Pointer[pacing]
-
 	requests requests
-
-	mu       sync.Mutex // guards what follows
-	settling settling
-	arrivals arrivals
-	refused  refusals
-	sessions map[string]*session
-	live     map[string]*live
-	cleaned  string // the key of the last deleted job that cleanLocked has seen
 }
 
 // follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
@@ -90,7 +81,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l.running.Go(func() { l.searches.Run(l.ctx) })
 				l.running.Go(func() { l.clients.Run(l.ctx) })
 				l.running.Go(l.superviseSubmissions)
-				l.running.Go(l.renewMemo)
+				l.running.Go(l.sessions.RenewMemo)
 				l.running.Go(l.awaitUpgrade)
 				l.running.Go(l.loop)
 				c.leading.Store(l)
@@ -123,7 +114,7 @@ func (c *Coordinator) stopLeading() {
 	if l := c.leading.Swap(nil); l != nil {
 		l.end()
 		l.running.Wait()
-		l.texts.loading.Wait()
+		l.orders.Wait()
 		c.log.Info("leadership ended")
 	}
 }
@@ -159,18 +150,23 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l := &leader{
 		c: c, log: c.log, since: time.Now(),
 		kick: make(chan struct{}, 1), counted: time.Now(),
-		sessions: map[string]*session{}, live: map[string]*live{}, places: lastPlaces{turn: make(chan struct{}, 1)},
+		places: lastPlaces{turn: make(chan struct{}, 1)},
 	}
-	l.settling = settling{began: l.since, progress: l.since}
-	if deleted := c.fsm.Deleted(); len(deleted) > 0 {
-		l.cleaned = deleted[len(deleted)-1]
-	}
-	l.searches, l.memos = newSearchDriver(l), newMemos(c)
+	l.ctx, l.end = context.WithCancel(ctx)
+	l.openSessions()
+	l.searches = newSearchDriver(l)
 	l.requests.byKey = map[requestKey]*request{}
 	l.clients.Config = l.callsConfig()
-	l.pace()
-	l.ctx, l.end = context.WithCancel(ctx)
 	return l
+}
+
+// view describes the live workers and the clients to cluster.Plan.
+func (l *leader) view(now time.Time) cluster.View {
+	jobs := l.c.fsm.Recent()
+	v := l.sessions.View(jobs, now)
+	v.KeepFor, v.TimeSlice = l.c.conf.KeepFor, l.c.conf.TimeSlice
+	v.Clients = l.clients.Waits(jobs, now)
+	return v
 }
 
 // wake makes the loop run soon.
@@ -201,15 +197,15 @@ func (l *leader) loop() {
 		if err := l.reconcile(); err != nil && l.ctx.Err() == nil {
 			l.log.Warn("could not commit a decision", zap.Error(err))
 		}
-		_ = ctxtime.Sleep(l.ctx, l.paced.Load().rest) // the select notices the end
+		_ = ctxtime.Sleep(l.ctx, l.sessions.Intervals().Rest) // the select notices the end
 	}
 }
 
 // reconcile drops silent workers, commits the decisions of cluster.Plan, sends orders to the
 // workers and commits their progress.
 func (l *leader) reconcile() error {
-	l.expire(time.Now())
-	l.pace()
+	l.sessions.Expire(time.Now())
+	l.sessions.Pace()
 	for range planRounds {
 		decisions := l.c.fsm.Plan(l.view(time.Now()))
 		ops := make([]cluster.Op, len(decisions))
@@ -225,8 +221,8 @@ func (l *leader) reconcile() error {
 			break
 		}
 	}
-	l.sendOrders()
-	l.forget()
+	l.orders.SendOrders()
+	l.progress.ForgetEnded()
 	return l.flush(time.Now())
 }
 
@@ -251,27 +247,11 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	return lost
 }
 
-// expire ends sessions that have been silent for too long, and forgets workers that
-// were lost long ago.
-func (l *leader) expire(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, s := range l.sessions {
-		switch {
-		case s.connected && !s.busy && now.Sub(s.seen) >= max(l.c.conf.WorkerTTL, s.minTTL):
-			l.log.Warn("worker is silent", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
-			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", max(l.c.conf.WorkerTTL, s.minTTL)))
-		case !s.connected && now.Sub(s.left) >= lostWorkerTTL:
-			delete(l.sessions, id)
-		}
-	}
-}
-
 // flush commits the progress that is due, and reports generations that have stalled.
 func (l *leader) flush(now time.Time) error {
 	ops := l.count(now)
 	for _, j := range l.c.fsm.Recent() {
-		if op := l.due(j, now); op != nil {
+		if op := l.progress.Due(j, now); op != nil {
 			ops = append(ops, op)
 		}
 	}
@@ -287,29 +267,4 @@ func (l *leader) count(now time.Time) []cluster.Op {
 	}
 	l.counted = now
 	return []cluster.Op{&cluster.Pass{Time: min(passed, cluster.MaxPass)}}
-}
-
-// due returns the command about a job's progress that must be committed now, or nil.
-func (l *leader) due(j *cluster.Job, now time.Time) cluster.Op {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.live[j.ID]
-	if j.Phase != cluster.Running {
-		return nil
-	}
-	if p == nil || p.generation != j.Generation {
-		p = l.liveLocked(j)
-	}
-	late := cluster.Epochs(p.history) > cluster.Epochs(j.History) || now.Sub(p.flushed) >= flushEvery
-	if p.dirty && late {
-		return p.takeLocked(j, now)
-	}
-	limit := max(l.c.conf.StallTimeout, l.c.conf.WorkerTTL) << min(max(j.Attempts-1, 0), 10)
-	if now.Sub(p.reported) >= limit && len(j.Blames) == 0 && l.settling.settled {
-		p.reported = now
-		return &cluster.Broken{Job: j.ID, Generation: j.Generation, Blame: cluster.Blame{
-			Error: fmt.Sprintf("no progress reported for %s", limit),
-		}}
-	}
-	return nil
 }

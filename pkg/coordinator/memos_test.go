@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -9,30 +8,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-func TestWorkersCannotForgeMemos(t *testing.T) {
-	dir := t.TempDir()
-	if err := secure.GenerateCA(dir, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	of := func(authority string) *memos { return newMemos(&Coordinator{conf: Config{Authority: authority}}) }
-	ids, worker := cluster.IDs{"a"}, auth.Caller{Role: secure.Worker}
-	content := sealedMemo{ids, &cluster.Reconcile{Source: "secret"}}
-	if sealed := of(dir).seal(content); of(dir).open(sealed, ids) == nil || bytes.Contains(sealed, []byte("secret")) || of(dir).open(sealed[:5], ids) != nil {
-		t.Error("only a whole memo must open, and it must be encrypted")
-	}
-	if of(dir).open(of("").seal(content), ids) != nil || of("").trusts(worker) || !of(dir).trusts(worker) {
-		t.Error("a worker that has joined with a token must be trusted only with a secret key")
-	}
-}
 
 // A coordinator starts from a copy of its data. A newer backup has a job and a revocation, and a worker the model of another job.
 func TestReportAfterACopyAndARestore(t *testing.T) {

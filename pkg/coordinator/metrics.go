@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
 )
 
 // observe counts the leaders that this node hears of, and notes when it reaches a coordinator
@@ -32,10 +33,10 @@ func (c *Coordinator) metrics() []metrics.Family {
 	one := func(name, help string, value func() float64) metrics.Family {
 		return metrics.Family{Name: name, Help: help, Read: metrics.One(value)}
 	}
-	ofJob := func(name, help string, value func(*cluster.Job, *live) float64) metrics.Family {
+	ofJob := func(name, help string, value func(*cluster.Job, live.Sample) float64) metrics.Family {
 		return metrics.Family{Name: name, Help: help, Labels: []string{"job_id"}, Read: func(add func(float64, ...string)) {
 			if l := c.leading.Load(); l != nil && c.stalled() == nil {
-				l.eachRunning(func(j *cluster.Job, p *live) { add(value(j, p), j.ID) })
+				l.progress.EachRunning(func(j *cluster.Job, p live.Sample) { add(value(j, p), j.ID) })
 			}
 		}}
 	}
@@ -55,13 +56,13 @@ func (c *Coordinator) metrics() []metrics.Family {
 				add(float64(c.refused.overLimit.Load()), "limit")
 			}},
 		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or stopped or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
-		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
-		ofJob("lockstep_job_progress_ratio", "Fraction of its epochs that a running job has done.", func(j *cluster.Job, p *live) float64 {
-			return (float64(p.cursor.Epoch) + min(float64(p.cursor.Step)/float64(max(j.StepsPerEpoch, 1)), 1)) / float64(max(j.Epochs, 1))
+		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p live.Sample) float64 { return float64(p.LastStep.GetGlobalStep()) }),
+		ofJob("lockstep_job_progress_ratio", "Fraction of its epochs that a running job has done.", func(j *cluster.Job, p live.Sample) float64 {
+			return (float64(p.Cursor.Epoch) + min(float64(p.Cursor.Step)/float64(max(j.StepsPerEpoch, 1)), 1)) / float64(max(j.Epochs, 1))
 		}),
-		ofJob("lockstep_job_records_per_second", "Throughput of a running job.", func(j *cluster.Job, p *live) float64 { return p.rate }),
-		ofJob("lockstep_job_loss", "Training loss of a running job in its last step.", func(j *cluster.Job, p *live) float64 { return p.steps.Last().GetLoss() }),
-		ofJob("lockstep_job_generation", "Number of the ring that trains a running job. It rises when workers join, leave or fail.", func(j *cluster.Job, p *live) float64 { return float64(j.Generation) }),
+		ofJob("lockstep_job_records_per_second", "Throughput of a running job.", func(j *cluster.Job, p live.Sample) float64 { return p.Rate }),
+		ofJob("lockstep_job_loss", "Training loss of a running job in its last step.", func(j *cluster.Job, p live.Sample) float64 { return p.LastStep.GetLoss() }),
+		ofJob("lockstep_job_generation", "Number of the ring that trains a running job. It rises when workers join, leave or fail.", func(j *cluster.Job, p live.Sample) float64 { return float64(j.Generation) }),
 		one("lockstep_relay_connections", "Connections between unreachable workers that this coordinator relays.", func() float64 { return float64(c.tunnels.relays.Load()) }),
 		one("lockstep_relay_bytes_total", "Bytes that this coordinator has relayed.", func() float64 { return float64(c.tunnels.relayed.Load()) }),
 		c.diskMetric("lockstep_sent_data_bytes", "Disk space taken by the blob store: uploads, checkpoints and models.", metrics.Seldom(c.files.Blobs.Used)),
@@ -134,7 +135,7 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 		return
 	}
 	var training, free, lost, stopped, faulty, drained int
-	for _, w := range l.workers() {
+	for _, w := range l.sessions.List() {
 		switch {
 		case w.Drained && !w.Draining:
 			drained++
@@ -156,16 +157,4 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	add(float64(lost), "lost")
 	add(float64(stopped), "stopped")
 	add(float64(faulty), "faulty")
-}
-
-// eachRunning calls do for every running job that has reported progress.
-func (l *leader) eachRunning(do func(*cluster.Job, *live)) {
-	jobs := l.c.fsm.Recent()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, j := range jobs {
-		if p := l.live[j.ID]; p != nil && j.Phase == cluster.Running && p.generation == j.Generation && p.steps.Last() != nil {
-			do(j, p)
-		}
-	}
 }

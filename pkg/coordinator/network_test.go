@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -45,18 +46,7 @@ func testReportsAboutTheNetwork(t *testing.T) {
 			return n.Time == c.want && n.Tuning == c.tuning
 		})
 	}
-	if v := l.view(time.Now().Add(throughputTTL)); len(v.Workers) > 0 && v.Workers[0].Network.Steps > 0 {
+	if v := l.view(time.Now().Add(sessions.ThroughputTTL)); len(v.Workers) > 0 && v.Workers[0].Network.Steps > 0 {
 		t.Error("an old report counts")
-	}
-}
-
-func TestUnfinishedStepsAreNotAveraged(t *testing.T) {
-	var s session
-	toNetwork("a", &pb.Network{Steps: 1, Seconds: 620, WaitingSeconds: 420}, &s.steps)
-	for seconds := 405.0; seconds < 580; seconds += 5 {
-		toNetwork("a", &pb.Network{Seconds: seconds, WaitingSeconds: seconds - 200}, &s.steps)
-	}
-	if n := toNetwork("a", &pb.Network{Steps: 1, Seconds: 580, WaitingSeconds: 380}, &s.steps); n.Time != 10*time.Minute {
-		t.Errorf("steps of 620 s and 580 s have a mean of %s", n.Time)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -14,8 +13,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/base/labels"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -38,7 +35,7 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 	if err := s.c.stalled(); err != nil { // it no longer knows which workers are alive
 		return nil, status.Error(codes.Unavailable, cannotWrite(s.c.conf.ID, err))
 	}
-	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers(), JobsWithoutModel: s.c.jobsWithoutModel(),
+	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.sessions.List(), JobsWithoutModel: s.c.jobsWithoutModel(),
 		LogUpgradePending: s.c.upgradePending()}, nil
 }
 
@@ -126,108 +123,4 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 			return
 		}
 	}
-}
-
-// workers lists the workers that have a session, had one recently, or are drained.
-func (l *leader) workers() []*pb.Worker {
-	state, now := l.c.fsm.Clone(), time.Now()
-	all := map[string]*pb.Worker{}
-	for _, id := range state.Drained() {
-		all[id] = &pb.Worker{Id: id, Drained: true}
-	}
-	l.mu.Lock()
-	for id, s := range l.sessions {
-		if s.connected && !s.usableLocked() {
-			continue // for a moment, while its address is checked
-		}
-		w := &pb.Worker{
-			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), Faulty: state.Quarantined(id, s.hello.Incarnation), Drained: all[id] != nil,
-			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: convert.ToTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
-			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels),
-		}
-		if all[id] = w; w.Alive {
-			w.Load = s.load
-		} else {
-			w.Revoked = !state.RevokedAt(id).IsZero()
-			w.Stopped = s.leaving
-		}
-	}
-	for _, r := range l.refused.recent(now) {
-		if w := all[r.id]; !w.GetAlive() {
-			all[r.id] = r.worker(w.GetDrained())
-		}
-	}
-	l.mu.Unlock()
-	for _, j := range state.Recent() {
-		addWork(all, j)
-	}
-	return slices.SortedFunc(maps.Values(all), func(a, b *pb.Worker) int { return cmp.Compare(a.Id, b.Id) })
-}
-
-// addWork records what a job needs of the listed workers.
-func addWork(all map[string]*pb.Worker, j *cluster.Job) {
-	needs := func(id, job string, lanes []int32) {
-		if w := all[id]; w != nil {
-			if w.Draining = w.Drained && w.Alive; job != "" {
-				w.JobId, w.Lanes = job, lanes
-			}
-		}
-	}
-	if k := j.Handover(); k != nil {
-		for _, id := range k.Workers {
-			needs(id, "", nil)
-		}
-	}
-	if j.Phase.Holds() {
-		for _, m := range convert.ToMembers(j.Members) {
-			needs(m.WorkerId, j.ID, m.Lanes)
-		}
-	}
-	for _, i := range j.Invited {
-		needs(i.Worker, j.ID, nil)
-	}
-}
-
-// sampleWorkers returns up to n of the workers that are alive, compute an edition and may get data that require some labels, others each time.
-func (l *leader) sampleWorkers(n int, required string, minEdition uint32) (all []cluster.Member) {
-	state := l.c.fsm.Clone()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, s := range l.sessions {
-		if len(all) < n && s.alive(time.Now(), l.c.conf) && s.edition() >= minEdition && state.Serves(id, s.hello.Labels, required) {
-			all = append(all, cluster.Member{Worker: id, Address: s.hello.Address})
-		}
-	}
-	return all
-}
-
-// serving returns the workers without those that are known to lack some labels.
-func (l *leader) serving(workers []cluster.Member, required string) []cluster.Member {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(workers), func(m cluster.Member) bool {
-		s := l.sessions[m.Worker]
-		return s != nil && !labels.Contains(s.hello.Labels, required)
-	})
-}
-
-// awaitAny waits until one of the workers is alive, while they may still look for this new leader.
-func (l *leader) awaitAny(ctx context.Context, workers []cluster.Member) error {
-	alive := func(m cluster.Member) bool { return l.addressOf(m.Worker) != "" }
-	for time.Since(l.since) < l.c.conf.WorkerTTL && !slices.ContainsFunc(workers, alive) {
-		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// addressOf returns the address of a worker, or "" if it is not alive.
-func (l *leader) addressOf(worker string) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if s := l.sessions[worker]; s != nil && s.alive(time.Now(), l.c.conf) {
-		return s.hello.Address
-	}
-	return ""
 }

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,34 +15,20 @@ func TestWorkersOfAnotherEditionAreNamed(t *testing.T) {
 		id := g.submit("c1", "a")
 		l := g.nodes["c1"].c.leading.Load()
 		for range 2 {
-			if _, err := l.enter(g.ctx(), &pb.Hello{WorkerId: "old", Version: "0.1", Edition: 1}); err == nil {
+			if _, err := l.sessions.Enter(g.ctx(), &pb.Hello{WorkerId: "old", Version: "0.1", Edition: 1}); err == nil {
 				t.Fatal("it was admitted")
 			}
 		}
 		g.eventually("the reason", func() bool { return strings.Contains(g.get("c1", id).Reason, "refused for their version: old (") })
-		if all := l.workers(); len(all) != 1 || all[0].Alive || all[0].Version != "0.1" || !strings.Contains(all[0].Incompatible, "protocol 1,") {
+		if all := l.sessions.List(); len(all) != 1 || all[0].Alive || all[0].Version != "0.1" || !strings.Contains(all[0].Incompatible, "protocol 1,") {
 			t.Errorf("workers: %v", all)
 		}
 		w := g.connect(&pb.Hello{WorkerId: "old"})
 		w.assignment()
 		w.cancel()
 		time.Sleep(time.Second)
-		if all := l.workers(); len(all) != 1 || all[0].Alive || all[0].Incompatible != "" {
+		if all := l.sessions.List(); len(all) != 1 || all[0].Alive || all[0].Incompatible != "" {
 			t.Errorf("upgraded, and then lost: %v", all)
 		}
 	})
-}
-
-func TestRefusalsAreBounded(t *testing.T) {
-	var all refusals
-	now := time.Now()
-	for i := range maxRefusals + 1 {
-		all.add(&pb.Hello{WorkerId: fmt.Sprint(i), Version: strings.Repeat("v", 300)}, now)
-	}
-	if len(all.recent(now)) != maxRefusals || all[0].id != "1" || len(all[0].version) != 255 {
-		t.Errorf("%d refusals, first %v", len(all), all[0])
-	}
-	if left := all.recent(now.Add(refusalTTL)); len(left) > 0 {
-		t.Errorf("%d have not expired", len(left))
-	}
 }

@@ -2,14 +2,13 @@ package coordinator
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strings"
 
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -17,7 +16,7 @@ import (
 // they must never change.
 const (
 	backupSource = "a backup"
-	workerSource = "worker "
+	workerSource = sessions.WorkerSource
 	formerSource = "former coordinator "
 )
 
@@ -49,29 +48,8 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 		out.Lost = append(out.Lost, &pb.LostJob{Id: t.ID, Owner: t.Owner, SubmittedAt: convert.ToTime(t.SubmittedAt)})
 	}
 	l.c.files.ReportMissing(state, out)
-	l.reportWorkers(state, out)
+	l.sessions.ReportWorkers(state, out)
 	return out, nil
-}
-
-// reportWorkers adds what the workers have, or may have.
-func (l *leader) reportWorkers(state *cluster.State, out *pb.ReportResponse) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, w := range state.JoinedWorkers() {
-		if s := l.sessions[w.Name]; s == nil || s.recalling {
-			out.AbsentWorkers = append(out.AbsentWorkers, w.Name)
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
-		if !l.sessions[id].hello.Remembers {
-			out.OldWorkers = append(out.OldWorkers, id)
-		}
-		for _, h := range l.sessions[id].hello.Held {
-			if isOrphan(state, h) && !l.sessions[id].recalling {
-				out.Orphans = append(out.Orphans, &pb.OrphanedModel{WorkerId: id, Path: h.ModelPath})
-			}
-		}
-	}
 }
 
 // reconcile commits operations in order. Its error is a gRPC status.

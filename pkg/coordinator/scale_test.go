@@ -36,7 +36,7 @@ func crowdedLeader(b *testing.B) (_ *leader, stop func()) {
 	ops := make([]cluster.Op, crowdSize)
 	for i := range ops {
 		id := fmt.Sprintf("w%04d", i)
-		if _, err := l.enter(ctx, &pb.Hello{WorkerId: id, Address: id + ":1", Incarnation: "1", Edition: buildinfo.Protocol, MemoryBytes: 64e9, Threads: 16}); err != nil {
+		if _, err := l.sessions.Enter(ctx, &pb.Hello{WorkerId: id, Address: id + ":1", Incarnation: "1", Edition: buildinfo.Protocol, MemoryBytes: 64e9, Threads: 16}); err != nil {
 			b.Fatal(err)
 		}
 		ops[i] = &cluster.Submit{Name: "crowd", Owner: fmt.Sprint("user", i%10), Spec: make([]byte, 2000), Lanes: 32, MinWorkers: 1, MaxWorkers: 32, Epochs: 100, StepsPerEpoch: 100, Cost: model}

@@ -190,7 +190,7 @@ func (c *Coordinator) searchState() hpsearch.State {
 func newSearchDriver(l *leader) *hpsearch.Driver {
 	c, t := l.c, trialJobs{l}
 	return &hpsearch.Driver{State: c.searchState(), Propose: t.propose, NotLeading: replica.ErrNotLeading, Jobs: t, Intake: c.intake, Log: l.log,
-		Changed: c.fsm.Changed, Await: l.awaitChange, Notify: c.fsm.Notify, Workers: t.workers, Settled: l.since.Add(c.conf.WorkerTTL),
+		Changed: c.fsm.Changed, Await: l.awaitChange, Notify: c.fsm.Notify, Workers: l.sessions.CountAlive, Settled: l.since.Add(c.conf.WorkerTTL),
 		HoldShards: c.files.HoldShards, ToJob: func(j *cluster.Job) *pb.Job { return convert.ToJob(j, nil) }}
 }
 
@@ -237,17 +237,4 @@ func (l trialJobs) Queue(ctx context.Context, op cluster.Submit) (job string, er
 func (l trialJobs) propose(op cluster.Op) (string, error) {
 	defer l.wake()
 	return l.c.propose(op)
-}
-
-// workers returns the number of workers that are alive.
-func (l trialJobs) workers() (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := time.Now()
-	for _, s := range l.sessions {
-		if s.alive(now, l.c.conf) {
-			n++
-		}
-	}
-	return n
 }

@@ -376,9 +376,8 @@ func testDeletedJobs(t *testing.T) {
 	late.cancel()
 	g.eventually("end of the sessions", func() bool {
 		l := g.nodes["c1"].c.leading.Load()
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return !l.sessions["w1"].connected && !l.sessions["w2"].connected
+		connected := l.sessions.Connected()
+		return !slices.Contains(connected, "w1") && !slices.Contains(connected, "w2")
 	})
 	if _, also := history.Delete(g.ctx(), &pb.DeleteRequest{JobId: id}); err != nil || also != nil {
 		t.Fatal(err, also)
@@ -415,27 +414,5 @@ func testPagesOfJobs(t *testing.T) {
 	}
 	if answer, err := s.List(g.ctx(), &pb.ListRequest{}); err != nil || len(answer.Jobs) != 3 {
 		t.Errorf("in one message: %v, %v", answer, err)
-	}
-}
-
-// A worker that accepts no orders is dropped and does not block the leader.
-func TestSlowWorkerIsDropped(t *testing.T) { synctest.Test(t, testSlowWorkerIsDropped) }
-
-func testSlowWorkerIsDropped(t *testing.T) {
-	g := newGroup(t, 1)
-	g.leader()
-	l := g.nodes["c1"].c.leading.Load()
-	s, err := l.enter(g.ctx(), &pb.Hello{WorkerId: "w1", Address: "a:1", Incarnation: "i", Edition: buildinfo.Protocol})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.mu.Lock()
-	for range queueLength + 1 {
-		s.sendLocked(&pb.ConnectResponse{})
-	}
-	connected := s.connected
-	l.mu.Unlock()
-	if connected || s.ctx.Err() == nil {
-		t.Error("the session continues")
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
@@ -65,31 +64,10 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	if op.MaxWorkers < op.Lanes || op.Cost.Plan.Machines > 0 { // the user chose that limit
 		return nil
 	}
-	free := len(l.freeWorkers(labels.Union(op.Labels, l.c.fsm.Clone().DataLabels(op.Data))))
+	free := len(l.sessions.Free(labels.Union(op.Labels, l.c.fsm.Clone().DataLabels(op.Data))))
 	if free <= op.Lanes {
 		return nil
 	}
 	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to allow all, use %s "+
 		"and a global_batch of at least that, which changes the result", op.Lanes, free, remedy.Set("lanes", free))}
-}
-
-// freeWorkers returns the workers that are alive, have no job, are not quarantined, and may get data that require some labels.
-func (l *leader) freeWorkers(required string) (free []*pb.Hello) {
-	busy, state := map[string]bool{}, l.c.fsm.Clone()
-	for _, j := range state.Recent() {
-		for _, m := range j.Members {
-			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()
-		}
-		for _, i := range j.Invited {
-			busy[i.Worker] = true
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, s := range l.sessions {
-		if s.alive(time.Now(), l.c.conf) && !busy[id] && !state.Quarantined(id, s.hello.Incarnation) && state.Serves(id, s.hello.Labels, required) {
-			free = append(free, s.hello)
-		}
-	}
-	return free
 }

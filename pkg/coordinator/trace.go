@@ -27,7 +27,7 @@ func (s *jobs) Trace(ctx context.Context, r *pb.TraceRequest) (*pb.TraceResponse
 	if !member(j, r.WorkerId) {
 		return nil, status.Errorf(codes.NotFound, "worker %q does not train job %s", r.WorkerId, j.ID)
 	}
-	address := l.addressOf(r.WorkerId)
+	address := l.sessions.AddressOf(r.WorkerId)
 	if address == "" {
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s is not alive", r.WorkerId)
 	}

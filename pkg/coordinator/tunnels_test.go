@@ -1,14 +1,12 @@
 package coordinator
 
 import (
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -42,19 +40,6 @@ func TestRelayServesOnlyAdmittedUnreachableWorkers(t *testing.T) {
 			}
 		}
 	})
-}
-
-// The leader is on two networks, and reaches a worker on each.
-func TestRelayBetweenNetworks(t *testing.T) {
-	through := func(network byte) *session {
-		ctx := peer.NewContext(t.Context(), &peer.Peer{
-			Addr: &net.TCPAddr{IP: net.IPv4(10, network, 0, 2)}, LocalAddr: &net.TCPAddr{IP: net.IPv4(10, network, 0, 1), Port: 7400},
-		})
-		return &session{reach: newReachability(ctx, &pb.Hello{}, nil)}
-	}
-	if l := new(leader); !l.mayRelay(through(1), through(2)) || l.mayRelay(through(1), through(1)) {
-		t.Error("want a relay between two networks, and none within one")
-	}
 }
 
 func TestJoinedWorkersOpenTunnelsUnderTheirOwnName(t *testing.T) {

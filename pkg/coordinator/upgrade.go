@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -15,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -128,38 +126,4 @@ func (c *Coordinator) incompatible(state *pb.StateResponse) string {
 		return ""
 	}
 	return fmt.Sprintf("it runs lockstep %s, which %s: install %s there", state.Version, why, buildinfo.Version())
-}
-
-// excuse takes the blame out of a mismatch in a ring of several releases, where a vote may only show which release has
-// more workers. The job is still rolled back, and then fails.
-func (l *leader) excuse(j *cluster.Job, op *cluster.Mismatch) {
-	releases := l.releases(j, append([]string{op.Worker}, op.Suspects...))
-	if len(releases) < 2 {
-		return
-	}
-
-	l.log.Warn("mismatch in a ring of several releases", zap.String("job", j.ID), zap.String("report", op.Error))
-	op.Outvoted = false
-	op.Error = convert.Truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
-		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))
-}
-
-// releases returns the known releases of the members of j and of some other workers, in order.
-func (l *leader) releases(j *cluster.Job, workers []string) []string {
-	found := map[string]bool{}
-	for _, m := range j.Members {
-		found[m.Release] = true // it may have restarted, or not yet have found this leader
-		workers = append(workers, m.Worker)
-	}
-
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, id := range workers {
-		if s := l.sessions[id]; s != nil {
-			found[s.release] = true
-		}
-	}
-
-	delete(found, "")
-	return slices.SortedFunc(maps.Keys(found), buildinfo.CompareReleases)
 }

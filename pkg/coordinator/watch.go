@@ -3,7 +3,6 @@ package coordinator
 import (
 	"context"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -12,6 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/pacing"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -19,15 +20,15 @@ const (
 	// watchEvery is the minimum time between two messages of a stream. Changes in between
 	// are sent together. A slow watcher needs no queue, because it reads the current state
 	// whenever it is ready.
-	watchEvery = 100 * time.Millisecond
+	watchEvery = pacing.MinWatch
 	// maxMessagePoints is the maximum number of points in one message.
 	maxMessagePoints = 2000
 )
 
-// awaitChange waits for the next change, and for at least pacing.watch. It returns an error if the
+// awaitChange waits for the next change, and for at least pacing.Intervals.Watch. It returns an error if the
 // stream must end.
 func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error {
-	if err := ctxtime.Sleep(ctx, l.paced.Load().watch); err != nil {
+	if err := ctxtime.Sleep(ctx, l.sessions.Intervals().Watch); err != nil {
 		return status.FromContextError(err).Err()
 	}
 	select {
@@ -59,11 +60,11 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 
 	var before *pb.Job
 	step, known := r.AfterStep, max(int(r.Rollbacks), 0)
-	var last jobVersion
+	var last live.Version
 	for {
 		changed := s.c.fsm.Changed()
-		now := l.jobVersion(r.JobId)
-		if now == last && now.job != nil { // another job has changed
+		now := l.progress.Version(r.JobId)
+		if now == last && now.Job != nil { // another job has changed
 			if err := l.awaitChange(stream.Context(), changed); err != nil {
 				return err
 			}
@@ -84,7 +85,7 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		if job.SpecYaml = before.GetSpecYaml(); job.SpecYaml == nil && !r.WithoutSpec {
 			s.c.addSpec(stream.Context(), job, state)
 		}
-		points := l.pointsAfter(state, step)
+		points := l.progress.PointsAfter(state, step)
 		if err := sendUpdate(stream, before, job, points); err != nil || state.Phase.Ended() {
 			return err
 		}
@@ -112,16 +113,6 @@ func sendUpdate(stream pb.Jobs_WatchServer, before, job *pb.Job, points []*pb.St
 		return nil
 	}
 	return stream.Send(&pb.WatchResponse{Job: job})
-}
-
-func (l *leader) pointsAfter(j *cluster.Job, step int64) []*pb.StepPoint {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if p := l.live[j.ID]; p != nil {
-		p.steps.rollBack(j.Provenance.Rollbacks)
-		return p.steps.after(step)
-	}
-	return l.c.records.steps(j.ID, step)
 }
 
 // Logs sends a job's events. If asked to follow, it continues with new events until the

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"slices"
@@ -57,16 +57,16 @@ func (s *session) dropMemoryLocked(key string) {
 }
 
 // handOverLocked asks one worker to upload the checkpoint of a waiting job, if the coordinators lack it.
-func (l *leader) handOverLocked(j *cluster.Job) {
+func (d *Dispatcher) handOverLocked(j *cluster.Job) {
 	k := j.Handover()
 	if k == nil {
 		return
 	}
-	i := slices.IndexFunc(k.Workers, func(id string) bool { return l.sessions[id].hasCheckpointLocked(j.Key, k.Cursor) })
+	i := slices.IndexFunc(k.Workers, func(id string) bool { return d.sessions[id].hasCheckpointLocked(j.Key, k.Cursor) })
 	if i < 0 {
 		return
 	}
-	s := l.sessions[k.Workers[i]]
+	s := d.sessions[k.Workers[i]]
 	if last, asked := s.handOvers[j.Key]; asked && last.cursor == k.Cursor && time.Since(last.at) < handOverAgain || len(s.out) > queueLength/2 {
 		return
 	}

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"math"
@@ -10,9 +10,9 @@ import (
 )
 
 // measured keeps a report about the speed of a worker or its network. It returns false for others.
-func (l *leader) measured(s *session, job string, m *pb.ConnectRequest) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (srv *Server) measured(s *session, job string, m *pb.ConnectRequest) bool {
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_Pace:
 		p := cluster.Pace{Job: job, Generation: m.Pace.GetGeneration()}

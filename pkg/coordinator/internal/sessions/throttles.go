@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"time"
@@ -11,15 +11,16 @@ import (
 // less than the time after which it gives up, so no work is done for a worker that has left.
 const admitPatience = time.Second
 
-// throttles bound the steps by which a leader admits a worker after the TLS handshake, which the mux bounds.
-type throttles struct {
+// Throttles bound the steps by which a leader admits a worker after the TLS handshake, which the mux bounds.
+type Throttles struct {
 	sessions *throttle.Throttle // from the call to the Welcome
 	checks   *throttle.Throttle // of addresses for which there is no verdict: the worker gets no job before
 	rechecks *throttle.Throttle // of other addresses
 }
 
-func newThrottles() throttles {
-	return throttles{sessions: throttle.New(16), checks: throttle.New(16), rechecks: throttle.New(4)}
+// NewThrottles returns the throttles of one coordinator.
+func NewThrottles() Throttles {
+	return Throttles{sessions: throttle.New(16), checks: throttle.New(16), rechecks: throttle.New(4)}
 }
 
 // arrivals has the times at which the last sessions opened, the newest first. It has room for as many as
@@ -39,15 +40,15 @@ func (a *arrivals) add(now time.Time) {
 // congestedLocked reports whether workers may queue for their admission, or back off because they were refused. They
 // also queue at followers, which they ask for the leader. Of that the leader sees only a crowd that arrives. A cluster
 // that needs no spread is too small to be refused there.
-func (l *leader) congestedLocked(now time.Time) bool {
-	c, after := l.c, now.Add(-wire.MaxBusyBackoff-time.Second) // the second is for connecting
-	crowd := l.paced.Load().spread > 0 && l.arrivals.crowded.After(after)
-	return crowd || c.mux.Congested(after) || c.throttles.sessions.Congested(after) || c.throttles.checks.Congested(after)
+func (t *Table) congestedLocked(now time.Time) bool {
+	after := now.Add(-wire.MaxBusyBackoff - time.Second) // the second is for connecting
+	crowd := t.paced.Load().Spread > 0 && t.arrivals.crowded.After(after)
+	return crowd || t.HandshakesCongested(after) || t.Throttles.sessions.Congested(after) || t.Throttles.checks.Congested(after)
 }
 
-// admitting reports whether the leader waits for workers that queue. Unlike congestion, that cannot last for ever.
-func (l *leader) admitting() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.settling.settled && l.congestedLocked(time.Now())
+// Admitting reports whether the leader waits for workers that queue. Unlike congestion, that cannot last for ever.
+func (t *Table) Admitting() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.settling.settled && t.congestedLocked(time.Now())
 }

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"bytes"
@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,12 +23,16 @@ import (
 //	heartbeat   the memo, whenever it has changed       Hello      returns it
 //	Release     the receipt of a job that succeeded     Recalled   returns those that a Recall asks for
 
+// WorkerSource, followed by the id of a worker, is the source of a cluster.Reconcile that comes from that worker. It is stored in
+// logs and backups, so it must never change.
+const WorkerSource = "worker "
+
 // The memo is renewed at most every memoEvery, and less often the more workers must get it.
 const memoEvery, memoPerWorker = 100 * time.Millisecond, 10 * time.Millisecond
 
 // memos seals and opens what workers keep.
 type memos struct {
-	fsm     *replica.FSM
+	state   State
 	key     cipher.AEAD
 	secret  bool // without an authority the key is public
 	current atomic.Pointer[pb.Memo]
@@ -44,9 +47,9 @@ type sealedMemo struct {
 	Op  *cluster.Reconcile `json:"op"`
 }
 
-func newMemos(c *Coordinator) *memos {
-	key, secret := secure.SealingKey(c.conf.Authority)
-	return &memos{fsm: c.fsm, key: key, secret: secret}
+func newMemos(state State, authority string) *memos {
+	key, secret := secure.SealingKey(authority)
+	return &memos{state: state, key: key, secret: secret}
 }
 
 // trusts reports whether a worker may carry memos. A public key will do for those that could call Revoke anyway.
@@ -69,7 +72,7 @@ func (m *memos) open(sealed []byte, own cluster.IDs) *cluster.Reconcile {
 
 func (m *memos) receipt(j *cluster.Job) []byte {
 	var content sealedMemo
-	m.fsm.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Receipt(j)} })
+	m.state.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Receipt(j)} })
 	return m.seal(content)
 }
 
@@ -84,35 +87,35 @@ func (m *memos) renew(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var content sealedMemo
-	m.fsm.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Memo()} })
+	m.state.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Memo()} })
 	if text, _ := json.Marshal(content); !bytes.Equal(text, m.text) { // as in seal
 		m.text, content.Op.At = text, now
 		m.current.Store(&pb.Memo{ClusterId: content.IDs.Own(), Sealed: m.seal(content)})
 	}
 }
 
-// renewMemo keeps the memo up to date until the leadership ends.
-func (l *leader) renewMemo() {
-	for l.ctx.Err() == nil {
-		changed := l.c.fsm.Changed()
-		l.memos.renew(l.c.conf.Faults.Now())
-		l.mu.Lock()
-		pause := max(memoEvery, time.Duration(len(l.sessions))*memoPerWorker)
-		l.mu.Unlock()
-		_ = ctxtime.Sleep(l.ctx, pause) // the loop notices the end
+// RenewMemo keeps the memo up to date until the leadership ends.
+func (t *Table) RenewMemo() {
+	for t.ctx.Err() == nil {
+		changed := t.State.Changed()
+		t.memos.renew(t.Now())
+		t.mu.Lock()
+		pause := max(memoEvery, time.Duration(len(t.sessions))*memoPerWorker)
+		t.mu.Unlock()
+		_ = ctxtime.Sleep(t.ctx, pause) // the loop notices the end
 		select {
 		case <-changed:
-		case <-l.ctx.Done():
+		case <-t.ctx.Done():
 		}
 	}
 }
 
 // learn commits what a worker has returned, as far as the cluster has forgotten it.
-func (l *leader) learn(worker string, sealed ...[]byte) error {
+func (t *Table) learn(worker string, sealed ...[]byte) error {
 	for _, one := range sealed {
 		var op *cluster.Reconcile
-		l.c.fsm.Read(func(s *cluster.State) {
-			if opened := l.memos.open(one, s.IDs()); opened != nil && s.Lacks(opened, l.c.conf.Faults.Now()) {
+		t.State.Read(func(s *cluster.State) {
+			if opened := t.memos.open(one, s.IDs()); opened != nil && s.Lacks(opened, t.Now()) {
 				op = opened
 				s.Trim(op) // the cluster may have gone back to before an upgrade
 			}
@@ -120,19 +123,19 @@ func (l *leader) learn(worker string, sealed ...[]byte) error {
 		if op == nil {
 			continue
 		}
-		op.Source = workerSource + worker
-		if err := l.c.reconcile(op); err != nil {
+		op.Source = WorkerSource + worker
+		if err := t.Reconcile(op); err != nil {
 			return err
 		}
-		l.memos.renew(l.c.conf.Faults.Now()) // before it replaces the worker's
+		t.memos.renew(t.Now()) // before it replaces the worker's
 	}
 	return nil
 }
 
 // learnFromHello is learn for the memos of a worker that is not in the scheduler's view yet.
-func (l *leader) learnFromHello(hello *pb.Hello) error {
+func (t *Table) learnFromHello(hello *pb.Hello) error {
 	for _, memo := range hello.Memos {
-		if err := l.learn(hello.WorkerId, memo.Sealed); err != nil {
+		if err := t.learn(hello.WorkerId, memo.Sealed); err != nil {
 			return err
 		}
 	}
@@ -141,9 +144,9 @@ func (l *leader) learnFromHello(hello *pb.Hello) error {
 
 // recallLocked asks a worker about its models whose jobs have not succeeded here, or that the coordinators lack.
 // It gets no work until it has answered, because that may be work that it has done.
-func (l *leader) recallLocked(s *session) {
+func (t *Table) recallLocked(s *session) {
 	recall := &pb.Recall{}
-	l.c.fsm.Read(func(state *cluster.State) {
+	t.State.Read(func(state *cluster.State) {
 		recall.Keep = len(state.Recovery().Findings) > 0
 		for _, h := range s.hello.Held {
 			j, _ := state.ByKey(h.JobId) // nil if it is unknown
@@ -164,36 +167,42 @@ func isOrphan(state *cluster.State, h *pb.Held) bool {
 	return h.ModelPath != "" && unknown != nil && !slices.Contains(state.Deleted(), h.JobId)
 }
 
-// recalled processes the answer to a Recall.
-func (l *leader) recalled(s *session, answer *pb.Recalled) error {
-	if s.memos == nil {
-		return nil
-	}
-	if err := l.learn(s.hello.WorkerId, answer.Receipts...); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	s.recalling = false
-	l.mu.Unlock()
-	l.wake()
-	return nil
-}
-
-// askWorkers turns to the workers that were connected before a restore, whose memos were then of another cluster.
-func (l *leader) askWorkers() error {
-	l.mu.Lock()
-	all := slices.Collect(maps.Values(l.sessions))
-	l.mu.Unlock()
+// AskWorkers turns to the workers that were connected before a restore, whose memos were then of another cluster.
+func (t *Table) AskWorkers() error {
+	t.mu.Lock()
+	all := slices.Collect(maps.Values(t.sessions))
+	t.mu.Unlock()
 	for _, s := range all {
 		if s.memos == nil {
 			continue
 		}
-		if err := l.learnFromHello(s.hello); err != nil {
+		if err := t.learnFromHello(s.hello); err != nil {
 			return err
 		}
-		l.mu.Lock()
-		l.recallLocked(s)
-		l.mu.Unlock()
+		t.mu.Lock()
+		t.recallLocked(s)
+		t.mu.Unlock()
 	}
 	return nil
+}
+
+// ReportWorkers adds what the workers have, or may have.
+func (t *Table) ReportWorkers(state *cluster.State, out *pb.ReportResponse) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range state.JoinedWorkers() {
+		if s := t.sessions[w.Name]; s == nil || s.recalling {
+			out.AbsentWorkers = append(out.AbsentWorkers, w.Name)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(t.sessions)) {
+		if !t.sessions[id].hello.Remembers {
+			out.OldWorkers = append(out.OldWorkers, id)
+		}
+		for _, h := range t.sessions[id].hello.Held {
+			if isOrphan(state, h) && !t.sessions[id].recalling {
+				out.Orphans = append(out.Orphans, &pb.OrphanedModel{WorkerId: id, Path: h.ModelPath})
+			}
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"time"
@@ -17,7 +17,7 @@ const maxSettleFactor = 5
 //	   +------------------------------- admissions become congested --------------------------------------+
 //
 // A new leader starts waiting. There is no limit on the wait while members return, because thousands take minutes.
-// The leader's lock guards it.
+// The table's lock guards it.
 type settling struct {
 	settled   bool
 	congested bool      // at the last update
@@ -26,30 +26,30 @@ type settling struct {
 	progress  time.Time // when that number last rose
 }
 
-// settledLocked updates l.settling, and reports whether absent workers are lost.
-func (l *leader) settledLocked(now time.Time, jobs []*cluster.Job) bool {
-	s, congested := &l.settling, l.congestedLocked(now)
+// settledLocked updates t.settling, and reports whether absent workers are lost.
+func (t *Table) settledLocked(now time.Time, jobs []*cluster.Job) bool {
+	s, congested := &t.settling, t.congestedLocked(now)
 	if congested && !s.congested && s.settled {
 		*s = settling{began: now, progress: now}
 	}
 	if s.congested = congested; s.settled {
 		return true
 	}
-	missing, returned := l.countMembersLocked(jobs, s.began)
+	missing, returned := t.countMembersLocked(jobs, s.began)
 	if returned > s.returned {
 		s.returned, s.progress = returned, now
 	}
-	ttl := l.c.conf.WorkerTTL
-	quiet := now.Sub(l.since) >= ttl+l.paced.Load().spread && now.Sub(l.arrivals.last[0]) >= l.c.conf.ReconnectGrace
+	ttl := t.WorkerTTL
+	quiet := now.Sub(t.since) >= ttl+t.paced.Load().Spread && now.Sub(t.arrivals.last[0]) >= t.ReconnectGrace
 	s.settled = !congested && (missing == 0 || quiet) || now.Sub(s.progress) >= maxSettleFactor*ttl
 	return s.settled || missing == 0
 }
 
 // countMembersLocked counts the workers that jobs have reserved: those that are missing, and those whose
 // session has opened since the given time.
-func (l *leader) countMembersLocked(jobs []*cluster.Job, since time.Time) (missing, returned int) {
+func (t *Table) countMembersLocked(jobs []*cluster.Job, since time.Time) (missing, returned int) {
 	count := func(worker string) {
-		s := l.sessions[worker]
+		s := t.sessions[worker]
 		if s == nil || !s.usableLocked() {
 			missing++
 		}
@@ -68,4 +68,11 @@ func (l *leader) countMembersLocked(jobs []*cluster.Job, since time.Time) (missi
 		}
 	}
 	return missing, returned
+}
+
+// Settled reports whether the last View found that absent workers count as lost.
+func (t *Table) Settled() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.settling.settled
 }

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"cmp"
@@ -10,50 +10,49 @@ import (
 )
 
 const (
-	// A reported throughput or network counts for throughputTTL or for throughputSteps, whichever is longer.
+	// A reported throughput or network counts for ThroughputTTL or for throughputSteps, whichever is longer.
 	// That is also how long a worker stays out of a job that it left because it was slow.
-	throughputTTL   = 5 * time.Minute
+	ThroughputTTL   = 5 * time.Minute
 	throughputSteps = 50
 )
 
-// view describes the live workers to cluster.Plan.
-func (l *leader) view(now time.Time) cluster.View {
-	jobs := l.c.fsm.Recent()
-	slow := map[string]time.Duration{} // job -> how long its measurements count, if longer than throughputTTL
+// View describes the live workers to cluster.Plan. jobs are those that are not archived.
+// The caller must add the settings and the clients.
+func (t *Table) View(jobs []*cluster.Job, now time.Time) cluster.View {
+	slow := map[string]time.Duration{} // job -> how long its measurements count, if longer than ThroughputTTL
 	for _, j := range jobs {
-		if ttl := throughputSteps * j.Timing.Step(); ttl > throughputTTL {
+		if ttl := throughputSteps * j.Timing.Step(); ttl > ThroughputTTL {
 			slow[j.ID] = ttl
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: edition.First, KeepFor: l.c.conf.KeepFor, TimeSlice: l.c.conf.TimeSlice, Stopped: map[string]string{}, Workers: make([]cluster.Worker, 0, len(l.sessions))}
-	for id, s := range l.sessions {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	v := cluster.View{Now: t.Now(), Edition: edition.First, Stopped: map[string]string{}, Workers: make([]cluster.Worker, 0, len(t.sessions))}
+	for id, s := range t.sessions {
 		if s.stopped != "" {
 			v.Stopped[id] = s.stopped
 		}
 		if s.leaving && s.connected {
 			v.Draining = append(v.Draining, id)
 		}
-		if !s.alive(now, l.c.conf) {
+		if !s.alive(now, &t.Config) {
 			continue
 		}
 		w := s.workerLocked()
-		if now.Sub(s.throughputAt) < max(throughputTTL, slow[s.throughput.Job]) {
+		if now.Sub(s.throughputAt) < max(ThroughputTTL, slow[s.throughput.Job]) {
 			w.Pace = s.throughput
 		}
-		if now.Sub(s.networkAt) < max(throughputTTL, slow[s.network.Job]) {
+		if now.Sub(s.networkAt) < max(ThroughputTTL, slow[s.network.Job]) {
 			w.Network = s.network
 		}
 		v.Workers = append(v.Workers, w)
 	}
-	for _, r := range l.refused.recent(now) {
-		if s := l.sessions[r.id]; s == nil || !s.alive(now, l.c.conf) {
+	for _, r := range t.refused.recent(now) {
+		if s := t.sessions[r.id]; s == nil || !s.alive(now, &t.Config) {
 			v.Incompatible = append(v.Incompatible, r.id)
 		}
 	}
-	v.Clients = l.clients.Waits(jobs, now)
-	v.Settled = l.settledLocked(now, jobs) && l.c.restoring.Load() == 0
+	v.Settled = t.settledLocked(now, jobs) && !t.Restoring()
 	return v
 }
 

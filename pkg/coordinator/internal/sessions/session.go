@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"context"
@@ -6,16 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
-	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -34,7 +28,7 @@ var errSuperseded = errors.New("the worker opened another session")
 //	                       ^                                                 |
 //	                       +------------------- enter -----------------------+
 //
-// The leader's lock guards all but out, ctx and memos.
+// The table's lock guards all but out, ctx and memos.
 type session struct {
 	hello        *pb.Hello
 	release      string // of hello.Version
@@ -82,60 +76,6 @@ type session struct {
 	recalling bool   // it has yet to answer a Recall
 }
 
-// enter opens a session for a worker, in place of any older one. It refuses workers of
-// another protocol, and a worker whose id belongs to another process that is still alive.
-func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
-	if hello.Edition != buildinfo.Protocol {
-		if auth.CheckWorkerName(ctx, hello.WorkerId) == nil {
-			l.refuse(hello)
-		}
-		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has protocol %d, but coordinator %s (version %s) has protocol %d: "+
-			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Protocol)
-	}
-	if err := auth.CheckWorkerName(ctx, hello.WorkerId); err != nil {
-		return nil, err
-	}
-	s := &session{
-		hello: hello, release: buildinfo.ReleaseOf(hello.Version), out: make(chan *pb.ConnectResponse, queueLength),
-		connected: true, opened: time.Now(), heartbeat: l.paced.Load().heartbeat, seen: time.Now(), minTTL: transport.MinTTL(ctx),
-		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
-		finishing: map[string]bool{}, handOvers: map[string]handOver{},
-	}
-	if l.memos.trusts(auth.CallerOf(ctx)) {
-		if err := l.learnFromHello(hello); err != nil {
-			return nil, err
-		}
-		s.memos, s.seen = l.memos, time.Now()
-	}
-	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	s.noteHeld()
-	s.out <- &pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{
-		CoordinatorId: l.c.conf.ID, HeartbeatMs: s.heartbeat.Milliseconds(), WorkerTtlMs: l.c.conf.WorkerTTL.Milliseconds(),
-	}}}
-	l.mu.Lock()
-	if old := l.sessions[hello.WorkerId]; old != nil && old.connected {
-		if old.hello.Incarnation != hello.Incarnation && time.Since(old.seen) < 3*old.heartbeat {
-			l.mu.Unlock()
-			return nil, status.Errorf(codes.AlreadyExists, "worker id %q is in use by the worker at %s: give each worker its own --id",
-				hello.WorkerId, old.hello.Address)
-		}
-		old.leaveLocked(time.Now(), errSuperseded)
-	}
-	if old := l.sessions[hello.WorkerId]; old != nil {
-		s.stopped = old.stopped
-	}
-	s.reach = newReachability(ctx, hello, l.sessions[hello.WorkerId])
-	l.sessions[hello.WorkerId] = s
-	l.recallLocked(s)
-	l.refused.drop(hello.WorkerId)
-	l.arrivals.add(time.Now())
-	l.mu.Unlock()
-	l.log.Info("worker connected", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address),
-		zap.String("isa", hello.Isa), zap.Int32("threads", hello.Threads), zap.Int("held", len(hello.Held)))
-	l.wake()
-	return s, nil
-}
-
 // noteHeld records the states that the worker of a new session has announced.
 func (s *session) noteHeld() {
 	for _, h := range s.hello.Held {
@@ -147,18 +87,6 @@ func (s *session) noteHeld() {
 	}
 }
 
-// leave records that the session's stream has ended.
-func (l *leader) leave(s *session, why error) {
-	l.mu.Lock()
-	was := s.connected
-	s.leaveLocked(time.Now(), why)
-	l.mu.Unlock()
-	if was {
-		l.log.Warn("worker disconnected", zap.String("worker", s.hello.WorkerId), zap.Error(why))
-	}
-	l.wake()
-}
-
 func (s *session) leaveLocked(at time.Time, why error) {
 	if s.connected {
 		s.connected, s.left = false, at
@@ -167,7 +95,7 @@ func (s *session) leaveLocked(at time.Time, why error) {
 }
 
 // alive reports whether the worker counts as alive.
-func (s *session) alive(now time.Time, conf Config) bool {
+func (s *session) alive(now time.Time, conf *Config) bool {
 	if s.leaving {
 		return false
 	}

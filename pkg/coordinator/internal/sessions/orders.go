@@ -1,7 +1,8 @@
-package coordinator
+package sessions
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"math"
 	"slices"
@@ -10,6 +11,29 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// Dispatcher sends the workers their orders. Only the scheduling loop may call SendOrders.
+type Dispatcher struct {
+	*Table
+	loadJob func(context.Context, *cluster.Job) (*cluster.Job, error)
+	propose func(cluster.Op) (job string, err error)
+
+	texts   assignedTexts
+	cleaned string // the key of the last deleted job that cleanLocked has seen
+}
+
+// NewDispatcher returns the dispatcher for the sessions of a table. loadJob adds to a job those of its texts that are in the
+// file store, and propose commits a command.
+func NewDispatcher(t *Table, loadJob func(context.Context, *cluster.Job) (*cluster.Job, error), propose func(cluster.Op) (string, error)) *Dispatcher {
+	d := &Dispatcher{Table: t, loadJob: loadJob, propose: propose}
+	if deleted := t.State.Deleted(); len(deleted) > 0 {
+		d.cleaned = deleted[len(deleted)-1]
+	}
+	return d
+}
+
+// Wait returns when the goroutines that SendOrders has started have ended. Call it after the leadership has ended.
+func (d *Dispatcher) Wait() { d.texts.loading.Wait() }
+
 // place holds the role of a worker process in the replicated state.
 type place struct {
 	job         *cluster.Job // nil if the worker should be idle
@@ -17,9 +41,9 @@ type place struct {
 	invited     bool
 }
 
-// sendOrders sends every worker the assignments, invitations and releases that it has not received.
-func (l *leader) sendOrders() {
-	jobs, deleted := l.c.fsm.Recent(), l.c.fsm.Deleted()
+// SendOrders sends every worker the assignments, invitations and releases that it has not received.
+func (d *Dispatcher) SendOrders() {
+	jobs, deleted := d.State.Recent(), d.State.Deleted()
 	places, byKey := map[string]place{}, make(map[string]*cluster.Job, len(jobs))
 	for _, j := range jobs {
 		byKey[j.Key] = j
@@ -32,12 +56,12 @@ func (l *leader) sendOrders() {
 			places[i.Worker] = place{j, i.Incarnation, true}
 		}
 	}
-	l.texts.update(l.ctx, places, l.loadTexts)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cleanLocked(deleted)
-	for id, s := range l.sessions {
-		if !s.connected || s.leaving || s.recalling || l.c.restoring.Load() > 0 {
+	d.texts.update(d.ctx, places, d.loadTexts)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.cleanLocked(deleted)
+	for id, s := range d.sessions {
+		if !s.connected || s.leaving || s.recalling || d.Restoring() {
 			continue
 		}
 		want := places[id]
@@ -49,22 +73,22 @@ func (l *leader) sendOrders() {
 			continue
 		}
 		s.interruptLocked(want, byKey)
-		l.orderLocked(s, want, byKey)
-		l.deleteLocked(s, byKey, deleted)
+		d.orderLocked(s, want, byKey)
+		d.deleteLocked(s, byKey, deleted)
 	}
 	for _, j := range jobs {
-		l.handOverLocked(j)
+		d.handOverLocked(j)
 	}
 }
 
 // cleanLocked lets some worker delete what is left of newly deleted jobs if no connected one has files
 // of them: there may be copies of their checkpoints.
-func (l *leader) cleanLocked(deleted []string) {
-	if len(deleted) == 0 || deleted[len(deleted)-1] == l.cleaned {
+func (d *Dispatcher) cleanLocked(deleted []string) {
+	if len(deleted) == 0 || deleted[len(deleted)-1] == d.cleaned {
 		return
 	}
 	var cleaner *session
-	for _, s := range l.sessions {
+	for _, s := range d.sessions {
 		if s.connected && !s.leaving {
 			cleaner = s
 		}
@@ -72,10 +96,10 @@ func (l *leader) cleanLocked(deleted []string) {
 	if cleaner == nil {
 		return
 	}
-	for _, key := range deleted[slices.Index(deleted, l.cleaned)+1:] {
-		l.cleaned = key
+	for _, key := range deleted[slices.Index(deleted, d.cleaned)+1:] {
+		d.cleaned = key
 		has := false
-		for _, s := range l.sessions {
+		for _, s := range d.sessions {
 			_, held := s.held[key]
 			has = has || held && s.connected && !s.leaving
 		}
@@ -87,12 +111,12 @@ func (l *leader) cleanLocked(deleted []string) {
 
 // deleteLocked makes a worker delete its files of deleted jobs. Those of archived jobs are only forgotten: the
 // worker evicts them.
-func (l *leader) deleteLocked(s *session, jobs map[string]*cluster.Job, deleted []string) {
+func (d *Dispatcher) deleteLocked(s *session, jobs map[string]*cluster.Job, deleted []string) {
 	for key := range s.held {
 		if jobs[key] != nil {
 			continue
 		}
-		if j, err := l.c.fsm.ByKey(key); err == nil && j.Archived && !j.LacksModel() {
+		if j, err := d.State.ByKey(key); err == nil && j.Archived && !j.LacksModel() {
 			s.forgetLocked(key)
 			continue
 		}
@@ -128,7 +152,7 @@ func (s *session) interruptLocked(want place, jobs map[string]*cluster.Job) {
 }
 
 // orderLocked assigns or invites the worker to the job of its place, and releases it from other jobs.
-func (l *leader) orderLocked(s *session, want place, jobs map[string]*cluster.Job) {
+func (d *Dispatcher) orderLocked(s *session, want place, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
 		j := jobs[key]
 		if j != nil && (j == want.job || want.job == nil && s.keepsLocked(j)) || len(s.out) > queueLength/2 {
@@ -145,12 +169,12 @@ func (l *leader) orderLocked(s *session, want place, jobs map[string]*cluster.Jo
 	if want.invited && s.invited == j.Key || !want.invited && known && generation == j.Generation {
 		return
 	}
-	a := l.texts.assignment(j)
+	a := d.texts.assignment(j)
 	if a == nil {
 		return
 	}
 	if s.assigned[j.Key] = j.Generation; want.invited {
-		s.invited, a.Invited, a.Restore, a.Newcomers = j.Key, true, false, l.newcomersLocked(j, s.hello.WorkerId)
+		s.invited, a.Invited, a.Restore, a.Newcomers = j.Key, true, false, d.newcomersLocked(j, s.hello.WorkerId)
 	} else {
 		s.invited, s.ready = "", ""
 	}
@@ -158,11 +182,11 @@ func (l *leader) orderLocked(s *session, want place, jobs map[string]*cluster.Jo
 }
 
 // newcomersLocked returns the connected workers that j has invited, in the order of their invitations, up to one of them.
-func (l *leader) newcomersLocked(j *cluster.Job, last string) (all []*pb.Member) {
+func (d *Dispatcher) newcomersLocked(j *cluster.Job, last string) (all []*pb.Member) {
 	for _, i := range slices.SortedFunc(slices.Values(j.Invited), func(a, b cluster.Invitation) int {
 		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Worker, b.Worker))
 	}) {
-		if s := l.sessions[i.Worker]; s != nil && s.connected && !s.leaving {
+		if s := d.sessions[i.Worker]; s != nil && s.connected && !s.leaving {
 			all = append(all, &pb.Member{WorkerId: i.Worker, Address: s.hello.Address, Origin: s.reach.origin()})
 		}
 		if i.Worker == last {
@@ -179,21 +203,6 @@ func (s *session) keepsLocked(j *cluster.Job) bool {
 		return j.Member(s.hello.WorkerId) != nil
 	}
 	return !j.Phase.Ended() && s.invited != j.Key
-}
-
-// prepared records that a worker has answered an invitation. If that was withdrawn, even in an earlier
-// session, the worker gets a release.
-func (l *leader) prepared(s *session, key string) {
-	j, err := l.c.fsm.ByKey(key)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, known := s.assigned[key]; !known {
-		s.assigned[key] = 0
-	}
-	if err == nil && j.Invitation(s.hello.WorkerId) != nil && s.ready != key {
-		s.ready, s.readyAt = key, l.c.conf.Faults.Now()
-	}
-	l.wake()
 }
 
 // releaseLocked takes the worker out of a job. The worker keeps only the states on its disk. Those are

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"fmt"
@@ -48,8 +48,8 @@ func (r refusedWorker) worker(drained bool) *pb.Worker {
 }
 
 // refuse remembers a worker of another protocol.
-func (l *leader) refuse(hello *pb.Hello) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.refused.add(hello, time.Now())
+func (t *Table) refuse(hello *pb.Hello) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.refused.add(hello, time.Now())
 }

@@ -1,4 +1,4 @@
-package coordinator
+package sessions
 
 import (
 	"context"
@@ -10,20 +10,13 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
-	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-const (
-	// reachPatience is how long TCP may take to connect to a worker that counts as reachable.
-	reachPatience = time.Second
-	// An unreachable worker is checked again after a pause that doubles.
-	minRecheck, maxRecheck = 2 * time.Second, 5 * time.Minute
-)
+// An unreachable worker is checked again after a pause that doubles.
+const minRecheck, maxRecheck = 2 * time.Second, 5 * time.Minute
 
-// reachability is what a session knows about its worker's address. The leader's lock guards verdict.
+// reachability is what a session knows about its worker's address. The table's lock guards verdict.
 type reachability struct {
 	// verdict is nil until the first check has ended. Until then the worker gets no job.
 	verdict *pb.Reachability
@@ -69,17 +62,17 @@ func (r *reachability) recheck() {
 
 // watchReachability checks a worker's address until its session ends: at once, when others fail to reach it, and
 // from time to time while it is unreachable.
-func (l *leader) watchReachability(s *session) {
+func (srv *Server) watchReachability(s *session) {
 	for pause := minRecheck; s.hello.Tunnels; pause = min(2*pause, maxRecheck) {
-		release, err := l.awaitCheck(s)
+		release, err := srv.awaitCheck(s)
 		if err != nil {
 			return
 		}
-		problem := l.c.addressProblem(s.ctx, s.hello)
+		problem := srv.AddressProblem(s.ctx, s.hello)
 		if release(); s.ctx.Err() != nil {
 			return
 		}
-		l.setVerdict(s, problem)
+		srv.setVerdict(s, problem)
 		var again <-chan time.Time
 		doubt := s.reach.doubt
 		if problem != "" {
@@ -98,42 +91,30 @@ func (l *leader) watchReachability(s *session) {
 
 // awaitCheck waits until it is a worker's turn to be checked. One that has a verdict can work meanwhile, so
 // it lets the workers go first that wait for their admission.
-func (l *leader) awaitCheck(s *session) (release func(), err error) {
-	l.mu.Lock()
+func (srv *Server) awaitCheck(s *session) (release func(), err error) {
+	srv.mu.Lock()
 	known := s.reach.verdict != nil
-	l.mu.Unlock()
+	srv.mu.Unlock()
 	if !known {
-		return l.c.throttles.checks.Acquire(s.ctx)
+		return srv.Throttles.checks.Acquire(s.ctx)
 	}
-	for l.admitting() {
+	for srv.Admitting() {
 		if err := ctxtime.Sleep(s.ctx, minRecheck); err != nil {
 			return nil, err
 		}
 	}
-	return l.c.throttles.rechecks.Acquire(s.ctx)
-}
-
-// addressProblem returns why other machines cannot connect to a worker, or "".
-func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) string {
-	if secure.Loopback(hello.Address) && !secure.Loopback(c.conf.Advertise) {
-		return "other machines cannot call a loopback address"
-	}
-	who := &pb.IdentifyRequest{WorkerId: hello.WorkerId, Incarnation: hello.Incarnation}
-	if err := tunnel.Identify(ctx, secure.Direct(c.conf.Security), c.toWorkers.options, hello.Address, who, reachPatience); err != nil {
-		return convert.Truncate(err.Error())
-	}
-	return ""
+	return srv.Throttles.rechecks.Acquire(s.ctx)
 }
 
 // setVerdict records the result of a check, and tells the worker.
-func (l *leader) setVerdict(s *session, problem string) {
-	l.mu.Lock()
+func (srv *Server) setVerdict(s *session, problem string) {
+	srv.mu.Lock()
 	was := s.reach.verdict.GetProblem()
 	s.reach.verdict = &pb.Reachability{Problem: problem}
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Reachability{Reachability: s.reach.verdict}})
-	l.mu.Unlock()
+	srv.mu.Unlock()
 	if was == "" && problem != "" {
-		l.log.Info("worker is unreachable", zap.String("worker", s.hello.WorkerId), zap.String("address", s.hello.Address), zap.String("problem", problem))
+		srv.Log.Info("worker is unreachable", zap.String("worker", s.hello.WorkerId), zap.String("address", s.hello.Address), zap.String("problem", problem))
 	}
-	l.wake()
+	srv.Wake()
 }

@@ -1,0 +1,48 @@
+package sessions
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+)
+
+// excuse takes the blame out of a mismatch in a ring of several releases, where a vote may only show which release has
+// more workers. The job is still rolled back, and then fails.
+func (srv *Server) excuse(j *cluster.Job, op *cluster.Mismatch) {
+	releases := srv.releases(j, append([]string{op.Worker}, op.Suspects...))
+	if len(releases) < 2 {
+		return
+	}
+
+	srv.Log.Warn("mismatch in a ring of several releases", zap.String("job", j.ID), zap.String("report", op.Error))
+	op.Outvoted = false
+	op.Error = convert.Truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
+		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))
+}
+
+// releases returns the known releases of the members of j and of some other workers, in order.
+func (srv *Server) releases(j *cluster.Job, workers []string) []string {
+	found := map[string]bool{}
+	for _, m := range j.Members {
+		found[m.Release] = true // it may have restarted, or not yet have found this leader
+		workers = append(workers, m.Worker)
+	}
+
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
+	for _, id := range workers {
+		if s := srv.sessions[id]; s != nil {
+			found[s.release] = true
+		}
+	}
+
+	delete(found, "")
+	return slices.SortedFunc(maps.Keys(found), buildinfo.CompareReleases)
+}

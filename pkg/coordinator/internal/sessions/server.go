@@ -1,0 +1,163 @@
+package sessions
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// helloTimeout bounds the wait for the first message of a session.
+const helloTimeout = 5 * time.Second
+
+// Progress is the part of live.Tracker that takes the workers' reports.
+type Progress interface {
+	Report(worker string, j *cluster.Job, m *pb.Progress)
+	TakeUncommitted(job string) cluster.Op
+}
+
+// Server runs the streams of the workers, and keeps a Table up to date. All its fields must be set.
+type Server struct {
+	*Table
+	Progress Progress
+	// Propose commits a command. Its error wraps replica.ErrNotLeading if the leadership was lost.
+	Propose func(cluster.Op) (job string, err error)
+	// VerifyLeader returns an error unless a quorum confirms that this coordinator still leads.
+	VerifyLeader func() error
+	// NotLeader returns a gRPC status that sends the worker to the new leader.
+	NotLeader func(code codes.Code, message string) error
+	// WithIdentity adds to the messages of a stream what workers must know about certificates; see identity.Service.Session.
+	WithIdentity func(pb.Sessions_ConnectServer) pb.Sessions_ConnectServer
+	// AddressProblem returns why other machines cannot connect to a worker, or "" if they can.
+	AddressProblem func(context.Context, *pb.Hello) string
+	// Go starts a goroutine that the coordinator waits for when it stops.
+	Go func(func())
+}
+
+// Serve runs one session. This goroutine sends orders, and a second one receives the worker's messages. The second
+// can only end after Serve has returned, because that is what interrupts its read.
+func (srv *Server) Serve(stream pb.Sessions_ConnectServer) error {
+	admitted, err := srv.Throttles.sessions.TryAcquire(stream.Context(), admitPatience)
+	if err != nil {
+		return status.Errorf(codes.ResourceExhausted, "coordinator %s cannot admit this worker yet: %v", srv.ID, err)
+	}
+	defer admitted()
+	// A former leader would release workers from jobs that it does not know yet.
+	if err := srv.VerifyLeader(); err != nil {
+		return srv.NotLeader(codes.FailedPrecondition, err.Error())
+	}
+	hellos := make(chan *pb.Hello, 1)
+	entered := make(chan *session, 1)
+	broke := make(chan error, 1)
+	srv.Go(func() { broke <- srv.receive(stream, hellos, entered) })
+	hello, err := srv.awaitHello(hellos, broke)
+	if err != nil {
+		return err
+	}
+	session, err := srv.Enter(stream.Context(), hello)
+	if err != nil {
+		srv.Log.Warn("worker refused", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address), zap.Error(err))
+		return err
+	}
+	entered <- session
+	admitted()
+	srv.Go(func() { srv.watchReachability(session) })
+	err = srv.send(session, srv.WithIdentity(stream), broke)
+	srv.leave(session, err)
+	return err
+}
+
+func (srv *Server) awaitHello(hellos <-chan *pb.Hello, broke <-chan error) (*pb.Hello, error) {
+	late := time.NewTimer(helloTimeout)
+	defer late.Stop()
+	select {
+	case hello := <-hellos:
+		if hello.WorkerId == "" || hello.Address == "" || hello.Incarnation == "" {
+			return nil, status.Error(codes.InvalidArgument, "Hello needs worker_id, address and incarnation")
+		}
+		return hello, nil
+	case err := <-broke:
+		return nil, err
+	case <-late.C:
+		return nil, status.Errorf(codes.DeadlineExceeded, "no Hello within %s", helloTimeout)
+	case <-srv.ctx.Done():
+		return nil, srv.NotLeader(codes.FailedPrecondition, "the leader changed")
+	}
+}
+
+// send sends orders until the session ends. It also sends a message without an order with every
+// heartbeat, so that the worker soon notices if this node hangs.
+func (srv *Server) send(session *session, stream pb.Sessions_ConnectServer, broke <-chan error) error {
+	beat := time.NewTimer(session.heartbeat)
+	defer beat.Stop()
+	var memo *pb.Memo // the last one sent
+	for {
+		select {
+		case m := <-session.out:
+			if err := stream.Send(m); err != nil {
+				return err
+			}
+		case <-beat.C:
+			paced := srv.paced.Load()
+			beat.Reset(paced.Heartbeat)
+			m := &pb.ConnectResponse{ReconnectSpreadMs: paced.Spread.Milliseconds()}
+			if now := srv.memos.current.Load(); now != memo && session.memos != nil {
+				m.Memo, memo = now, now
+			}
+			if err := stream.Send(m); err != nil {
+				return err
+			}
+		case err := <-broke:
+			return err
+		case <-session.ctx.Done():
+			return status.Error(codes.Aborted, context.Cause(session.ctx).Error())
+		case <-srv.ctx.Done():
+			return srv.NotLeader(codes.FailedPrecondition, "the leader changed")
+		}
+	}
+}
+
+// receive processes the worker's messages until the stream ends.
+func (srv *Server) receive(stream pb.Sessions_ConnectServer, hellos chan<- *pb.Hello, entered <-chan *session) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	if first.GetHello() == nil {
+		return status.Error(codes.InvalidArgument, "the first message must be Hello")
+	}
+	hellos <- first.GetHello()
+	var s *session
+	select {
+	case s = <-entered:
+	case <-stream.Context().Done():
+		return stream.Context().Err()
+	}
+	for {
+		m, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		srv.seen(s, m, true)
+		if err := srv.handle(s, m); err != nil {
+			return err
+		}
+		srv.seen(s, m, false)
+	}
+}
+
+// seen records that the worker is alive, whether its message is still being handled, and when its
+// certificate ends.
+func (srv *Server) seen(s *session, m *pb.ConnectRequest, busy bool) {
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
+	s.seen, s.busy = time.Now(), busy
+	if beat := m.GetHeartbeat(); beat != nil {
+		s.certificateEnds = beat.CertificateEnds
+	}
+}

@@ -1,0 +1,210 @@
+package sessions
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/pacing"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// pollEvery is the time between two looks at a condition that a caller waits for.
+const pollEvery = 20 * time.Millisecond
+
+// lostWorkerTTL is how long a lost worker stays in the list of nodes.
+const lostWorkerTTL = time.Hour
+
+// State is the part of the replicated state that sessions read; see replica.FSM.
+type State interface {
+	Recent() []*cluster.Job
+	ByKey(key string) (*cluster.Job, error)
+	Deleted() []string
+	Clone() *cluster.State
+	Read(func(*cluster.State))
+	Changed() <-chan struct{}
+}
+
+// Config connects a Table to a leader.
+type Config struct {
+	// These are the settings of the same names in coordinator.Config.
+	ID, Authority                                string
+	HeartbeatInterval, WorkerTTL, ReconnectGrace time.Duration
+
+	Log *zap.Logger
+	// Now returns the wall-clock time for the scheduler and the replicated state. Timeouts use the monotonic clock instead.
+	Now   func() time.Time
+	State State
+	// Reconcile commits what a worker remembers and the cluster has forgotten. Its error is a gRPC status.
+	Reconcile func(...*cluster.Reconcile) error
+	// Restoring reports whether a backup is being restored. The state is incomplete then, so workers get no orders.
+	Restoring func() bool
+	// Wake makes the scheduling loop run soon.
+	Wake func()
+
+	// Throttles and Tunnels belong to the coordinator, because work in them can outlast a leadership.
+	Throttles Throttles
+	Tunnels   *tunnel.Exchange
+	// HandshakesCongested reports whether connections queue for their TLS handshake, or one was refused after the given time.
+	HandshakesCongested func(after time.Time) bool
+}
+
+// Table holds the sessions of all workers during one leadership.
+type Table struct {
+	Config
+	ctx   context.Context // ends with the leadership
+	since time.Time       // when the leadership began
+	memos *memos
+	paced atomic.Pointer[pacing.Intervals]
+
+	mu       sync.Mutex          // guards what follows, and the sessions themselves
+	sessions map[string]*session // by worker id
+	settling settling
+	arrivals arrivals
+	refused  refusals
+}
+
+// NewTable returns the empty table of a leadership that began at since, and that ends with ctx.
+func NewTable(ctx context.Context, since time.Time, conf Config) *Table {
+	t := &Table{
+		Config: conf, ctx: ctx, since: since, memos: newMemos(conf.State, conf.Authority),
+		sessions: map[string]*session{}, settling: settling{began: since, progress: since},
+	}
+	t.Pace()
+	return t
+}
+
+// Enter opens a session for a worker, in place of any older one. It refuses workers of
+// another protocol, and a worker whose id belongs to another process that is still alive.
+func (t *Table) Enter(ctx context.Context, hello *pb.Hello) (*session, error) {
+	if hello.Edition != buildinfo.Protocol {
+		if auth.CheckWorkerName(ctx, hello.WorkerId) == nil {
+			t.refuse(hello)
+		}
+		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has protocol %d, but coordinator %s (version %s) has protocol %d: "+
+			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, t.ID, buildinfo.Version(), buildinfo.Protocol)
+	}
+	if err := auth.CheckWorkerName(ctx, hello.WorkerId); err != nil {
+		return nil, err
+	}
+	s := &session{
+		hello: hello, release: buildinfo.ReleaseOf(hello.Version), out: make(chan *pb.ConnectResponse, queueLength),
+		connected: true, opened: time.Now(), heartbeat: t.paced.Load().Heartbeat, seen: time.Now(), minTTL: transport.MinTTL(ctx),
+		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
+		finishing: map[string]bool{}, handOvers: map[string]handOver{},
+	}
+	if t.memos.trusts(auth.CallerOf(ctx)) {
+		if err := t.learnFromHello(hello); err != nil {
+			return nil, err
+		}
+		s.memos, s.seen = t.memos, time.Now()
+	}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	s.noteHeld()
+	s.out <- &pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{
+		CoordinatorId: t.ID, HeartbeatMs: s.heartbeat.Milliseconds(), WorkerTtlMs: t.WorkerTTL.Milliseconds(),
+	}}}
+	t.mu.Lock()
+	if old := t.sessions[hello.WorkerId]; old != nil && old.connected {
+		if old.hello.Incarnation != hello.Incarnation && time.Since(old.seen) < 3*old.heartbeat {
+			t.mu.Unlock()
+			return nil, status.Errorf(codes.AlreadyExists, "worker id %q is in use by the worker at %s: give each worker its own --id",
+				hello.WorkerId, old.hello.Address)
+		}
+		old.leaveLocked(time.Now(), errSuperseded)
+	}
+	if old := t.sessions[hello.WorkerId]; old != nil {
+		s.stopped = old.stopped
+	}
+	s.reach = newReachability(ctx, hello, t.sessions[hello.WorkerId])
+	t.sessions[hello.WorkerId] = s
+	t.recallLocked(s)
+	t.refused.drop(hello.WorkerId)
+	t.arrivals.add(time.Now())
+	t.mu.Unlock()
+	t.Log.Info("worker connected", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address),
+		zap.String("isa", hello.Isa), zap.Int32("threads", hello.Threads), zap.Int("held", len(hello.Held)))
+	t.Wake()
+	return s, nil
+}
+
+// leave records that the session's stream has ended.
+func (t *Table) leave(s *session, why error) {
+	t.mu.Lock()
+	was := s.connected
+	s.leaveLocked(time.Now(), why)
+	t.mu.Unlock()
+	if was {
+		t.Log.Warn("worker disconnected", zap.String("worker", s.hello.WorkerId), zap.Error(why))
+	}
+	t.Wake()
+}
+
+// Expire ends sessions that have been silent for too long, and forgets workers that
+// were lost long ago.
+func (t *Table) Expire(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, s := range t.sessions {
+		switch {
+		case s.connected && !s.busy && now.Sub(s.seen) >= max(t.WorkerTTL, s.minTTL):
+			t.Log.Warn("worker is silent", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
+			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", max(t.WorkerTTL, s.minTTL)))
+		case !s.connected && now.Sub(s.left) >= lostWorkerTTL:
+			delete(t.sessions, id)
+		}
+	}
+}
+
+// DisconnectAll ends every session, as if the network had failed. Tests use it.
+func (t *Table) DisconnectAll(why error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.sessions {
+		s.leaveLocked(time.Now(), why)
+	}
+}
+
+// MembersHold records that all members of a job have its state at a cursor, or a later one.
+func (t *Table) MembersHold(j *cluster.Job, at cluster.Cursor) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, member := range j.Members {
+		if s := t.sessions[member.Worker]; s != nil && s.hello.Incarnation == member.Incarnation && !j.Turn.Saving {
+			s.holdsLocked(j.Key, at)
+		}
+	}
+}
+
+// Intervals returns how often the leader should do its periodic work, as of the last call of Pace.
+func (t *Table) Intervals() *pacing.Intervals { return t.paced.Load() }
+
+// Pace adapts t.paced to the size of the cluster. A new leader knows that from the jobs, before their workers have arrived.
+func (t *Table) Pace() {
+	var members, running int
+	for _, j := range t.State.Recent() {
+		if j.Phase == cluster.Running {
+			members, running = members+len(j.Members), running+1
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	connected := 0
+	for _, s := range t.sessions {
+		if s.connected { // lost ones stay listed for an hour
+			connected++
+		}
+	}
+	t.paced.Store(new(pacing.For(max(members, connected), running, t.HeartbeatInterval, t.WorkerTTL)))
+}

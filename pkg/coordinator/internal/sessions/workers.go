@@ -1,0 +1,225 @@
+package sessions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// List lists the workers that have a session, had one recently, or are drained.
+func (t *Table) List() []*pb.Worker {
+	state, now := t.State.Clone(), time.Now()
+	all := map[string]*pb.Worker{}
+	for _, id := range state.Drained() {
+		all[id] = &pb.Worker{Id: id, Drained: true}
+	}
+	t.mu.Lock()
+	for id, s := range t.sessions {
+		if s.connected && !s.usableLocked() {
+			continue // for a moment, while its address is checked
+		}
+		w := &pb.Worker{
+			Id: id, Address: s.hello.Address, Alive: s.alive(now, &t.Config), Faulty: state.Quarantined(id, s.hello.Incarnation), Drained: all[id] != nil,
+			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: convert.ToTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
+			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels),
+		}
+		if all[id] = w; w.Alive {
+			w.Load = s.load
+		} else {
+			w.Revoked = !state.RevokedAt(id).IsZero()
+			w.Stopped = s.leaving
+		}
+	}
+	for _, r := range t.refused.recent(now) {
+		if w := all[r.id]; !w.GetAlive() {
+			all[r.id] = r.worker(w.GetDrained())
+		}
+	}
+	t.mu.Unlock()
+	for _, j := range state.Recent() {
+		addWork(all, j)
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b *pb.Worker) int { return cmp.Compare(a.Id, b.Id) })
+}
+
+// addWork records what a job needs of the listed workers.
+func addWork(all map[string]*pb.Worker, j *cluster.Job) {
+	needs := func(id, job string, lanes []int32) {
+		if w := all[id]; w != nil {
+			if w.Draining = w.Drained && w.Alive; job != "" {
+				w.JobId, w.Lanes = job, lanes
+			}
+		}
+	}
+	if k := j.Handover(); k != nil {
+		for _, id := range k.Workers {
+			needs(id, "", nil)
+		}
+	}
+	if j.Phase.Holds() {
+		for _, m := range convert.ToMembers(j.Members) {
+			needs(m.WorkerId, j.ID, m.Lanes)
+		}
+	}
+	for _, i := range j.Invited {
+		needs(i.Worker, j.ID, nil)
+	}
+}
+
+// Sample returns up to n of the workers that are alive, compute an edition and may get data that require some labels, others each time.
+func (t *Table) Sample(n int, required string, minEdition uint32) (all []cluster.Member) {
+	state := t.State.Clone()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, s := range t.sessions {
+		if len(all) < n && s.alive(time.Now(), &t.Config) && s.edition() >= minEdition && state.Serves(id, s.hello.Labels, required) {
+			all = append(all, cluster.Member{Worker: id, Address: s.hello.Address})
+		}
+	}
+	return all
+}
+
+// Serving returns the workers without those that are known to lack some labels.
+func (t *Table) Serving(workers []cluster.Member, required string) []cluster.Member {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(workers), func(m cluster.Member) bool {
+		s := t.sessions[m.Worker]
+		return s != nil && !labels.Contains(s.hello.Labels, required)
+	})
+}
+
+// awaitAny waits until one of the workers is alive, while they may still look for this new leader.
+func (t *Table) awaitAny(ctx context.Context, workers []cluster.Member) error {
+	alive := func(m cluster.Member) bool { return t.AddressOf(m.Worker) != "" }
+	for time.Since(t.since) < t.WorkerTTL && !slices.ContainsFunc(workers, alive) {
+		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AddressOf returns the address of a worker, or "" if it is not alive.
+func (t *Table) AddressOf(worker string) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.sessions[worker]; s != nil && s.alive(time.Now(), &t.Config) {
+		return s.hello.Address
+	}
+	return ""
+}
+
+// Free returns the workers that are alive, have no job, are not quarantined, and may get data that require some labels.
+func (t *Table) Free(required string) (free []*pb.Hello) {
+	busy, state := map[string]bool{}, t.State.Clone()
+	for _, j := range state.Recent() {
+		for _, m := range j.Members {
+			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()
+		}
+		for _, i := range j.Invited {
+			busy[i.Worker] = true
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, s := range t.sessions {
+		if s.alive(time.Now(), &t.Config) && !busy[id] && !state.Quarantined(id, s.hello.Incarnation) && state.Serves(id, s.hello.Labels, required) {
+			free = append(free, s.hello)
+		}
+	}
+	return free
+}
+
+// Fits returns an error if the job needs more memory than any worker has. Without workers, or if
+// one does not know its memory, it returns nil: the scheduler lets the job wait for workers that hold it.
+func (t *Table) Fits(op *cluster.Submit) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var largest *pb.Hello
+	for _, s := range t.sessions {
+		if !s.alive(time.Now(), &t.Config) || s.edition() < op.MinEdition || !labels.Contains(s.hello.Labels, op.Labels) {
+			continue
+		}
+		threads := float64(float64(max(s.hello.Threads-1, 0)) * op.Cost.Memory.PerThread)
+		if s.hello.MemoryBytes == 0 || op.Memory+threads <= float64(s.hello.MemoryBytes) {
+			return nil
+		}
+		if s.hello.MemoryBytes > largest.GetMemoryBytes() {
+			largest = s.hello
+		}
+	}
+	if largest == nil {
+		return nil
+	}
+	need, advice := op.Memory, op.MemoryAdvice+", or larger workers"
+	if need <= float64(largest.MemoryBytes) {
+		need, advice = need+float64(float64(largest.Threads-1)*op.Cost.Memory.PerThread), "start the workers with fewer --threads"
+	}
+	return fmt.Errorf("the job needs about %.1f GB of memory on each worker, but the largest has %.1f GB: %s", need/1e9, float64(largest.MemoryBytes)/1e9, advice)
+}
+
+// CountAlive returns the number of workers that are alive.
+func (t *Table) CountAlive() (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	for _, s := range t.sessions {
+		if s.alive(now, &t.Config) {
+			n++
+		}
+	}
+	return n
+}
+
+// Connected returns the ids of the workers whose stream is open.
+func (t *Table) Connected() (ids []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, s := range t.sessions {
+		if s.connected {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Known returns the ids of the workers that have a session, or had one recently.
+func (t *Table) Known() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.sessions))
+}
+
+// LastArrival returns when the newest session was opened.
+func (t *Table) LastArrival() time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.arrivals.last[0]
+}
+
+// Holders returns the workers that may have the files of a job. Those that are not alive have no address.
+func (t *Table) Holders(ctx context.Context, j *cluster.Job) ([]cluster.Member, error) {
+	err := t.awaitAny(ctx, j.Members)
+	all := slices.Clone(j.Members)
+	t.mu.Lock()
+	for id, s := range t.sessions {
+		if _, ok := s.saved[j.Key]; ok && j.Member(id) == nil {
+			all = append(all, cluster.Member{Worker: id})
+		}
+	}
+	t.mu.Unlock()
+	for i, m := range all {
+		all[i].Address = t.AddressOf(m.Worker)
+	}
+	return all, err
+}
