@@ -7,14 +7,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Learner computes the gradient that the ranks sum. See nn.Trainer for its methods.
+// Learner computes the gradient that the ranks all-reduce. [nn.Trainer] documents the methods.
 type Learner interface {
 	overlap.Learner
 	Gradient(b *nn.Batch, ready func(bucket int)) error
 	ShareWith(sum func(words []int32) error)
 }
 
-// Trainer is the part of nn.Trainer that a Loop drives.
+// Trainer lists the methods of [nn.Trainer] that a Loop calls.
 type Trainer interface {
 	Learner
 	KeepAwake(on bool)
@@ -26,7 +26,8 @@ type Trainer interface {
 	Apply() (nn.Outcome, error)
 }
 
-// Replicas is the part of nn.Replicas that a Loop drives, in a job with local steps.
+// Replicas lists the methods of [nn.Replicas] that a Loop calls. It is used only in jobs with local steps, where each
+// lane (a slice of the global batch) trains on its own between two all-reduces.
 type Replicas interface {
 	Learner
 	Step(b *nn.Batch) error
@@ -34,35 +35,38 @@ type Replicas interface {
 	Rewind()
 }
 
-// Source has the records of a rank.
+// Source supplies the training records of one rank.
 type Source struct {
 	Lanes []int
-	// Read returns the batch of some of the lanes for a step, which counts from the start of the update. Each attempt
-	// reads its batches again.
+	// Read returns the batch of the given lanes (slices of the global batch) for one step. Steps are counted from the
+	// start of the current update. If the update is repeated, Read is called again with the same arguments.
 	Read func(lanes []int, step int) (*nn.Batch, error)
 }
 
-// Loop trains the lanes of one rank.
+// Loop runs the training steps of one rank, which computes some of the lanes (fixed slices) of every global batch.
 type Loop struct {
 	Source
-	// Neighbors has the records of the next two ranks. Only verified attempts read them.
+	// Neighbors supplies the records of the next two ranks in the ring. They are read only when this rank recomputes
+	// their work to verify it.
 	Neighbors [2]Source
-	// Learner is the replicas if there are any, and otherwise the trainer.
+	// Learner computes the gradient. It is the Replicas in a job with local steps, and the Trainer in any other job.
 	Learner Learner
 
 	trainer  Trainer
-	replicas Replicas          // nil without local steps
+	replicas Replicas          // nil unless the job uses local steps
 	ring     *overlap.Pipeline // nil for a rank that trains alone
 	verifier *verify.Verifier
 	times    *timeline.Recorder
 
-	work    string // what the Learner computes, for errors
+	// work describes what the Learner computes, for use in error messages.
+	work    string
 	buckets []nn.Bucket
-	ready   func(bucket int) // bucketReady; created only once, because closures allocate
-	none    nn.Batch
+	// ready is the method value l.bucketReady. It is created once, because creating it in every step would allocate.
+	ready func(bucket int)
+	none  nn.Batch
 }
 
-// New returns the loop of a rank that trains alone. r is nil without local steps.
+// New returns a loop that trains alone until Join connects it to a ring. r must be nil unless the job uses local steps.
 func New(t Trainer, r Replicas, from Source) *Loop {
 	l := &Loop{Source: from, Learner: t, trainer: t, replicas: r, verifier: new(verify.Verifier), times: timeline.New(), work: "the gradient"}
 	if r != nil {
@@ -72,7 +76,7 @@ func New(t Trainer, r Replicas, from Source) *Loop {
 	return l
 }
 
-// Of is New for a trainer and its replicas.
+// Of returns a loop for an [nn.Trainer]. It calls New with the trainer's replicas if the job uses local steps.
 func Of(t *nn.Trainer, from Source) *Loop {
 	if r := t.Replicas(); r != nil {
 		return New(t, r, from)
@@ -80,7 +84,8 @@ func Of(t *nn.Trainer, from Source) *Loop {
 	return New(t, nil, from)
 }
 
-// Join connects the loop to a ring. The pipeline must belong to l.Learner, or be nil in a ring of one.
+// Join connects the loop to an all-reduce ring. The pipeline must have been created for l.Learner. It is nil if this
+// rank is the only one.
 func (l *Loop) Join(ring *overlap.Pipeline, v *verify.Verifier, times *timeline.Recorder) {
 	if l.ring, l.verifier, l.times = ring, v, times; ring == nil {
 		l.Learner.ShareWith(nil)

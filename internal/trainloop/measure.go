@@ -2,8 +2,8 @@ package trainloop
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// Measure lets a benchmark time the gradient apart from the update: from now on the loop, which must train alone, calls
-// gradient in place of the method of its learner.
+// Measure lets a benchmark time the gradient computation separately from the parameter update. From now on, the loop
+// calls gradient instead of its learner's Gradient method. The loop must not be connected to a ring.
 func (l *Loop) Measure(gradient func(of Learner, b *nn.Batch) error) {
 	l.Learner = measured{l.Learner, gradient}
 }

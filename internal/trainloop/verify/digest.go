@@ -7,31 +7,40 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// pass holds what a rank contributes to the ring while it does the work of one rank.
+// pass accumulates the digest and the checksum of what this rank computes while it does one rank's work, either its own
+// or a neighbor's.
 type pass struct {
 	digest uint64
-	parts  [][]int32 // that the ring replaces by its results
-	sent   uint32    // the checksum of this rank's contribution to them
+	// parts lists the buffers that the ring overwrites with the results of its all-reduce or all-gather.
+	parts [][]int32
+	// sent is the checksum of the data that this rank contributes to those results.
+	sent uint32
 }
 
-// exchanges holds the sums in the middle of the work, such as those of batch_norm. They would spread one rank's error to
-// all digests. So only the first pass really sums, and later ones replay its results: all passes have the same inputs.
-// If their contributions and the checksums agree, the results were right.
+// exchanges records the all-reduces that happen in the middle of the verified work, such as the batch statistics of
+// batch_norm.
+//
+// These all-reduces would spread one rank's error into the digests of all ranks. Therefore only the first pass over the
+// work really communicates. Later passes replay the recorded results, so that every pass sees the same inputs. The
+// recorded results were correct if the ranks agree on what each contributed, and the checksums add up.
 type exchanges struct {
-	replays        bool
-	recorded       []int32 // the results in the first pass
-	replayed       int
-	sent, received uint32 // checksums before and after the sums
+	replays bool
+	// recorded holds the results of the all-reduces in the first pass.
+	recorded []int32
+	replayed int
+	// sent and received are the checksums of the data before and after the all-reduces.
+	sent, received uint32
 }
 
-// endPass returns the digest of a pass.
+// endPass returns the digest of the work that was just done, and resets the verifier for the next rank's work.
 func (v *Verifier) endPass() uint64 {
 	digest := v.pass.digest
 	v.pass, v.exchanges.replays, v.exchanges.replayed = pass{}, true, 0
 	return digest
 }
 
-// Sharing returns the function for nn.Trainer.ShareWith, given one that sums words over the ranks.
+// Sharing wraps sum, which all-reduces a vector, for use with [nn.Trainer.ShareWith]. During a verification, the
+// returned function calls sum only in the first pass over the work, and replays the recorded results in later passes.
 func (v *Verifier) Sharing(sum func(words []int32) error) func(words []int32) error {
 	return func(words []int32) error {
 		if !v.open {
@@ -51,7 +60,7 @@ func (v *Verifier) Sharing(sum func(words []int32) error) func(words []int32) er
 	}
 }
 
-// Bucket notes a part of the gradient, before its all-reduce.
+// Bucket adds a part of the gradient to the digest. Call it before that part is all-reduced.
 func (v *Verifier) Bucket(b *nn.Bucket) {
 	if !v.open {
 		return
@@ -62,18 +71,21 @@ func (v *Verifier) Bucket(b *nn.Bucket) {
 	}
 }
 
-// Stats notes the last words of a pass, before their all-reduce. All passes that are not finite get the same digest,
-// because healthy machines differ in the bits of NaN.
+// Stats adds the statistics to the digest, before they are all-reduced. It must be the last data that the work adds.
+//
+// If the results are not finite, the digest is set to a constant, because even healthy machines produce NaNs with
+// different bit patterns.
 func (v *Verifier) Stats(words []int32, finite bool) {
 	if v.contribute(words, words); !finite {
 		v.pass.digest = 0
 	}
 }
 
-// Gathered notes the parts of an all-gather, of which this rank has computed one.
+// Gathered records a finished all-gather, to which this rank contributed parts[own].
 func (v *Verifier) Gathered(parts [][]int32, own int) { v.contribute(parts[own], parts...) }
 
-// contribute notes words that go into the ring, and the memory in which its results arrive.
+// contribute adds words, which this rank sends to the other ranks, to the digest and the checksum. It remembers the
+// buffers that receive the results, so that Compare can check them.
 func (v *Verifier) contribute(words []int32, results ...[]int32) {
 	if v.open {
 		v.Hash(words)
@@ -81,7 +93,7 @@ func (v *Verifier) contribute(words []int32, results ...[]int32) {
 	}
 }
 
-// Hash adds words to the digest of the pass.
+// Hash adds words to the digest of the work in progress.
 func (v *Verifier) Hash(words []int32) {
 	h := v.pass.digest
 	for ; len(words) > 1; words = words[2:] {
@@ -93,7 +105,8 @@ func (v *Verifier) Hash(words []int32) {
 	v.pass.digest = h
 }
 
-// checksums returns the checksum of this rank's contributions to all sums, and that of their results.
+// checksums returns the checksum of everything that this rank sent to the other ranks, and the checksum of the results
+// that it received.
 func (v *Verifier) checksums() (sent, received uint32) {
 	for _, part := range v.pass.parts {
 		received += checksum(part)
@@ -101,8 +114,8 @@ func (v *Verifier) checksums() (sent, received uint32) {
 	return v.exchanges.sent + v.pass.sent, v.exchanges.received + received
 }
 
-// checksum is linear: that of a sum of vectors is the sum of theirs. Every weight is odd, so any
-// change of a single word changes it.
+// checksum returns a weighted sum of words. It is linear: the checksum of a sum of vectors equals the sum of their
+// checksums. Every weight is odd, so changing a single word always changes the checksum.
 func checksum(words []int32) (sum uint32) {
 	for i, w := range words {
 		sum += uint32(w) * uint32(2*i+1)
@@ -110,8 +123,8 @@ func checksum(words []int32) (sum uint32) {
 	return sum
 }
 
-// mix is one round of a multiplicative hash. For each w it is a bijection of h, so a single
-// difference cannot vanish.
+// mix adds the word w to the hash h with one round of a multiplicative hash. For a fixed w, mix is a bijection of h, so
+// two inputs that differ in a single word never get the same hash.
 func mix(h, w uint64) uint64 {
 	return bits.RotateLeft64((h^w)*0x9E3779B97F4A7C15, 29)
 }

@@ -1,19 +1,23 @@
-// Package verify catches a machine that computes wrongly. Comparing replicas cannot, because a wrong
-// gradient reaches all of them. So every rank first does the work of its right neighbor, then its own,
-// and the ranks compare digests before they use the result:
+// Package verify detects a machine that computes wrong results.
+//
+// Comparing the parameters of the ranks cannot detect such a machine, because the all-reduce delivers its wrong
+// gradient to every rank. The work is therefore done twice. Every rank first does the work of its right neighbor in the
+// ring and then its own, and the ranks compare digests before they use the result:
 //
 //	offset 1   work of rank+1    digest                                             Begin
 //	offset 0   own work          digest, all-reduce, checksum of the all-reduce
 //	offset 2   work of rank+2    only after a mismatch: the third result decides    Compare
 //
-// The work is the gradient of a rank's lanes, their evaluation, or its part of Muon's update.
+// The work is the gradient of a rank's lanes (its slices of the global batch), the evaluation of those lanes, or the
+// rank's part of the Muon update. Doing the work of one rank is called a pass.
 //
-// With fewer than three ranks there is no third result. Each rank then repeats its work, and only
-// one that contradicts itself is identified.
+// With fewer than three ranks, there is no third result to break the tie. Each rank then repeats its work, and a faulty
+// rank is identified only if it contradicts its own earlier result.
 //
 // # Cost
 //
-// Verified work takes twice as long, and one more short all-reduce. Other work allocates nothing here.
+// Verified work takes twice as long and needs one more short all-reduce. For work that is not verified, this package
+// allocates nothing.
 package verify
 
 import (
@@ -23,36 +27,42 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
-// Verifier verifies the work of one rank. Its fields are needed only for work that is due.
+// Verifier checks one rank's results against those that another rank computes from the same inputs. The exported fields
+// need to be set only if Begin is ever called with due set to true.
 type Verifier struct {
-	// AllGather returns the values of all ranks, by value and then by rank.
+	// AllGather exchanges values among all ranks. In the result, element [i][r] is the i-th value of rank r.
 	AllGather func(values ...uint64) ([][]uint64, error)
 	Times     *timeline.Recorder
-	// Always means that all work of the job is verified.
+	// Always is true if the job verifies all of its work, rather than a sample.
 	Always bool
 
 	open, recomputing bool
-	neighbor          uint64 // the digest at offset 1
-	pass              pass
-	exchanges         exchanges
+	// neighbor is the digest that this rank computed for the next rank's work.
+	neighbor  uint64
+	pass      pass
+	exchanges exchanges
 }
 
-// Work does the work of the rank that is some places further in the ring, and notes the results in the Verifier
-// instead of sending them.
+// Work repeats the work of the rank that is offset places further along the ring. It records the results in the
+// Verifier instead of sending them to the other ranks.
 type Work func(offset int) error
 
-// Mismatch means that results differ that must be bit-identical. The job must go back to a verified state.
+// Mismatch is the error for results that should be bit-identical but differ. The job must roll back to a verified
+// state.
 type Mismatch struct {
-	What     string // differs
-	Ranks    []int
-	Outvoted bool // the ranks are faulty; otherwise at least one of them is
+	// What describes the result that differs, such as "the gradient".
+	What  string
+	Ranks []int
+	// Outvoted is true if all of Ranks are known to be faulty. Otherwise Ranks lists the suspects, of which at least
+	// one is faulty.
+	Outvoted bool
 }
 
 // Error implements error.
 func (m *Mismatch) Error() string { return fmt.Sprintf("ranks %v disagree on %s", m.Ranks, m.What) }
 
-// Begin does the neighbor's work if a verification is due. The rank then does its own, and calls Compare, or Close
-// after an error. If none is due, the other methods have no effect.
+// Begin starts a verification if due is true, by doing the work of the next rank in the ring. The caller then does its
+// own work and calls Compare, or Close after an error. If due is false, the other methods have no effect.
 func (v *Verifier) Begin(due bool, work Work) (err error) {
 	if v.open = due; due {
 		v.pass, v.exchanges = pass{}, exchanges{recorded: v.exchanges.recorded[:0]}
@@ -64,10 +74,11 @@ func (v *Verifier) Begin(due bool, work Work) (err error) {
 // Close abandons the verification, if one is under way.
 func (v *Verifier) Close() { v.open = false }
 
-// Recomputing reports whether the current work is only done for its digest.
+// Recomputing reports whether the work in progress is being done only to verify a result.
 func (v *Verifier) Recomputing() bool { return v.recomputing }
 
-// recompute returns the digest of the work at an offset.
+// recompute does the work of the rank that is offset places further along the ring, and returns the digest of the
+// results.
 func (v *Verifier) recompute(work Work, offset int) (uint64, error) {
 	defer v.Times.Enter(v.Times.Enter(timeline.Verification))
 	v.recomputing = true
@@ -76,8 +87,9 @@ func (v *Verifier) recompute(work Work, offset int) (uint64, error) {
 	return v.endPass(), err
 }
 
-// Compare ends the verification. It returns a Mismatch if two ranks have different results for the same work, which
-// what names, or if the ring has summed wrongly.
+// Compare ends the verification by exchanging digests with the other ranks. It returns a [Mismatch] if two ranks got
+// different results for the same work, or if the all-reduce produced a wrong sum. what describes the work in that
+// error.
 func (v *Verifier) Compare(what string, work Work) error {
 	if !v.open {
 		return nil
@@ -91,6 +103,8 @@ func (v *Verifier) Compare(what string, work Work) error {
 	if !slices.Equal(all[0], byOwner(all[1], 1)) {
 		return v.blame(what, all[0], all[1], work)
 	}
+	// The ranks computed the same results, so check the all-reduce itself. The checksum is linear: the checksum of what
+	// each rank received must equal the sum of the checksums of what all ranks sent.
 	var sum uint32
 	var ranks []int
 	for rank, part := range all[2] {
@@ -102,20 +116,23 @@ func (v *Verifier) Compare(what string, work Work) error {
 	return nil
 }
 
-// byOwner orders digests that the ranks computed at an offset by the rank that owns the lanes.
+// byOwner takes digests in which element r is rank r's result for the work of rank r+offset. It rotates them so that
+// element r is the result for rank r's own work.
 func byOwner(digests []uint64, offset int) []uint64 {
 	cut := len(digests) - offset%len(digests)
 	return slices.Concat(digests[cut:], digests[:cut])
 }
 
-// blame finds out who has caused a mismatch between the digests at the offsets 0 and 1. If the ring
-// breaks meanwhile, all who took part in the mismatch remain suspects.
+// blame identifies the faulty ranks after a mismatch. first[r] is rank r's digest of its own work, and second[r] is its
+// digest of the next rank's work. If the ring breaks before the tie is broken, every rank involved in the mismatch
+// remains a suspect.
 func (v *Verifier) blame(what string, first, second []uint64, work Work) error {
 	n := len(first)
 	if n == 1 {
 		return &Mismatch{what, []int{0}, true}
 	}
-	third, err := v.recompute(work, 2) // with two ranks, their own lanes
+	// Compute a third result to break the tie. In a ring of two, offset 2 is this rank's own work again.
+	third, err := v.recompute(work, 2)
 	var repeated uint64
 	if err == nil {
 		repeated, err = v.recompute(work, 1)
@@ -125,8 +142,12 @@ func (v *Verifier) blame(what string, first, second []uint64, work Work) error {
 		all, err = v.AllGather(third, repeated)
 	}
 	if err != nil && v.Always {
-		return err // nothing wrong was committed, and the next generation verifies the step again
+		// Return the plain error. Every step of this job is verified, so nothing wrong has been committed, and the step
+		// is verified again when the ring has been rebuilt.
+		return err
 	}
+	// A rank is a suspect if its digest differs from a neighbor's digest of the same work. It is faulty if it
+	// contradicts its own earlier result, or if the third result agrees with the neighbor.
 	var suspects, faulty []int
 	for rank := range n {
 		left, right := (rank+n-1)%n, (rank+1)%n
