@@ -6,16 +6,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxUpstream is the number of workers that one follows in turn, before it asks the coordinators.
+// maxUpstream is the number of other workers from which a worker tries to download a job's files before it falls back
+// to the coordinators.
 const maxUpstream = 3
 
-// upstream returns the workers through which the files of an assignment reach one of them, the nearest first.
+// upstream returns the workers from which worker self should try to download the job's uploaded files, in order of
+// preference.
 //
-// The members and then the newcomers form a chain behind a coordinator. Where a coordinator would have to relay
-// between two of them, the chain branches: each worker follows the earlier machine that has the fewest followers,
-// among those that it reaches without a relay.
+// The files travel along a chain that starts at a coordinator and continues through the ring's members and then the
+// invited workers. The chain branches where two workers could connect only through a coordinator's relay. Of the
+// earlier machines that it can reach directly, each worker downloads from the one that serves the fewest others.
 func upstream(a *pb.Assignment, self string) (nearest []*pb.Member) {
-	all := slices.Concat([]*pb.Member{{}}, a.Members, a.Newcomers) // the first stands for the coordinators
+	all := slices.Concat([]*pb.Member{{}}, a.Members, a.Newcomers) // The empty first element represents the coordinators.
 	own := slices.IndexFunc(all, func(m *pb.Member) bool { return m.WorkerId == self })
 	source, followers := make([]int, len(all)), make([]int, len(all))
 	for i := 1; i <= own; i++ {
@@ -34,5 +36,6 @@ func upstream(a *pb.Assignment, self string) (nearest []*pb.Member) {
 	return nearest
 }
 
-// direct reports whether two machines connect without a relay: one accepts connections, or both are behind the same NAT.
+// direct reports whether two machines can connect without a relay. That is the case if either accepts incoming
+// connections, or if both are behind the same NAT.
 func direct(a, b *pb.Member) bool { return a.Origin == "" || b.Origin == "" || a.Origin == b.Origin }

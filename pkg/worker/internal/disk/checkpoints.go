@@ -16,7 +16,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Newest returns the newest intact checkpoint of a job, or else the seed, or nil if there is neither.
+// Newest loads the newest intact checkpoint of a job. If the job has none, Newest loads Config.ContinueFrom instead, or
+// returns nil if that is not set.
 func (d *outputs) Newest(job string, decode checkpoint.Decoder) (*checkpoint.State, error) {
 	state, _, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, decode)
 	d.warn(job, skipped)
@@ -32,7 +33,8 @@ func (d *outputs) warn(job string, skipped []checkpoint.Skipped) {
 	}
 }
 
-// Save writes a checkpoint, and removes all but the newest keep of the job. It calls written as checkpoint.SaveLive does.
+// Save writes a checkpoint, and then deletes the job's older checkpoints so that at most keep remain. It calls written
+// as soon as the tensors of s may change again (see [checkpoint.SaveLive]).
 func (d *outputs) Save(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	began := time.Now()
 	if d.conf.CheckpointDir == "" {
@@ -52,7 +54,8 @@ func (d *outputs) Save(job string, keep int, s *checkpoint.State, written func()
 	return entry, nil
 }
 
-// slowed returns a state whose every piece takes the time of a simulated disk.
+// slowed lets tests simulate a slow disk. If disk faults are configured, it returns a copy of s that delays each piece
+// that is written.
 func (d *outputs) slowed(s *checkpoint.State) *checkpoint.State {
 	if d.conf.Faults.Disk == nil || s.Progress == nil {
 		return s
@@ -65,7 +68,8 @@ func (d *outputs) slowed(s *checkpoint.State) *checkpoint.State {
 	return &slow
 }
 
-// saved records the result of a save.
+// saved updates the statistics after an attempt to write a checkpoint. On success, it also records entry as the job's
+// newest checkpoint.
 func (d *outputs) saved(job string, entry checkpoint.Entry, err error, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,14 +84,15 @@ func (d *outputs) saved(job string, entry checkpoint.Entry, err error, took time
 	j.newest, j.durable = entry, false
 }
 
-// Saves returns what this process has saved.
+// Saves returns statistics about the checkpoints that this process has written.
 func (d *outputs) Saves() Saves {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.saves
 }
 
-// Restore fetches a durable checkpoint.
+// Restore downloads and decodes checkpoint k. It uses the coordinators' copy if they have one, and otherwise the job's
+// newest checkpoint in S3.
 func (d *Disk) Restore(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (state *checkpoint.State, err error) {
 	if k.GetStored() {
 		err = d.coordinators.load(ctx, blobstore.File{SHA256: k.GetSha256(), Size: k.GetBytes()}, func(r io.Reader) (err error) {
@@ -106,7 +111,7 @@ func (d *Disk) Restore(ctx context.Context, job string, k *pb.Checkpoint, decode
 	return state, errors.Join(err, os.RemoveAll(dir))
 }
 
-// entryOf returns the newest checkpoint of a job, without a path if there is none.
+// entryOf returns the job's newest checkpoint on this disk. The entry's Path is empty if there is no checkpoint.
 func (d *outputs) entryOf(job string) checkpoint.Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -114,7 +119,7 @@ func (d *outputs) entryOf(job string) checkpoint.Entry {
 	return cmp.Or(d.jobs[job], &jobFiles{}).newest
 }
 
-// dropDeletedLocked forgets the checkpoints that somebody else has deleted.
+// dropDeletedLocked forgets the checkpoints whose files have been deleted from outside this process.
 func (d *outputs) dropDeletedLocked() {
 	for job, j := range d.jobs {
 		if gone(j.newest.Path) {
@@ -124,7 +129,8 @@ func (d *outputs) dropDeletedLocked() {
 	}
 }
 
-// HandOver queues the upload of the newest checkpoint of a waiting job, or tells the leader that there is none.
+// HandOver handles the leader's request to upload the newest checkpoint of a job that is waiting for workers. It queues
+// the upload, or reports to the leader that the checkpoint no longer exists.
 func (d *outputs) HandOver(r *pb.Release) {
 	entry := d.entryOf(r.JobId)
 	if entry.Path == "" {
@@ -136,7 +142,7 @@ func (d *outputs) HandOver(r *pb.Release) {
 	d.Stores.Add(r.JobId, Upload{Entry: entry, Keep: 1})
 }
 
-// BytesOf returns the size of some tensors.
+// BytesOf returns the total size of the tensors in bytes.
 func BytesOf(tensors []checkpoint.Tensor) (bytes int64) {
 	for _, t := range tensors {
 		bytes += t.Bytes()

@@ -23,10 +23,12 @@ import (
 // coordinators is a client of the coordinators' blob stores.
 type coordinators struct{ Cluster }
 
-// commitTimeout bounds the wait for a quorum, besides the time that the size of the file needs.
+// commitTimeout is the base timeout for a quorum of the coordinators to store a file. More time is added in proportion
+// to the file's size.
 const commitTimeout = time.Minute
 
-// inTurn calls do with one coordinator after the other, until it returns nil.
+// inTurn calls do for one coordinator after another, until do succeeds or returns fs.ErrNotExist. If all calls fail,
+// inTurn returns the first error.
 func (c coordinators) inTurn(do func(blobstore.Source) error) error {
 	var first error
 	for _, address := range c.Coordinators() {
@@ -43,7 +45,7 @@ func (c coordinators) inTurn(do func(blobstore.Source) error) error {
 	return first
 }
 
-// fullError is a coordinator's blobstore.ErrFull.
+// fullError reports that a coordinator has no space left for a file. It wraps blobstore.ErrFull.
 type fullError struct{ address, message string }
 
 func (e fullError) Error() string { return fmt.Sprintf("coordinator at %s: %s", e.address, e.message) }
@@ -55,13 +57,15 @@ type output struct {
 	content blobstore.Content
 }
 
-// store returns once a quorum of the coordinators has a checkpoint, or with a nil cursor a model.
+// store uploads a file and returns once a quorum of the coordinators has it. The file is the job's checkpoint at
+// position at, or the job's model if at is nil.
 func (c coordinators) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
 	return c.commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}, output{f, content})
 }
 
-// commit sends what a coordinator lacks of some files, and then the request. The error is blobstore.ErrFull
-// only if so many coordinators have refused the files that the others are not a quorum.
+// commit uploads to one coordinator whichever of the files it lacks, and then sends request to have them stored on a
+// quorum. If that fails, it tries the next coordinator. It returns blobstore.ErrFull only if so many coordinators are
+// out of space that the rest cannot form a quorum.
 func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, files ...output) error {
 	var full []fullError
 	err := c.inTurn(func(to blobstore.Source) error {
@@ -72,7 +76,8 @@ func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, fil
 				full = append(full, fullError{to.Address, status.Convert(err).Message()})
 				ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 				defer cancel()
-				_, _ = storage.MakeRoom(ctx, &pb.CommitRequest{JobId: request.JobId, File: f.Part(), Cursor: request.Cursor}) // for the next attempt
+				// Ask the coordinator to free disk space, so that the next attempt may succeed.
+				_, _ = storage.MakeRoom(ctx, &pb.CommitRequest{JobId: request.JobId, File: f.Part(), Cursor: request.Cursor})
 			}
 			if err != nil {
 				return err
@@ -82,7 +87,7 @@ func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, fil
 		defer cancel()
 		_, err := storage.Commit(ctx, request)
 		if code := status.Code(err); request.Cursor != nil && (code == codes.NotFound || code == codes.FailedPrecondition) {
-			return nil // the job has no use for this checkpoint
+			return nil // The job no longer needs this checkpoint, so the upload counts as done.
 		}
 		return err
 	})
@@ -93,10 +98,13 @@ func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, fil
 	return err
 }
 
-// storeCheckpoint is the send of a replicator.
+// storeCheckpoint uploads a checkpoint to the coordinators, from its file or from memory. It is the Send function of
+// the Stores replicator.
 func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload) error {
 	if u.State == nil {
-		file, err := atomicfile.Open(u.Entry.Path) // now, because newer checkpoints may soon replace it
+		// Open the file once and keep it open for all attempts, because it may be deleted as soon as a newer checkpoint
+		// is written.
+		file, err := atomicfile.Open(u.Entry.Path)
 		if err != nil {
 			return err
 		}
@@ -115,13 +123,17 @@ func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload)
 	return c.store(ctx, job, cursorOf(u.State.Cursor), f, content)
 }
 
-// load calls use with a file of the coordinators, and again with another copy if that fails.
+// load downloads file f from a coordinator and passes it to use. If that fails, load tries again with the next
+// coordinator's copy.
 func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Reader) error) error {
 	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
 }
 
-// have returns nil if a quorum has a file, or its job has no use for it. It commits the file without
-// sending it. The model of an unknown job stays: the job may be in a backup that is not restored yet.
+// have asks the coordinators whether they still depend on this worker's copy of a file, by committing the file without
+// uploading it. It returns nil if a quorum has the file or if the job no longer needs it.
+//
+// For the model of an unknown job, have returns an error, so that the model is kept. The job may be in a backup that
+// has not been restored yet.
 func (c coordinators) have(ctx context.Context, d doubtful) (err error) {
 	f := blobstore.File{SHA256: d.file.SHA256, Size: d.file.Bytes}
 	if f.SHA256 == "" {

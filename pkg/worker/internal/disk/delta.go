@@ -15,17 +15,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// splitModel is a model that is stored as a delta and its base.
+// splitModel is a model that is stored in two parts. The base consists of the pretrained files that the job started
+// from, and the delta holds the tensors that are not in those files.
 type splitModel struct {
 	*delta.Parts
 	delta   blobstore.File
-	sum     digest.Sum // of delta
+	sum     digest.Sum // checksums of the delta file
 	sources delta.Sources
-	// baseChanged means that a file of the base could not be read again, so the whole model must be stored.
+	// baseChanged is true if one of the pretrained files has changed or become unreadable. The model must then be
+	// uploaded whole.
 	baseChanged bool
 }
 
-// split returns nil if a model is to be stored whole.
+// split tries to express a model as a delta against the pretrained files in sources. It returns nil if the model should
+// be stored whole instead.
 func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) *splitModel {
 	if len(sources.Files) == 0 {
 		return nil
@@ -47,7 +50,8 @@ func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, te
 	return s
 }
 
-// storeSplit returns once a quorum of the coordinators has the parts of a model. They usually have the base already.
+// storeSplit uploads a model as a delta and the pretrained files that the delta refers to. It returns once a quorum of
+// the coordinators has all of them. Usually the coordinators already have the pretrained files.
 func (c coordinators) storeSplit(ctx context.Context, job string, model blobstore.File, s *splitModel) error {
 	files := []output{{s.delta, blobstore.Generated(s.Write)}}
 	for _, b := range s.Base {
@@ -62,18 +66,20 @@ func (c coordinators) storeSplit(ctx context.Context, job string, model blobstor
 	return c.commit(ctx, request, files...)
 }
 
-// copyBase writes a file of the base, and notes if that has changed.
+// copyBase copies the pretrained file b to the writer and verifies its checksum. It sets baseChanged if the file has
+// changed or cannot be read.
 func (s *splitModel) copyBase(to io.Writer, b delta.Base) error {
 	f, err := s.sources.Scope.Open(b.Path)
 	if err == nil {
-		defer f.Close() // read only: nothing can be lost
+		defer f.Close() // Ignore the error: the file was only read.
 		_, err = io.Copy(to, b.Verify(f))
 	}
 	s.baseChanged = s.baseChanged || err != nil && !errors.Is(err, io.ErrClosedPipe)
 	return err
 }
 
-// openPart opens the delta of a job's model, or a file of its base that came with an upload. The coordinator verifies it.
+// openPart opens one part of a model that is stored as a delta: either the delta itself, or a pretrained file that the
+// user uploaded. The coordinator that requested the part verifies its checksum.
 func (d *Disk) openPart(r *pb.FetchModelRequest, part blobstore.File) (io.ReadCloser, error) {
 	if path, size, _ := d.model(r.GetJobId()); size == part.Size && !r.GetCopy() && !d.sent.HasFile(part) {
 		return atomicfile.Open(path)

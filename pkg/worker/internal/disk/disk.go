@@ -28,17 +28,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Cluster is the way to other machines.
+// Cluster provides connections to the coordinators and to other workers.
 type Cluster interface {
-	// Coordinators returns their addresses, the leader's first.
+	// Coordinators returns the addresses of the coordinators, with the leader first.
 	Coordinators() []string
-	// Dial returns a client of a worker, or of a coordinator if the member has no id.
+	// Dial returns a connection to a worker, or to a coordinator if to.WorkerId is empty.
 	Dial(to *pb.Member) (*grpc.ClientConn, error)
 	// Online reports whether the worker has a session with the leader.
 	Online() bool
 }
 
-// Config has the settings of worker.Config with the same names, and the ways to the cluster.
+// Config configures a Disk. Outbox and Cluster connect it to the rest of the cluster. The other fields are documented
+// in worker.Config, under the same names.
 type Config struct {
 	ID, DataDir, CheckpointDir, ContinueFrom, ImageCache, CopyCheckpoints string
 
@@ -58,24 +59,27 @@ type Disk struct {
 	lock         io.Closer
 	sent, shards *blobstore.Store
 	coordinators coordinators
-	bucket       *bucket // nil without Config.CopyCheckpoints, as is Copies
+	// bucket accesses S3. Both bucket and Copies are nil unless Config.CopyCheckpoints is set.
+	bucket *bucket
 }
 
-// outputs keeps the checkpoints and models of jobs. It queues uploads, but never waits for another machine.
+// outputs manages the checkpoints and models on this worker's disk. Its methods may queue uploads, but never wait for
+// another machine.
 type outputs struct {
-	// Stores replicates checkpoints to the coordinators, and Copies to S3.
+	// Stores uploads checkpoints to the coordinators. Copies uploads checkpoints and models to S3.
 	Stores, Copies *Replicator
 
 	conf   Config
 	budget *cachebudget.Budget
-	trim   chan struct{} // wakes Evict; has room for one
+	// trim wakes up Evict. It has a buffer of one.
+	trim chan struct{}
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	jobs  map[string]*jobFiles
 	saves Saves
 }
 
-// Saves counts checkpoints.
+// Saves holds statistics about the checkpoints that a worker has written.
 type Saves struct {
 	Saved, Failed, Bytes int64
 	Took                 time.Duration
@@ -108,7 +112,7 @@ func Open(c Config) (_ *Disk, err error) {
 	return d, d.openStores()
 }
 
-// openStores opens the blob stores, and makes the replicators.
+// openStores opens the caches for uploads and shards, and creates the replicators that upload checkpoints.
 func (d *Disk) openStores() (err error) {
 	c := d.conf
 	if d.sent, err = d.openStore("sent", c.SentData); err != nil {
@@ -134,8 +138,9 @@ func (d *Disk) openStore(name string, limit int64) (*blobstore.Store, error) {
 	return s, nil
 }
 
-// Watch returns a function that reports whether somebody has since deleted uploads or shards. Work that failed
-// meanwhile is worth repeating. Prepared datasets need no watching, because their readers keep them open.
+// Watch returns a function that reports whether cached uploads or shards have been deleted from outside this process
+// since Watch was called. If so, work that has failed in the meantime is worth retrying. Prepared datasets are not
+// watched, because their readers keep the files open.
 func (d *Disk) Watch() (deleted func() bool) {
 	count := func() int { return d.sent.Deletions() + d.shards.Deletions() }
 	before := count()
@@ -147,17 +152,17 @@ func gone(path string) bool {
 	return path != "" && errors.Is(err, fs.ErrNotExist)
 }
 
-// removeLeftovers deletes the unfinished files of a process that was killed.
+// removeLeftovers deletes the temporary files that an earlier process left behind when it was killed.
 func (d *outputs) removeLeftovers() {
 	for _, pattern := range []string{"incoming", "copied", "models/examined", "models/*" + atomicfile.TempSuffix, "checkpoints/*/*" + atomicfile.TempSuffix} {
-		names, _ := fs.Glob(os.DirFS(d.conf.DataDir), pattern) // the pattern is valid
+		names, _ := fs.Glob(os.DirFS(d.conf.DataDir), pattern) // Glob fails only for a malformed pattern.
 		for _, name := range names {
-			_ = os.RemoveAll(d.path(name)) // it only takes space
+			_ = os.RemoveAll(d.path(name)) // Ignore the error: a leftover file only wastes disk space.
 		}
 	}
 }
 
-// findJobs looks for models and for the newest intact checkpoints.
+// findJobs scans the data directory at startup, and records each job's model and newest intact checkpoint.
 func (d *outputs) findJobs() error {
 	found := func(job, path string) *jobFiles {
 		j := d.jobLocked(job)
@@ -166,7 +171,7 @@ func (d *outputs) findJobs() error {
 		}
 		return j
 	}
-	models, _ := fs.Glob(os.DirFS(d.conf.DataDir), "models/*.safetensors*") // the pattern is valid
+	models, _ := fs.Glob(os.DirFS(d.conf.DataDir), "models/*.safetensors*") // Glob fails only for a malformed pattern.
 	for _, name := range models {
 		found(strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), copySuffix), ".safetensors"), d.path(name))
 	}
@@ -190,14 +195,14 @@ func (d *Disk) Close() error {
 func (d *outputs) path(name string) string { return filepath.Join(d.conf.DataDir, name) }
 func (d *outputs) checkpoints() string     { return cmp.Or(d.conf.CheckpointDir, d.path("checkpoints")) }
 
-// Usage returns the bytes of all caches, and their limit.
+// Usage returns the total size of all caches and their size limit, in bytes.
 func (d *Disk) Usage() (used, limit int64) { return d.budget.Usage() }
 
 // SentBytes returns the size of the cached uploads.
 func (d *Disk) SentBytes() int64 { return d.sent.Used() }
 
-// lockDir locks a data directory for this process until the result is closed. Except on Windows,
-// the lock file names the process and the machine that hold it, for error messages.
+// lockDir locks a data directory for this process until the returned Closer is closed. Except on Windows, it writes the
+// process and the machine into the lock file, so that another worker's error message can identify the holder.
 func lockDir(root, id string) (io.Closer, error) {
 	path := filepath.Join(root, "lock")
 	lock, err := filelock.TryLock(path)

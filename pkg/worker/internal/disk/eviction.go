@@ -13,26 +13,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
-// All caches of a worker share one budget. A cache makes room before it grows, and the worker trims
-// them after every job and examination, and every trimEvery, because other programs fill the disk too.
+// All caches of a worker share one size budget. Each cache evicts files before it grows. Other programs may fill the
+// disk too, so the worker also trims the caches after every job, after every examination of a model, and once per
+// trimEvery.
 
 const (
 	trimEvery = 10 * time.Minute
-	// askAfter is how long after a job the worker first asks whether the coordinators need its files. The
-	// pause doubles up to maxAskPause.
+	// askAfter is how long the worker waits after a job before it asks the coordinators whether they still depend on
+	// its copies of the job's files. It repeats the question with exponential backoff, up to maxAskPause.
 	askAfter, maxAskPause = 5 * time.Minute, 24 * time.Hour
-	// sharedUse is how long a file of the shared data cache may be needed by another process after its last use.
+	// sharedUse is how long a file in the machine's shared dataset cache is treated as in use after its last access,
+	// because another process may still need it.
 	sharedUse = time.Hour
 )
 
-// cached lists the files of all caches for the budget.
+// cached lists the files in all caches, so that the budget can choose which to evict.
 func (d *Disk) cached() []cachebudget.File {
 	since := d.inUseSince()
 	return slices.Concat(d.jobsCached(), d.Journal.Cached(), d.shards.Cached(since, cachebudget.Active), d.sent.Cached(since, cachebudget.Pinned),
 		datacache.Dir(d.path("cache")).Cached(since), d.sharedCached(since), []cachebudget.File{{Size: d.Memos.room.Load(), Class: cachebudget.Pinned}})
 }
 
-// sharedCached lists the data cache of the machine.
+// sharedCached lists the files in the dataset cache that the processes on this machine share (Config.ImageCache).
 func (d *Disk) sharedCached(since time.Time) []cachebudget.File {
 	if now := time.Now(); now.Before(since) {
 		since = now
@@ -41,12 +43,14 @@ func (d *Disk) sharedCached(since time.Time) []cachebudget.File {
 	_, here := d.conf.Faults.DiskSpace(d.conf.DataDir)
 	_, there := d.conf.Faults.DiskSpace(d.conf.ImageCache)
 	for i := range files {
-		files[i].OtherDisk = here != there // disks of equal size only make the worker evict more
+		// Guess from their total sizes whether the two directories are on different disks. Mistaking two disks of equal
+		// size for one only causes extra evictions.
+		files[i].OtherDisk = here != there
 	}
 	return files
 }
 
-// TrimSoon makes Evict check the budget now.
+// TrimSoon wakes up Evict to check the cache sizes. It does not wait for the check.
 func (d *outputs) TrimSoon() {
 	select {
 	case d.trim <- struct{}{}:
@@ -54,7 +58,7 @@ func (d *outputs) TrimSoon() {
 	}
 }
 
-// Evict keeps the caches within their budget until ctx ends.
+// Evict deletes cached files as needed to keep the caches within their size limit. It runs until ctx is done.
 func (d *Disk) Evict(ctx context.Context) error {
 	for ctx.Err() == nil {
 		d.tidy()
@@ -71,14 +75,15 @@ func (d *Disk) Evict(ctx context.Context) error {
 	return nil
 }
 
-// doubtful is a model or a checkpoint of which this worker may have the only copy.
+// doubtful is a model or checkpoint of which this worker may have the only copy.
 type doubtful struct {
 	job   string
 	file  checkpoint.Entry
 	model bool
 }
 
-// doubts returns up to maxJobs files about which to ask the coordinators now.
+// doubts returns the files for which it is time to ask the coordinators whether they depend on this worker's copy. It
+// returns at most maxJobs files, and schedules the next question for each job.
 func (d *outputs) doubts() (files []doubtful) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +102,7 @@ func (d *outputs) doubts() (files []doubtful) {
 	return files
 }
 
-// confirmed records that the coordinators do not depend on a file.
+// confirmed records that the coordinators do not depend on this worker's copy of f, so that it may be evicted.
 func (d *outputs) confirmed(f doubtful) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -110,7 +115,8 @@ func (d *outputs) confirmed(f doubtful) error {
 	return nil
 }
 
-// confirm asks the coordinators about doubtful files, and reports whether there were any.
+// confirm asks the coordinators about the files of which this worker may have the only copy, and marks those that may
+// be evicted. It reports whether there were any files to ask about.
 func (d *Disk) confirm(ctx context.Context) bool {
 	files := d.doubts()
 	for _, f := range files {

@@ -11,25 +11,27 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// awaitTimeout bounds a call that the leader answers within a second.
+// awaitTimeout is the timeout for the Feed.Await RPC, which the leader normally answers within a second.
 const awaitTimeout = 15 * time.Second
 
-// Feed is the connection of a fed job to the leader. Its batches never reach this worker's disk.
+// Feed fetches training batches from the leader, for a job whose client streams the batches during training. The
+// batches are never written to this worker's disk.
 type Feed struct {
 	job      string
 	machines *machines
 	stores   *Replicator
 }
 
-// OpenFeed returns the feed of an assignment, which must be closed.
+// OpenFeed returns the Feed for the assigned job. The caller must close it.
 func (d *Disk) OpenFeed(a *pb.Assignment) *Feed {
 	return &Feed{job: a.JobId, machines: d.machinesOf(a), stores: d.Stores}
 }
 
-// Close hangs up.
+// Close closes the connections to the coordinators.
 func (f *Feed) Close() { f.machines.close() }
 
-// leader returns a client of the coordinator with which the worker has had its last session.
+// leader returns a client for the last known leader, which is the coordinator with which the worker most recently had a
+// session.
 func (f *Feed) leader() (pb.FeedClient, error) {
 	for _, address := range f.machines.cluster.Coordinators() {
 		if found := f.machines.dial([]*pb.Member{{Address: address}}); len(found) > 0 {
@@ -39,10 +41,11 @@ func (f *Feed) leader() (pb.FeedClient, error) {
 	return nil, errors.New("no coordinator has a valid address")
 }
 
-// Uploading reports whether a checkpoint of the job is on its way to the coordinators.
+// Uploading reports whether a checkpoint of the job is queued for upload to the coordinators or is being uploaded.
 func (f *Feed) Uploading() bool { return f.stores.pending(f.job) }
 
-// Await calls Feed.Await. If the leader needs a checkpoint, the next upload begins without its usual pause.
+// Await asks the leader which batches are available. If the leader requests a checkpoint, Await lets the job's next
+// checkpoint upload skip the usual rate limit.
 func (f *Feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitBatchesResponse, error) {
 	leader, err := f.leader()
 	if err != nil {
@@ -58,7 +61,8 @@ func (f *Feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 	return answer, err
 }
 
-// Read calls Feed.Read, and reports its progress to ctx. The call lasts until ctx ends.
+// Read streams part of one step's batch from the leader, and reports the download's progress to ctx. The stream stays
+// open until ctx is done.
 func (f *Feed) Read(ctx context.Context, step int, firsts []uint32) (io.Reader, error) {
 	leader, err := f.leader()
 	if err != nil {

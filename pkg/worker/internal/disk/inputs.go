@@ -16,11 +16,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// FetchTimeout is how long to look for data that no other machine has.
+// FetchTimeout is how long the worker keeps looking for a file when no other machine has it.
 const FetchTimeout = time.Minute
 
-// OpenUpload gets the upload of an assignment from the coordinators and the other workers: the files at or below
-// some paths, or without paths all. The caller must close the tree.
+// OpenUpload fetches the files that the user uploaded with the job, from the coordinators or from other workers. If
+// paths is not empty, only the files at or below those paths are fetched. The caller must close the returned tree.
 func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string) (*blobstore.Tree, error) {
 	m := d.machinesOf(a)
 	defer m.close()
@@ -31,7 +31,8 @@ func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string)
 	return d.sent.Open(ctx, id)
 }
 
-// DataCache returns the folder for datasets that the worker prepares itself, after making room for some bytes.
+// DataCache returns the directory for datasets that the worker prepares itself. It first evicts cached files as needed
+// to free room bytes.
 func (d *Disk) DataCache(room int64) string {
 	if room > 0 {
 		d.budget.MakeRoom(room)
@@ -39,7 +40,7 @@ func (d *Disk) DataCache(room int64) string {
 	return d.path("cache")
 }
 
-// minShardCache is the least that the default of Config.ShardCache shrinks to on a small disk.
+// minShardCache is the lower bound on the default size of the shard cache, which shrinks with the free disk space.
 const minShardCache = 1 << 30
 
 // openShardCache opens the store for the shards of all jobs.
@@ -63,7 +64,7 @@ func bytesBelow(dir string) (bytes int64) {
 				bytes += info.Size()
 			}
 		}
-		return nil // what cannot be read does not count
+		return nil // Skip entries that cannot be read, and keep walking.
 	})
 	return bytes
 }
@@ -72,11 +73,11 @@ func bytesBelow(dir string) (bytes int64) {
 type Shards struct {
 	*shardcache.Source
 	*machines
-	Limit int64 // of the cache, in bytes
+	Limit int64 // size limit of the shard cache, in bytes
 }
 
-// OpenShards returns the shards of an assignment, which must be closed. Transfers report their progress to ctx.
-// If no machine has a shard, rebuild prepares the dataset in DataCache.
+// OpenShards returns the source of the job's shards, which the caller must close. Downloads report their progress to
+// ctx. If no machine has a shard, rebuild is called to recreate the dataset in the DataCache directory.
 func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, rebuild func(context.Context) error) *Shards {
 	m := d.machinesOf(a)
 	return &Shards{shardcache.New(ctx, shardcache.Config{
@@ -94,7 +95,7 @@ func (s *Shards) Close() {
 	s.machines.close()
 }
 
-// Server returns the service that sends uploads and shards to other machines.
+// Server returns the gRPC service from which other machines download this worker's cached uploads and shards.
 func (d *Disk) Server() pb.FilesServer {
 	return &filesServer{blobstore.Server{Store: d.sent}, blobstore.Server{Store: d.shards}}
 }
@@ -104,7 +105,8 @@ type filesServer struct {
 	shards blobstore.Server
 }
 
-// Fetch sends the requested files that either store has. Only uploads are followed.
+// Fetch sends the requested files from the shard cache and from the upload cache. A request with Follow, which also
+// streams files that are still arriving, is served only from the upload cache.
 func (s *filesServer) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	if r.GetFollow() {
 		return s.Server.Fetch(r, stream)

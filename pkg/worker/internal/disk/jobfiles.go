@@ -19,40 +19,50 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// What a worker keeps of the jobs that it has trained, and for how long.
+// This file decides how long a worker keeps the checkpoints and models of the jobs that it has trained. Each file gets
+// an eviction class (see package cachebudget). Spare files are evicted first, unique files only as a last resort, and
+// pinned files never.
 //
-//	a file                                                  its class in the budget
+//	file                                                    class
 //	model or newest checkpoint of a job in use              pinned
 //	model of an earlier release, with its last checkpoint   pinned until the coordinators confirm that they have it
-//	model that the cluster has forgotten                    likewise
-//	model and newest checkpoint of an unfinished job        pinned: the coordinators may have no room for them
-//	other newest checkpoint                                 unique until the coordinators confirm that they do not need it
+//	model that the cluster has forgotten                    pinned until the coordinators confirm that they have it
+//	model and newest checkpoint of an unfinished job        pinned, as the coordinators may have no space for them
+//	any other newest checkpoint of a job                    unique until the coordinators confirm that they do not need it
 //	checkpoint of a job that has succeeded                  deleted
-//	any other                                               spare
+//	any other file                                          spare
 
-// maxJobs bounds the jobs of which a worker keeps files and reports, besides those with pinned files.
+// maxJobs is the maximum number of jobs for which a worker keeps files and reports. Jobs whose files must not be
+// evicted do not count towards the limit.
 const maxJobs = 64
 
 const forever = 100 * 365 * 24 * time.Hour
 
-// copySuffix follows the path of a model in the name of an empty file, which says that the cluster does not depend
-// on this copy once the job has succeeded. Releases up to 0.2 kept models only on workers.
+// copySuffix is appended to a model's path to form the name of an empty marker file. The marker means that the model is
+// only a copy, which may be evicted once the job has succeeded. A model without the marker may be the only copy,
+// because releases up to 0.2 stored models only on workers.
 const copySuffix = ".copy"
 
 // jobFiles tracks the worker's files of one job. outputs.mu guards it.
 type jobFiles struct {
-	newest checkpoint.Entry // intact; without a path if there is none
-	used   time.Time        // when its first user began, or else when the last one ended
-	users  int
+	// newest is the job's newest intact checkpoint. Its Path is empty if there is no checkpoint.
+	newest checkpoint.Entry
+	// used is when the current use of the job's files began or, if they are not in use, when the last use ended.
+	used  time.Time
+	users int
 
-	ended, succeeded bool // according to the leader's last release
-	durable          bool // the coordinators have the newest checkpoint, or no use for it
-	// The coordinators are asked again at askAt, and then after twice the pause.
+	// ended and succeeded are the job's status according to the last Release order from the leader.
+	ended, succeeded bool
+	// durable is true if the coordinators have the newest checkpoint or no longer need it.
+	durable bool
+	// askAt is when to ask the coordinators next whether they depend on these files. pause is the current backoff,
+	// which doubles after each question.
 	askAt time.Time
 	pause time.Duration
 }
 
-// order returns the time by which files of a class are evicted. Unique ones of ended jobs go before all others.
+// order returns the time by which the job's files are sorted for eviction within their class, oldest first. In the
+// class Unique, the files of jobs that have ended come before all others.
 func (j *jobFiles) order(class cachebudget.Class) time.Time {
 	if class == cachebudget.Unique && j.ended {
 		return j.used.Add(-forever)
@@ -67,7 +77,8 @@ func (d *outputs) jobLocked(job string) *jobFiles {
 	return d.jobs[job]
 }
 
-// Use protects the files of a job, and all cached data that is used from now on, until done is called.
+// Use protects the job's files from eviction until done is called. It also protects any cached data that are accessed
+// during that time.
 func (d *outputs) Use(job string) (done func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -84,7 +95,8 @@ func (d *outputs) Use(job string) (done func()) {
 	})
 }
 
-// Train is Use for a job that goes on.
+// Train protects the job's files from eviction, as Use does. It also marks the job as running, in case the job had
+// ended and is now being resumed.
 func (d *outputs) Train(job string) (done func()) {
 	d.mu.Lock()
 	j := d.jobLocked(job)
@@ -93,7 +105,8 @@ func (d *outputs) Train(job string) (done func()) {
 	return d.Use(job)
 }
 
-// Released records whether a job has ended. Not knowing it only delays eviction.
+// Released handles a Release order from the leader. It records whether the job has ended and whether it succeeded, so
+// that its files can be evicted sooner. Missing a Release only delays eviction.
 func (d *outputs) Released(r *pb.Release) {
 	defer d.TrimSoon()
 	d.keepReceipt(r)
@@ -104,7 +117,8 @@ func (d *outputs) Released(r *pb.Release) {
 	}
 }
 
-// inUseSince returns when the oldest running work began, or a time that never comes if there is none.
+// inUseSince returns the earliest start time of the jobs that are in use. Cached files that were accessed since then
+// may belong to running work. If no job is in use, it returns a time in the far future.
 func (d *outputs) inUseSince() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,10 +131,11 @@ func (d *outputs) inUseSince() time.Time {
 	return since
 }
 
-// mtimeResolution bounds the lag of a file's modification time behind the clock.
+// mtimeResolution is the most by which a file's modification time is assumed to lag behind the system clock.
 const mtimeResolution = time.Second
 
-// model returns the path and size of the model of a job, or "", and whether it may be the only copy.
+// model returns the path and size of the job's model file, or an empty path if there is no such file. sole is true if
+// the file may be the only copy in the cluster.
 func (d *outputs) model(job string) (path string, size int64, sole bool) {
 	path, _ = d.modelPath(job)
 	info, err := os.Stat(path)
@@ -131,7 +146,7 @@ func (d *outputs) model(job string) (path string, size int64, sole bool) {
 	return path, info.Size(), err != nil
 }
 
-// classLocked returns the class of the model and the newest checkpoint of a job.
+// classLocked returns the eviction class of the job's model and of its newest checkpoint.
 func (d *outputs) classLocked(job string, j *jobFiles) cachebudget.Class {
 	model, _, sole := d.model(job)
 	unique := j.newest.Path != "" && !j.durable && !j.succeeded
@@ -144,16 +159,19 @@ func (d *outputs) classLocked(job string, j *jobFiles) cachebudget.Class {
 	return cachebudget.Spare
 }
 
-// checkpointsOf lists the checkpoints of a job that are a cache. Those in Config.CheckpointDir are not.
+// checkpointsOf lists the job's checkpoints that count as cached files. It returns nil if Config.CheckpointDir is set,
+// because checkpoints in that directory are not treated as a cache.
 func (d *outputs) checkpointsOf(job string) []checkpoint.Entry {
 	if d.conf.CheckpointDir != "" {
 		return nil
 	}
-	entries, _ := checkpoint.List(d.checkpoints(), job) // what cannot be listed cannot be removed
+	// Ignore the error: files that cannot be listed cannot be evicted anyway.
+	entries, _ := checkpoint.List(d.checkpoints(), job)
 	return entries
 }
 
-// jobsCached lists the checkpoints and models for the budget.
+// jobsCached lists all checkpoints and models with their eviction classes, so that the budget can choose which to
+// evict.
 func (d *outputs) jobsCached() (files []cachebudget.File) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -182,7 +200,8 @@ func (d *outputs) jobsCached() (files []cachebudget.File) {
 	return files
 }
 
-// evictFile removes a file of a job, unless the job has come into use since it was listed.
+// evictFile deletes one of a job's files and reports whether it did. was is the job's status when the file was selected
+// for eviction. If the job has been used since then, the file is kept.
 func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -198,7 +217,8 @@ func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	return true
 }
 
-// tidy deletes the checkpoints of jobs that have succeeded, and the jobs beyond maxJobs.
+// tidy deletes the checkpoints of jobs that have succeeded. If more than maxJobs jobs have evictable files, it also
+// deletes all files of the excess jobs, in eviction order.
 func (d *outputs) tidy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -223,18 +243,20 @@ func (d *outputs) tidy() {
 	}
 }
 
-// Remove deletes the checkpoints and the model of a job, and their copies, and reports no more of them.
+// Remove deletes the job's checkpoints and model from this disk, queues the deletion of their copies in S3, and stops
+// reporting them to the leader.
 func (d *outputs) Remove(job string) {
 	d.Stores.Cancel(job)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.removeLocked(job)
-	if _, err := d.modelPath(job); err == nil { // no name that leads elsewhere
+	// Use modelPath to validate the job id, so that a malformed id cannot delete anything outside the job's folder.
+	if _, err := d.modelPath(job); err == nil {
 		d.Copies.Add(job, Upload{})
 	}
 }
 
-// forget drops the reports about a job.
+// forget drops the reports and warnings about a job, so that they are not sent to the leader again.
 func (d *outputs) forget(job string) {
 	d.conf.Outbox.Forget(job)
 	d.Stores.Forget(job)
@@ -245,7 +267,7 @@ func (d *outputs) forget(job string) {
 func (d *outputs) removeLocked(job string) {
 	delete(d.jobs, job)
 	d.forget(job)
-	model, err := d.modelPath(job) // refuses names that lead elsewhere
+	model, err := d.modelPath(job) // modelPath rejects job ids that would point outside the data directory.
 	if err == nil {
 		err = errors.Join(os.RemoveAll(model), os.RemoveAll(model+copySuffix), os.RemoveAll(receiptOf(model)),
 			os.RemoveAll(filepath.Join(d.checkpoints(), job)), os.RemoveAll(filepath.Join(d.path("copied"), job)))
@@ -259,8 +281,9 @@ func (d *outputs) warnUndeleted(job string, err error) {
 	}
 }
 
-// Held lists the jobs that have a checkpoint here, with its cursor. Those that have only their model are listed
-// at the beginning of training, so that the leader finds the model, and says when the job is deleted.
+// Held lists the jobs that have a checkpoint on this disk, each with the epoch and step of its newest checkpoint. A job
+// that has only a model here is listed at step 0. That lets the leader find the model, and notify this worker when the
+// job is deleted.
 func (d *outputs) Held() []*pb.Held {
 	d.mu.Lock()
 	defer d.mu.Unlock()

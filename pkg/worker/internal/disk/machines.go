@@ -12,30 +12,32 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// firstPeers is the number of members that are asked for a shard before the coordinators.
+// firstPeers is the number of other workers that are asked for a shard before the coordinators are asked.
 const firstPeers = 3
 
-// machines holds the connections to those who may have the files of a job: its members and the coordinators.
+// machines holds connections to the machines that may have a job's files: the job's other workers and the coordinators.
 type machines struct {
 	self    string // the id of this worker
 	cluster Cluster
 
-	mu    sync.Mutex   // guards what follows
-	peers []*pb.Member // in random order, which spreads the load; unreachable ones last
+	mu sync.Mutex // guards the fields below
+	// peers lists the job's other workers in random order, which spreads the load. Workers that accept no incoming
+	// connections come last.
+	peers []*pb.Member
 	conns map[machineKey]*grpc.ClientConn
 }
 
-// machineKey names a member, or without an id a coordinator.
+// machineKey identifies a worker, or a coordinator if id is empty.
 type machineKey struct{ id, address string }
 
-// machinesOf returns the machines of an assignment. They must be closed.
+// machinesOf returns a connection pool for the assignment's workers and the coordinators. The caller must close it.
 func (d *Disk) machinesOf(a *pb.Assignment) *machines {
 	m := &machines{self: d.conf.ID, cluster: d.conf.Cluster, conns: map[machineKey]*grpc.ClientConn{}}
 	m.SetMembers(a.Members)
 	return m
 }
 
-// SetMembers replaces the peers, and hangs up on those who have left.
+// SetMembers replaces the list of the job's workers, and closes the connections to workers that are no longer in it.
 func (m *machines) SetMembers(members []*pb.Member) {
 	var reachable, unreachable []*pb.Member
 	present := map[machineKey]bool{}
@@ -55,7 +57,7 @@ func (m *machines) SetMembers(members []*pb.Member) {
 	m.hangUp(func(key machineKey) bool { return key.id != "" && !present[key] })
 }
 
-// hangUp closes the connections to some machines.
+// hangUp closes the connection to every machine for which on returns true.
 func (m *machines) hangUp(on func(machineKey) bool) {
 	closing := map[machineKey]*grpc.ClientConn{}
 	m.mu.Lock()
@@ -69,8 +71,9 @@ func (m *machines) hangUp(on func(machineKey) bool) {
 	tunnel.CloseClients(closing)
 }
 
-// sources returns the machines in the order in which to ask them, with up to first members before the
-// coordinators. Unreachable members come after the coordinators, which might have to relay for them.
+// sources returns the machines in the order in which to ask them for a file: up to first workers, then the
+// coordinators, and then the remaining workers. Workers that accept no incoming connections always come after the
+// coordinators, because a coordinator might have to relay their traffic anyway.
 func (m *machines) sources(first int) []blobstore.Source {
 	var coordinators []*pb.Member
 	for _, address := range m.cluster.Coordinators() {
@@ -86,7 +89,7 @@ func (m *machines) sources(first int) []blobstore.Source {
 	return m.dialLocked(slices.Concat(m.peers[:n], coordinators, m.peers[n:]))
 }
 
-// dial returns some machines as sources.
+// dial returns a download source for each of the given machines, reusing existing connections.
 func (m *machines) dial(some []*pb.Member) []blobstore.Source {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,7 +102,7 @@ func (m *machines) dialLocked(some []*pb.Member) (all []blobstore.Source) {
 		if m.conns[key] == nil {
 			conn, err := m.cluster.Dial(p)
 			if err != nil {
-				continue // an address that cannot be parsed has no files
+				continue // Skip this machine. Dial fails only if the address is invalid.
 			}
 			m.conns[key] = conn
 		}

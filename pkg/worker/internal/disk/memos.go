@@ -15,22 +15,29 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// What a worker remembers for a cluster that may go back in time: a memo, and a receipt for each model whose job
-// has succeeded. Leaders seal both, and ignore damaged ones.
+// A cluster loses its most recent state when it is restored from a backup. To help it recover, workers keep two kinds
+// of records on the leader's behalf. A memo holds the certificate revocations and the ids of the latest jobs. A receipt
+// describes a job that has succeeded, and is kept beside its model. Both are sealed, so that only coordinators can read
+// or write them, and the leader ignores damaged ones.
 
-// maxMemos is the number of clusters whose memos are kept. A restored cluster needs that of the one that it replaces.
+// maxMemos is the number of clusters for which a worker keeps a memo (a recovery record). One is not enough, because a
+// cluster that was restored from a backup needs the memo of the cluster that it replaces.
 const maxMemos = 4
 
-// Memos has the last memo of each cluster, the newest first.
+// Memos stores the latest memo of each cluster, newest first. A memo is an opaque record that the leader asks workers
+// to keep, so that it can recover recent changes after a restore from a backup.
 type Memos struct {
-	path    string
-	log     *zap.Logger
-	changed chan struct{} // wakes Save; has room for one
-	room    atomic.Int64  // the largest size of the file, which counts towards the budget
-	grown   func()        // is called when that rises
+	path string
+	log  *zap.Logger
+	// changed wakes up Save. It has a buffer of one.
+	changed chan struct{}
+	// room is the largest size that the file has had. It counts towards the size limit of the caches.
+	room atomic.Int64
+	// grown is called whenever room increases.
+	grown func()
 
-	mu  sync.Mutex // guards all
-	all []*pb.Memo // never changed, only replaced
+	mu  sync.Mutex // guards the field below
+	all []*pb.Memo // The slice is replaced on every change and never modified, so All can return it without copying.
 }
 
 func openMemos(path string, log *zap.Logger, grown func()) *Memos {
@@ -43,14 +50,15 @@ func openMemos(path string, log *zap.Logger, grown func()) *Memos {
 	return m
 }
 
-// All returns the memos.
+// All returns the stored memos, newest first. The caller must not modify the slice.
 func (m *Memos) All() []*pb.Memo {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.all
 }
 
-// Put replaces the memo of a cluster. It does not wait for the disk.
+// Put stores memo in place of the previous memo of the same cluster. It returns immediately, and Save writes the change
+// to disk later.
 func (m *Memos) Put(memo *pb.Memo) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,7 +70,7 @@ func (m *Memos) Put(memo *pb.Memo) {
 	}
 }
 
-// Save writes the memos after each change, until ctx ends.
+// Save writes the memos to disk after each change. It runs until ctx is done.
 func (m *Memos) Save(ctx context.Context) error {
 	for ctx.Err() == nil || len(m.changed) > 0 {
 		select {
@@ -84,10 +92,12 @@ func (m *Memos) Save(ctx context.Context) error {
 	return nil
 }
 
-// receiptOf returns the path of the receipt for the path of a model.
+// receiptOf returns the path of the receipt file that belongs to the given model file. A receipt is the leader's record
+// of the job that produced the model.
 func receiptOf(model string) string { return model[:len(model)-len(filepath.Ext(model))] + ".receipt" }
 
-// keepReceipt saves the receipt of a release, if this worker has the model.
+// keepReceipt saves the leader's record of a successful job (the receipt) beside the job's model. It does nothing if r
+// has no receipt or this worker does not have the model.
 func (d *outputs) keepReceipt(r *pb.Release) {
 	if len(r.Receipt) == 0 {
 		return
@@ -99,7 +109,8 @@ func (d *outputs) keepReceipt(r *pb.Release) {
 	}
 }
 
-// Recall answers the leader's question about models.
+// Recall sends the leader the saved records (receipts) of jobs that the cluster may have forgotten, for example after a
+// restore from a backup.
 func (d *outputs) Recall(r *pb.Recall) {
 	answer := &pb.Recalled{}
 	for _, job := range r.JobIds {
@@ -110,7 +121,9 @@ func (d *outputs) Recall(r *pb.Recall) {
 		if receipt, err := os.ReadFile(receiptOf(model)); err == nil {
 			answer.Receipts = append(answer.Receipts, receipt)
 		}
-		if r.Keep { // until the coordinators confirm that they have it
+		// This worker may have the only copy of the model. Delete the marker that allows its eviction, until the
+		// coordinators confirm that they have the model.
+		if r.Keep {
 			d.warnUndeleted(job, os.RemoveAll(model+copySuffix))
 		}
 	}

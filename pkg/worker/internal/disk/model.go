@@ -39,8 +39,8 @@ func (d *outputs) modelPath(job string) (string, error) {
 	return filepath.Join(d.conf.DataDir, "models", job+".safetensors"), nil
 }
 
-// keepModel writes this worker's copy of a model, and reports whether it could. The copy is not synced:
-// the durable one is on the coordinators, and every reader verifies this one.
+// keepModel writes this worker's copy of a model, and reports whether it succeeded. The file is not synced, because the
+// coordinators hold the durable copy and every reader verifies the checksum.
 func (d *outputs) keepModel(job, path string, size int64, write func(io.Writer) error) bool {
 	d.budget.MakeRoom(size)
 	err := cmp.Or(d.conf.Faults.NoSpace(), os.MkdirAll(filepath.Dir(path), 0o755))
@@ -56,8 +56,9 @@ func (d *outputs) keepModel(job, path string, size int64, write func(io.Writer) 
 	return err == nil
 }
 
-// SaveModel returns the SHA-256 of a model, and a function that makes it durable. The tensors must not change while
-// that is in use. The copy on this worker's disk is optional.
+// SaveModel hashes a model and tries to write a copy to this worker's disk. A failure to write the copy is not an
+// error. It returns the model's SHA-256 and a function that uploads the model to the coordinators. The tensors must not
+// change until the upload has finished.
 func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safetensors.Tensor, sources delta.Sources) (sum string, store func(context.Context) error, err error) {
 	path, err := d.modelPath(id)
 	if err != nil {
@@ -66,9 +67,10 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	write := func(to io.Writer) error { return safetensors.Write(to, tensors, metadata) }
 	var f blobstore.File
 	var split *splitModel
+	// Hash the model in the background while the local copy is being written.
 	whole := digest.New()
 	var hashing sync.WaitGroup
-	defer hashing.Wait() // after a panic
+	defer hashing.Wait() // Wait for the goroutine even if this function panics.
 	hashing.Go(func() {
 		defer panics.Catch(&err)
 		if err = write(whole); err == nil {
@@ -77,8 +79,10 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 		}
 	})
 	size, writeCopy := BytesOf(tensors), write
-	var written *splitModel                        // nil if the copy is whole
-	if len(sources.Files) > 0 && d.bucket == nil { // the copies in S3 are self-contained
+	var written *splitModel // written is nil if the local copy is the whole model rather than a delta.
+	// Store the local copy as a delta against the pretrained weights if possible. Do not do so if the file will be
+	// copied to S3, where models must be self-contained.
+	if len(sources.Files) > 0 && d.bucket == nil {
 		if hashing.Wait(); split != nil {
 			size, writeCopy, written = split.delta.Size, split.Write, split
 		}
@@ -99,8 +103,9 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	}, err
 }
 
-// offer lets the other processes of this machine copy a model from its file. split is nil unless that is a delta, to which
-// the reader of the whole model adds the base.
+// offer registers a model file in the machine's shared cache, so that other local processes can copy it instead of
+// downloading it. If the file is a delta against pretrained weights, split describes it, and a process that wants the
+// whole model adds the pretrained weights itself. Otherwise split is nil.
 func (d *Disk) offer(path string, model digest.Sum, split *splitModel) {
 	cache := datacache.Dir(d.conf.ImageCache)
 	path, err := filepath.Abs(path)
@@ -114,11 +119,12 @@ func (d *Disk) offer(path string, model digest.Sum, split *splitModel) {
 	}
 }
 
-// minOffered is the size in bytes below which a model is sent in milliseconds.
+// minOffered is the size in bytes from which a model is registered in the machine's shared cache. Smaller models can be
+// downloaded in milliseconds anyway.
 const minOffered = 1 << 20
 
-// SaveOptimizer returns a function that makes the optimizer's last state durable. The tensors must not change while
-// that is in use.
+// SaveOptimizer returns a function that uploads the final optimizer state to the coordinators. The tensors must not
+// change until the upload has finished.
 func (d *Disk) SaveOptimizer(id string, tensors []safetensors.Tensor) (store func(context.Context) error) {
 	write := func(to io.Writer) error { return safetensors.Write(to, tensors, nil) }
 	describe := sync.OnceValues(func() (blobstore.File, error) { return blobstore.Describe(write) })
@@ -132,7 +138,8 @@ func (d *Disk) SaveOptimizer(id string, tensors []safetensors.Tensor) (store fun
 	}
 }
 
-// OpenModel opens the model of a job, or the part of it that a coordinator asks for. The caller must call release when it has closed the file.
+// OpenModel opens a job's model for a coordinator, or only one part of it if the request specifies a part. The caller
+// must call release after closing the file.
 func (d *Disk) OpenModel(ctx context.Context, r *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error) {
 	if part := blobstore.FileOf(r.GetPart()); r.GetPart() != nil {
 		f, err := d.openPart(r, part)
@@ -142,15 +149,16 @@ func (d *Disk) OpenModel(ctx context.Context, r *pb.FetchModelRequest) (_ io.Rea
 	if err != nil {
 		return nil, 0, release, err
 	}
-	f, err := joinModel(path, func(b delta.Base) (*os.File, error) { return d.sent.OpenUnverified(b.File) }) // the coordinator verifies the model
+	// Skip verifying the pretrained files here, because the coordinator verifies the whole model.
+	f, err := joinModel(path, func(b delta.Base) (*os.File, error) { return d.sent.OpenUnverified(b.File) })
 	if err != nil {
 		return nil, 0, release, err
 	}
 	return f, f.Size(), release, nil
 }
 
-// modelFile returns the path of a job's model on this disk, or of its copy from S3. The caller must
-// call release when it has read the file.
+// modelFile returns the path of a job's model file. If the request asks for the copy in S3, modelFile first downloads
+// that copy to a temporary directory. The caller must call release after reading the file.
 func (d *Disk) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path string, release func(), err error) {
 	release = func() {}
 	if path, err = d.modelPath(r.GetJobId()); err != nil {
@@ -169,7 +177,8 @@ func (d *Disk) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path str
 	return path, func() { _ = os.RemoveAll(dir) }, err
 }
 
-// ReadModel reads the model of a finished job. It fetches one that is missing here, or damaged.
+// ReadModel reads the model of a finished job. If this worker's copy is missing or damaged, ReadModel downloads the
+// model from the coordinators.
 func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.Finder) (*model.File, error) {
 	path, err := d.modelPath(r.GetJob().GetJobId())
 	if err != nil {
@@ -186,8 +195,9 @@ func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.F
 	if err == nil && (r.GetModelSha256() == "" || file.SHA256 == r.GetModelSha256()) {
 		return file, nil
 	}
-	file.Close()                                         // read only: nothing can be lost
-	path = filepath.Join(filepath.Dir(path), "examined") // one examination runs at a time
+	file.Close() // Ignore the error: the file was only read.
+	// A fixed file name is safe, because the worker examines only one model at a time.
+	path = filepath.Join(filepath.Dir(path), "examined")
 	defer os.Remove(path)
 	stored := blobstore.File{SHA256: r.GetModelSha256(), Size: r.GetModelBytes()}
 	if r.GetDelta() != nil {
@@ -195,7 +205,8 @@ func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.F
 	}
 	d.budget.MakeRoom(stored.Size)
 	err = d.coordinators.load(ctx, stored, func(from io.Reader) error {
-		_ = os.MkdirAll(filepath.Dir(path), 0o755) // Create reports the error
+		// Ignore the error: os.Create below fails too if the directory is missing.
+		_ = os.MkdirAll(filepath.Dir(path), 0o755)
 		to, err := os.Create(path)
 		if err != nil {
 			return err
@@ -209,14 +220,15 @@ func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.F
 	return read(path)
 }
 
-// ProvenanceOf reads the header of this worker's copy of a model, with or without its base. It returns zero if that fails.
+// ProvenanceOf reads the provenance metadata from the header of this worker's copy of a model. It works on both whole
+// models and deltas, and returns the zero value on any error.
 func (d *outputs) ProvenanceOf(job string) (p model.Provenance) {
 	path, _, _ := d.model(job)
 	f, err := atomicfile.Open(path)
 	if err != nil {
 		return p
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // Ignore the error: the file was only read.
 	if _, metadata, err := safetensors.ReadHead(f); err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil {
 		return model.Provenance{}
 	}

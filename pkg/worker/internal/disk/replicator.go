@@ -17,51 +17,56 @@ import (
 )
 
 const (
-	// After an upload, that of the job's next checkpoint waits throttleFactor times as long as it took,
-	// and at least minUploadGap. So uploads are under way for 3 % of the time. A longer wait than
-	// maxUploadGap would put too much work at risk.
+	// These constants rate-limit checkpoint uploads. After an upload, the job's next upload waits throttleFactor times
+	// as long as that upload took, so that uploads run for about 3% of the time. The wait is at least minUploadGap. It
+	// is at most maxUploadGap, because a longer wait would put too much training at risk.
 	throttleFactor = 33
 	maxUploadGap   = 5 * time.Minute
 	minUploadGap   = 2 * time.Second
-	// A failed upload is tried again after retryMin, which doubles up to retryMax, and is given up
-	// after maxTries, about half an hour. The next checkpoint is tried anyway.
+	// A failed upload is retried with exponential backoff from retryMin to retryMax. It is abandoned after maxTries
+	// attempts, which take about half an hour. The job's next checkpoint is uploaded regardless.
 	retryMin = time.Second
 	retryMax = 5 * time.Minute
 	maxTries = 14
-	// A worker that stops finishes its uploads, unless they stall for drainTimeout, but retries those that
-	// fail only for drainRetries, which outlasts an election.
+	// A worker that shuts down first finishes its uploads, unless they make no progress for drainTimeout. It retries
+	// failed uploads only for drainRetries, which is long enough for a leader election.
 	drainTimeout = time.Minute
 	drainRetries = 5 * time.Second
 )
 
-// Upload is the work that is left for a job: sending a file and deleting all but Keep of its older
-// ones or, with Keep 0, deleting all.
+// Upload describes a queued upload for a job. After the file has been uploaded to S3, all but the job's newest Keep
+// files there are deleted. If Keep is 0, nothing is uploaded and all of the job's files there are deleted.
 type Upload struct {
-	Entry   checkpoint.Entry
-	State   *checkpoint.State // if not nil, it is sent instead of the file
-	modelOf string            // the job whose model the file is, or ""
+	Entry checkpoint.Entry
+	State *checkpoint.State // State, if not nil, is uploaded from memory instead of the file in Entry.
+	// modelOf is the job's id if the file is a model, and empty if it is a checkpoint.
+	modelOf string
 	Keep    int
-	tries   int // that failed
+	tries   int // number of failed attempts
 	due     time.Time
 }
 
-// Replicator sends checkpoints to one destination while training goes on, which never waits for it.
-// Only the newest checkpoint of a job is sent. A nil replicator does nothing.
+// Replicator uploads checkpoints to one destination in the background, so that training never waits for an upload. If a
+// job has several checkpoints waiting, only the newest is uploaded. A nil Replicator does nothing.
 type Replicator struct {
-	// Send uploads at once. It returns fs.ErrNotExist if the file is gone: a newer one will follow.
-	Send        func(ctx context.Context, job string, u Upload) error
-	destination string // for messages
+	// Send performs an upload immediately, bypassing the queue. It returns fs.ErrNotExist if the file has been deleted.
+	// Such an upload is not retried, because a newer checkpoint will follow.
+	Send func(ctx context.Context, job string, u Upload) error
+	// destination describes where the uploads go, for logs and warnings.
+	destination string
 	warning     *session.Warning
 	log         *zap.Logger
-	wake        chan struct{} // has room for one
+	// wake signals run that the queue has changed. It has a buffer of one.
+	wake chan struct{}
 
-	mu             sync.Mutex        // guards what follows
-	left           map[string]Upload // by job
-	busy           string            // the job whose upload is under way, or ""
-	failed         bool              // the last upload did
-	throttled      string            // the job whose next upload waits until rested
+	mu     sync.Mutex        // guards the fields below
+	left   map[string]Upload // queued uploads, by job id
+	busy   string            // the job whose upload is under way, or ""
+	failed bool              // true if the last upload failed
+	// throttled is the job whose uploads are rate-limited. Its next upload waits until throttledUntil.
+	throttled      string
 	throttledUntil time.Time
-	advanced       time.Time // when an upload last did
+	advanced       time.Time // when an upload last made progress
 }
 
 func newReplicator(send func(context.Context, string, Upload) error, destination string, out *session.Outbox, log *zap.Logger) *Replicator {
@@ -69,7 +74,7 @@ func newReplicator(send func(context.Context, string, Upload) error, destination
 		wake: make(chan struct{}, 1), left: map[string]Upload{}}
 }
 
-// change changes the queue.
+// change calls do with r.mu held, and then wakes up the upload goroutine.
 func (r *Replicator) change(do func()) {
 	if r == nil {
 		return
@@ -83,7 +88,7 @@ func (r *Replicator) change(do func()) {
 	}
 }
 
-// Add queues an upload in place of the older one of the same job.
+// Add queues an upload. It replaces any upload that is already queued for the same job.
 func (r *Replicator) Add(job string, u Upload) { r.change(func() { r.left[job] = u }) }
 
 // Cancel takes the upload of a job out of the queue.
@@ -100,26 +105,28 @@ func (r *Replicator) pending(job string) bool {
 	return queued || r.busy == job
 }
 
-// Forget drops the warning of a job without withdrawing it.
+// Forget forgets that a job has a warning about failed uploads, without notifying the leader. A later failure raises
+// the warning again.
 func (r *Replicator) Forget(job string) {
 	if r != nil {
 		r.warning.Forget(job)
 	}
 }
 
-// Throttle spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
+// Throttle rate-limits the uploads of the given job, which should be the job that is training now, or "" if there is
+// none. Uploads of other jobs are not delayed. Each call also cancels the current delay.
 func (r *Replicator) Throttle(job string) {
 	r.change(func() { r.throttled, r.throttledUntil = job, time.Time{} })
 }
 
-// Idle reports whether an upload would begin at once.
+// Idle reports whether a newly queued upload would start immediately.
 func (r *Replicator) Idle() (idle bool) {
 	r.change(func() { idle = r.busy == "" && !time.Now().Before(r.throttledUntil) })
 	return idle
 }
 
-// next takes the upload from the queue that has been due for longest. If none is due, job is "", and
-// wait says how long to wait for one.
+// next removes and returns the upload that has been due for the longest time. If no upload is due, job is empty and
+// wait is how long to sleep before checking again.
 func (r *Replicator) next() (job string, u Upload, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,14 +147,16 @@ func (r *Replicator) next() (job string, u Upload, wait time.Duration) {
 	return job, u, 0
 }
 
-// finished schedules what follows an upload. One that failed is queued again, unless there is a
-// newer one for the job or it failed too often.
+// finished records the end of an upload, and sets the delay before the job's next upload. A failed upload is queued
+// again with backoff, unless a newer upload is queued for the job or maxTries has been reached.
 func (r *Replicator) finished(job string, u Upload, took time.Duration, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := min(max(throttleFactor*took, minUploadGap), maxUploadGap)
 	if r.busy, r.failed = "", failed; failed {
-		rest = min(rest, time.Minute) // most of the time was probably spent waiting
+		// Limit the delay after a failure. The failed upload probably spent most of its time waiting rather than
+		// sending.
+		rest = min(rest, time.Minute)
 	}
 	if job == r.throttled {
 		r.throttledUntil = time.Now().Add(rest)
@@ -159,7 +168,7 @@ func (r *Replicator) finished(job string, u Upload, took time.Duration, failed b
 	}
 }
 
-// run sends until ctx ends.
+// run performs the queued uploads one at a time, until ctx is done.
 func (r *Replicator) run(ctx context.Context) {
 	ctx = progress.With(ctx, func(string, int64, int64) { r.change(func() { r.advanced = time.Now() }) })
 	for ctx.Err() == nil {
@@ -195,7 +204,8 @@ func (r *Replicator) report(job string, u Upload, err error) {
 	}
 }
 
-// drain waits until everything is sent, or that has failed or stalled.
+// drain is called when the worker shuts down. It lifts the rate limit and waits until all queued uploads have finished,
+// keep failing, or stall.
 func (r *Replicator) drain() {
 	r.change(func() {
 		r.throttled, r.failed, r.advanced = "", false, time.Now()
@@ -223,7 +233,8 @@ func cursorOf(c checkpoint.Cursor) *pb.Cursor {
 	return &pb.Cursor{Epoch: int32(c.Epoch), Step: int64(c.Step)}
 }
 
-// Topics of facts in the outbox.
+// These are the topics under which checkpoint reports are queued for the leader. A report replaces an older one with
+// the same job and topic.
 const factSaved, factCopied = "checkpoint", "copy of a checkpoint"
 
 func savedMessage(job string, e checkpoint.Entry, copied bool) *pb.ConnectRequest {
@@ -232,7 +243,8 @@ func savedMessage(job string, e checkpoint.Entry, copied bool) *pb.ConnectReques
 	}}}
 }
 
-// Replicate runs the replicators while run runs, and then drains them.
+// Replicate uploads checkpoints in the background while it calls run. After run has returned, Replicate waits for the
+// remaining uploads.
 func (d *Disk) Replicate(run func() error) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running, draining sync.WaitGroup
@@ -246,7 +258,9 @@ func (d *Disk) Replicate(run func() error) error {
 	}
 	err := run()
 	for _, r := range all {
-		if r != d.Stores || d.conf.CheckpointDir == "" { // otherwise that directory outlives the coordinators
+		// With Config.CheckpointDir, do not wait for uploads to the coordinators, because that directory outlives the
+		// coordinators.
+		if r != d.Stores || d.conf.CheckpointDir == "" {
 			draining.Go(r.drain)
 		}
 	}

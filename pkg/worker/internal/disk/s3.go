@@ -15,15 +15,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
-// folder keeps copies of checkpoints where they outlive the disks of workers: a series for each job.
-// remote.Folder implements it.
+// folder is remote storage for checkpoints and models, which survives the loss of the workers' disks. Its files are
+// grouped into named series, such as the checkpoints of one job. [remote.Folder] implements it.
 type folder interface {
 	Put(ctx context.Context, series, name string, from *os.File) error
 	Newest(ctx context.Context, series, dir string) (path string, err error)
 	Prune(ctx context.Context, series string, keep int) error
 }
 
-// bucket holds further copies of checkpoints and models in S3 (Config.CopyCheckpoints).
+// bucket stores additional copies of checkpoints and models in S3, at the URL in Config.CopyCheckpoints.
 type bucket struct {
 	to      folder
 	address string
@@ -31,25 +31,30 @@ type bucket struct {
 	log     *zap.Logger
 }
 
-// modelSeries returns the series with the model of a job. The job's key names that of its checkpoints.
+// modelSeries returns the name under which a job's model is stored in S3. The job's checkpoints are stored under the
+// plain job id.
 func modelSeries(job string) string { return job + ".model" }
 
-// try warns if nothing can be written to the folder, which would otherwise show only at the first
-// checkpoint. Workers try names of their own.
+// try writes a test object to S3 and logs a warning if that fails. Without this check, the problem would appear only at
+// the first checkpoint. Each worker uses a separate object name.
 func (b *bucket) try(ctx context.Context, worker string) {
 	if err := remote.Try(ctx, remote.Join(b.address, worker)); err != nil && ctx.Err() == nil {
 		b.log.Warn("cannot write to --copy-checkpoints: jobs would not survive the loss of all disks", zap.String("folder", b.address), zap.Error(err))
 	}
 }
 
-// send is that of a replicator.
+// send uploads a checkpoint or model to S3 and deletes the job's old checkpoints there. If u.Keep is 0, it deletes all
+// of the job's files instead. It is the Send function of the Copies replicator.
 func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 	if u.Keep == 0 {
-		b.outbox.Forget(job, factCopied) // of a copy that was under way
+		// Drop the report of any upload that was still in progress when the job was deleted.
+		b.outbox.Forget(job, factCopied)
 		return errors.Join(b.to.Prune(ctx, job, 0), b.to.Prune(ctx, modelSeries(job), 0))
 	}
 	f, err := atomicfile.Open(u.Entry.Path)
-	if u.modelOf != "" && errors.Is(err, os.ErrNotExist) { // unlike a checkpoint, it has no successor
+	// Warn if a model file is missing. A missing checkpoint is harmless because a newer one will follow, but there is
+	// only one model.
+	if u.modelOf != "" && errors.Is(err, os.ErrNotExist) {
 		text := fmt.Sprintf("warning: the model has no copy in %s, because the worker's file was deleted or could not be written; `lockstep download` gives it", b.address)
 		b.log.Warn(text, zap.String("job", u.modelOf))
 		b.outbox.Note(session.Note(u.modelOf, text))
@@ -57,7 +62,7 @@ func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // opened for reading
+	defer f.Close() // Ignore the error: the file was only read.
 	if err := b.to.Put(ctx, job, filepath.Base(u.Entry.Path), f); err != nil || u.modelOf != "" {
 		return err
 	}
@@ -69,8 +74,8 @@ func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 	return nil
 }
 
-// fetch brings the newest copy of a job's checkpoints to a file in dir. It tries again until ctx
-// ends, unless there is no copy.
+// fetch downloads the job's newest checkpoint from S3 into dir, and returns the file's path. It retries until ctx is
+// done, unless S3 has no checkpoint of the job.
 func (b *bucket) fetch(ctx context.Context, job, dir string) (path string, err error) {
 	if b == nil {
 		return "", errors.New("this worker has no --copy-checkpoints, from which the job must continue")

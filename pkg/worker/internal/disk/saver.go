@@ -15,13 +15,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
-// saveFunc saves a state. It may call written once it no longer reads the tensors; until then, or until it
-// returns, they do not change.
+// saveFunc writes a checkpoint. The tensors of s do not change until the function calls written or returns. It may call
+// written as soon as it no longer reads the tensors, so that training can resume.
 type saveFunc func(s *checkpoint.State, written func()) (checkpoint.Entry, error)
 
-// Saver writes checkpoints of one job while it trains. Training waits until the operating
-// system or a copy has the bytes, and continues while a goroutine hashes and syncs them. If the previous checkpoint
-// is still being synced, the next one waits for it, so a slow disk slows down training.
+// Saver writes the checkpoints of one job while the job trains. Training pauses only until the data have been handed to
+// the operating system or copied in memory. A goroutine then hashes and syncs the file.
+//
+// A checkpoint waits until the previous one has been synced, so a slow disk slows down training.
 type Saver struct {
 	job     string
 	save    saveFunc
@@ -29,24 +30,29 @@ type Saver struct {
 	log     *zap.Logger
 	warning *session.Warning
 
-	idle chan struct{} // holds one token while nothing is being written
-	at   fmt.Stringer  // of the newest checkpoint, or nil; only the holder of the token may use this, path and err
+	// idle is a semaphore that holds a token while no checkpoint is being written.
+	idle chan struct{}
+	// at is the training position of the newest checkpoint, or nil. Only the goroutine that holds the idle token may
+	// access at, path and err.
+	at   fmt.Stringer
 	path string
 	err  error // the result of the last write
 
-	sealing atomic.Int64 // a time.Duration
+	// sealing is the time.Duration that writing and hashing the newest checkpoint took.
+	sealing atomic.Int64
 	failed  atomic.Bool
 }
 
-// NewSaver returns a saver, which must be closed.
+// NewSaver returns a Saver for the given job. The caller must close it.
 func NewSaver(job string, save saveFunc, out *session.Outbox, log *zap.Logger) *Saver {
 	s := &Saver{job: job, save: save, outbox: out, log: log, warning: session.NewWarning("saving checkpoints", out), idle: make(chan struct{}, 1)}
 	s.idle <- struct{}{}
 	return s
 }
 
-// Start writes the state that view returns, unless that is nil or already on the disk, and returns when the state may
-// change again. States are equal if their positions at are.
+// Start begins to write a checkpoint of the state that view returns, and returns as soon as training may modify that
+// state again. at identifies the state. Start writes nothing if the checkpoint for at is already on disk, or if view
+// returns nil.
 func (s *Saver) Start(ctx context.Context, at fmt.Stringer, view func() (*checkpoint.State, error)) error {
 	select {
 	case <-s.idle:
@@ -71,7 +77,9 @@ func (s *Saver) Start(ctx context.Context, at fmt.Stringer, view func() (*checkp
 		written()
 		s.idle <- struct{}{}
 	}()
-	<-done // even if ctx ends: a state that changed meanwhile would be saved with a valid seal
+	// Wait even if ctx is done. If training modified the tensors during the write, the checkpoint would be corrupt but
+	// have a valid checksum.
+	<-done
 	return nil
 }
 
@@ -95,8 +103,8 @@ func (s *Saver) saved(state *checkpoint.State, written func()) (entry checkpoint
 	return s.save(state, written)
 }
 
-// Wait waits until the current write has ended, and returns its panic, if any. An error of the disk is
-// only a warning.
+// Wait waits for the write in progress to finish. It returns an error only if the write panicked or ctx is done. A disk
+// error merely raises a warning on the job.
 func (s *Saver) Wait(ctx context.Context) error {
 	select {
 	case <-s.idle:
@@ -117,7 +125,8 @@ func (s *Saver) Busy() bool { return len(s.idle) == 0 }
 // Failed reports whether the last finished write has failed.
 func (s *Saver) Failed() bool { return s.failed.Load() }
 
-// Forget makes the next Start write its state even if that is on the disk. It does nothing during a write.
+// Forget makes the next call of Start write a checkpoint even if the same state is already on disk. Forget has no
+// effect while a write is in progress.
 func (s *Saver) Forget() {
 	select {
 	case <-s.idle:

@@ -11,8 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
-// Spool writes a checkpoint to a file, verifies it, and then calls use with that file. If the disk fails, use
-// gets the checkpoint unverified. It is read only once, because a rank that passes it on cannot send it again.
+// Spool buffers an incoming checkpoint in a temporary file, verifies it, and then passes the file's contents to use. If
+// the disk fails, use receives the checkpoint without prior verification. Even then Spool reads the input only once,
+// because a worker that is forwarding the checkpoint cannot send it again.
 func (d *Disk) Spool(job string, from io.Reader, use func(io.Reader) error) error {
 	d.budget.MakeRoom(d.entryOf(job).Bytes)
 	file, err := os.Create(d.path("incoming"))
@@ -20,7 +21,7 @@ func (d *Disk) Spool(job string, from io.Reader, use func(io.Reader) error) erro
 		return use(from)
 	}
 	defer os.Remove(file.Name())
-	defer file.Close() // nothing in it has to last
+	defer file.Close() // Ignore the error: the file is temporary.
 	return d.spoolTo(file, from, use)
 }
 
@@ -40,10 +41,10 @@ func (d *Disk) spoolTo(file io.ReadWriteSeeker, from io.Reader, use func(io.Read
 	return use(bufio.NewReader(content))
 }
 
-// spoolWriter keeps the bytes that its file does not take.
+// spoolWriter writes to a file. Once a write has failed, it keeps all bytes that did not reach the file in memory.
 type spoolWriter struct {
 	file      io.Writer
-	err       error // of the first write that failed
+	err       error // the first write error
 	unwritten bytes.Buffer
 }
 
