@@ -13,33 +13,39 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
-// Work may take any time while it advances. What stands still is found in four ways:
+// Work may take any amount of time as long as it makes progress. Four mechanisms detect a hang:
 //
-//	the worker's own work hangs     its watchdog stops the heartbeats, so that it counts as lost
-//	its disk hangs                  the same, also while the worker is free or waits
-//	a process or a link is gone     heartbeats and the keepalive of the ring
-//	no member of a job advances     the leader's stall timeout
+//	what hangs or fails             what detects it
+//	the worker's own work           its watchdog, which stops the heartbeats so that it counts as lost
+//	the worker's disk               the same watchdog, even while the worker is free or waiting
+//	a process or a network link     the heartbeats, and the keepalive of the ring's connections
+//	all members of a job            the leader's stall timeout
 //
-// Waiting for other ranks therefore needs no deadline of its own.
+// A rank that waits for other ranks therefore needs no deadline of its own.
 
-// forever is the timeout of a wait that others supervise.
+// forever is the timeout for waits that need no deadline, because the watchdog, the heartbeats or the leader would
+// detect a hang.
 const forever = 100 * 365 * 24 * time.Hour
 
-// activity tells work that advances from work that hangs. Its zero value is idle. All methods may be called
-// from any goroutine, but only one at a time may call allow.
+// activity tracks whether the worker is making progress, so that the watchdog can distinguish slow work from hung work.
+// The zero value is an idle worker. All methods are safe for concurrent use, except that only one goroutine at a time
+// may call allow.
 type activity struct {
-	// counters grow while the tensor engine computes and the ring sends. They are set before the first use.
+	// counters return progress counts of the tensor engine and of the all-reduce ring. They must be set before the
+	// activity is first used.
 	counters []func() uint64
 
 	events atomic.Uint64
-	busy   atomic.Int32 // positive while the worker has work and waits for nobody
-	slack  atomic.Int64 // see allow
+	// busy is positive while the worker has work to do and is not waiting for another machine.
+	busy atomic.Int32
+	// slack is the extra time.Duration for which the work may currently show no progress. The method allow sets it.
+	slack atomic.Int64
 }
 
 // advance records progress.
 func (a *activity) advance() { a.events.Add(1) }
 
-// count returns a number that grows while the work advances.
+// count returns a counter that increases whenever the work makes progress.
 func (a *activity) count() uint64 {
 	n := a.events.Load()
 	for _, counter := range a.counters {
@@ -48,11 +54,12 @@ func (a *activity) count() uint64 {
 	return n
 }
 
-// resume records that work begins or goes on, and pause that it ends or waits for others.
+// resume marks the worker as busy, so that the watchdog expects progress. pause undoes that when the work ends or
+// starts to wait for another machine.
 func (a *activity) resume() { a.busy.Add(1) }
 func (a *activity) pause()  { a.busy.Add(-1) }
 
-// await waits until ctx ends, and returns the cause.
+// await blocks until ctx is done and returns the cause. The watchdog does not treat this wait as a hang.
 func (a *activity) await(ctx context.Context) error {
 	a.pause()
 	defer a.resume()
@@ -60,8 +67,8 @@ func (a *activity) await(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// allow lets the work show no progress for an additional time, until end is called. It is for work whose
-// progress cannot be observed, such as syncing a file.
+// allow extends the watchdog's timeout by d until end is called. Use it around work whose progress cannot be observed,
+// such as syncing a file.
 func (a *activity) allow(d time.Duration) (end func()) {
 	before := a.slack.Swap(int64(d))
 	return func() {
@@ -70,35 +77,41 @@ func (a *activity) allow(d time.Duration) (end func()) {
 	}
 }
 
-// watching returns a context whose reports of progress count.
+// watching returns a context that forwards progress reports (see package progress) to a, so that they count as progress
+// for the watchdog.
 func (a *activity) watching(ctx context.Context) context.Context {
 	return progress.With(ctx, func(string, int64, int64) { a.advance() })
 }
 
-// watchdogChecks is the number of checks within the timeout of a watchdog.
+// watchdogChecks is how many times the watchdog checks for progress within one timeout period.
 const watchdogChecks = 20
 
-// watchdog finds out that the worker's own work or its disk hangs. If the work continues after all, the timeout
-// doubles for the rest of the job, so that a job with longer silences still finishes.
+// watchdog detects that the worker's own work or its disk hangs. It then stops the heartbeats, so that the leader
+// treats the worker as lost.
+//
+// If the work resumes after all, the timeout doubles for the rest of the job. A job that regularly has long periods
+// without visible progress can therefore still finish.
 type watchdog struct {
 	reporter *reporter
 	timeout  func() time.Duration
-	disk     func() error // see machine.DiskWatch.Err
-	outbox   *session.Outbox
-	log      *zap.Logger
+	// disk returns an error while the data directory cannot be written. See [machine.DiskWatch.Err].
+	disk   func() error
+	outbox *session.Outbox
+	log    *zap.Logger
 
 	hung atomic.Bool
 }
 
-// run watches until ctx ends. It counts checks instead of reading the clock, so the time during which
-// the whole process was suspended does not count.
+// run checks for hangs until ctx is done. It measures time by counting its checks instead of reading the clock, so that
+// a suspension of the whole process is not mistaken for a hang.
 func (w *watchdog) run(ctx context.Context) error {
 	var (
-		work        = &w.reporter.work
-		job         string
-		seen        uint64
-		quiet       time.Duration // since the work last advanced
-		still       time.Duration // the same, but only while it is busy
+		work  = &w.reporter.work
+		job   string
+		seen  uint64
+		quiet time.Duration // time since the work last made progress
+		// still is like quiet, but is also reset whenever the worker is idle or waiting.
+		still       time.Duration
 		falseAlarms int
 	)
 	for {
@@ -127,7 +140,8 @@ func (w *watchdog) run(ctx context.Context) error {
 	}
 }
 
-// leave stops the heartbeats. It logs last, because the log may be on a disk that hangs.
+// leave stops the heartbeats, so that the leader treats this worker as lost, and reports the reason. It writes to the
+// log last, because the log file may be on the disk that hangs.
 func (w *watchdog) leave(job, why string) {
 	if !w.hung.Swap(true) {
 		w.outbox.Note(session.Note(job, why))

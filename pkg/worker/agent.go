@@ -20,39 +20,48 @@ import (
 )
 
 var (
-	// errSuperseded is the cause of a cancelled generation that a new order replaces.
+	// errSuperseded is the cancellation cause when a new order from the leader ends the current training run
+	// (generation).
 	errSuperseded = errors.New("superseded by a new order")
-	// errStopping is the cause of a generation that ends because the worker stops.
+	// errStopping is the cancellation cause when training ends because the worker is shutting down.
 	errStopping = errors.New("the worker stops")
 )
 
-// agent carries out orders by running generations. It has at most one job:
+// agent carries out the leader's orders to join or leave a job. For each assignment it runs a generation, which is a
+// period of training with one fixed set of workers. The agent has at most one job at a time:
 //
 //	        Assignment             Assignment, same job, higher generation
 //	free -------------> assigned ---+
 //	 ^                   |   ^      |
 //	 +----- Release -----+   +------+
 //
-// An assignment to another job implies the release from the first. A repeated order
-// changes nothing. The job's state stays in memory from one generation to the next,
-// until the worker becomes free. An invitation is an assignment that only prepares the job.
+// An assignment to a different job implies a release from the current job. A repeated order has no effect. The job's
+// training state stays in memory from one generation to the next, until the worker becomes free. An invitation is an
+// assignment that only asks the worker to prepare the job.
 type agent struct {
 	world
-	probe   probe // nil if the network is not measured
+	// probe measures the link to another worker. It is nil if links are not measured.
+	probe   probe
 	tcp     *slowStart
 	id      string
 	threads int
 	orders  <-chan session.Order
 	prepare func(ctx context.Context, a *pb.Assignment) (*task, error)
-	newest  func(job string, decode checkpoint.Decoder) (*checkpoint.State, error) // nil if there is none
-	save    func(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error)
-	remove  func(job string) // deletes the files of a job
-	// use protects the files of a job from eviction, and released is told of every release.
+	// newest loads the job's newest local checkpoint. It returns nil if there is no checkpoint.
+	newest func(job string, decode checkpoint.Decoder) (*checkpoint.State, error)
+	save   func(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error)
+	remove func(job string) // deletes the files of a job
+	// use protects a job's files from cache eviction until done is called. released is called for every Release order,
+	// except those that delete the job or request an upload.
 	use      func(job string) (done func())
 	released func(*pb.Release)
-	upload   func(*pb.Release)            // obeys hand_over
-	watch    func() (deleted func() bool) // see disk.Disk.Watch
-	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
+	// upload uploads the job's newest checkpoint when the leader requests it with Release.HandOver.
+	upload func(*pb.Release)
+	// watch returns a function that reports whether cached files have been deleted since the call. See
+	// [disk.Disk.Watch].
+	watch func() (deleted func() bool)
+	// stores uploads checkpoints to the coordinators, and copies uploads them to S3. restore downloads such an uploaded
+	// checkpoint.
 	stores, copies *disk.Replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
 	memory         *budget
@@ -62,37 +71,51 @@ type agent struct {
 	audit          *audit
 	log            *zap.Logger
 
-	// stopTimeout is how long a worker that stops may take to finish its step.
+	// stopTimeout is how long the worker may take to finish its current step when it shuts down.
 	stopTimeout time.Duration
 	supervision *supervision
 
 	job *assigned // nil if the worker is free
 }
 
-// assigned is the job of the agent. The goroutine of the current generation owns task,
-// replica and saver until ended is closed.
+// assigned holds the state of the job to which this worker is assigned. Until ended is closed, only the goroutine that
+// runs the current generation may use task, replica and saver.
 type assigned struct {
 	id         string
 	generation uint64
-	cancel     context.CancelCauseFunc // ends the generation at once
-	leave      context.CancelCauseFunc // ends it after its step
-	ended      chan struct{}
-	unpin      func() // lets its files be evicted
+	// cancel stops training immediately.
+	cancel context.CancelCauseFunc
+	// leave stops training after the step in progress.
+	leave context.CancelCauseFunc
+	ended chan struct{}
+	// unpin allows the job's files to be evicted from the cache again.
+	unpin func()
 
-	preparing  *preparation // nil before it starts and after it ends
-	deleted    func() bool  // watches the caches since the preparation began
-	reload     bool         // the last generation failed on this worker's disk or data
-	first      atomic.Bool  // this worker has rank 0, which copies the checkpoints
-	mismatch   error        // once set, no state with this key can be trusted
-	delivered  bool         // this worker has stored the model beside a last checkpoint, and has nothing to hand over
-	saveFailed bool         // the last checkpoint did; only the saver uses it
-	leaving    bool         // no step follows the next checkpoint
-	task       *task
-	replica    *replica
-	saver      *saver
+	// preparing is the preparation of the job that is in progress, or nil.
+	preparing *preparation
+	// deleted reports whether cached files have been deleted since the job's preparation began.
+	deleted func() bool
+	// reload is true if training failed because of this worker's disk or data, so that the job must be prepared again.
+	reload bool
+	// first is true if this worker has rank 0, which is the rank that uploads the checkpoints.
+	first atomic.Bool
+	// mismatch is set once the workers' results have differed. From then on, no state stored under this job id can be
+	// trusted.
+	mismatch error
+	// delivered is true if this worker has uploaded the final model without skipping the last checkpoint. It then has
+	// no state to save when it leaves the job.
+	delivered bool
+	// saveFailed is true if the last checkpoint could not be written. Only the saver uses this field.
+	saveFailed bool
+	// leaving is true if the worker is leaving the job, so that training will not continue after the next checkpoint.
+	leaving bool
+	task    *task
+	replica *replica
+	saver   *saver
 }
 
-// assign starts a generation, unless it or a later one has already started.
+// assign starts a goroutine that trains with the set of workers (the generation) given in the assignment. It does
+// nothing if that generation or a later one has already been started.
 func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	if a.job != nil && a.job.id == want.JobId && a.job.generation >= want.Generation {
 		return
@@ -108,13 +131,18 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	if a.job == nil {
 		a.job = &assigned{id: want.JobId, unpin: a.use(want.JobId)}
 		a.throttle(want.JobId)
-		a.stores.Forget(want.JobId) // the job has dropped the warning of a failed hand-over
+		// The coordinator has dropped any warning about a failed upload. Forget it here too, so that a new failure
+		// raises it again.
+		a.stores.Forget(want.JobId)
 	} else {
 		a.job.stop()
 	}
+	// Reports about the previous generation are obsolete, so stop resending them.
 	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)
 	j := a.job
 	a.reporter.attend(j.id, want.Generation)
+	// Cancelling hardStop interrupts training immediately, while cancelling softStop lets the current step finish. A
+	// shutdown of the worker cancels only softStop.
 	hardStop, cancel := context.WithCancelCause(a.reporter.work.watching(context.WithoutCancel(ctx)))
 	softStop, leave := context.WithCancelCause(hardStop)
 	heard := context.AfterFunc(ctx, func() { leave(errStopping) })
@@ -128,9 +156,9 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	}()
 }
 
-// leave ends the current generation after the step in progress, which therefore counts for all
-// ranks, unless that takes longer than stopTimeout. Then it saves the state and hands it over, because all
-// workers of the job may be stopping.
+// leave takes the worker out of its job during shutdown. It waits up to stopTimeout for the step in progress, so that
+// all ranks complete that step. It then saves the training state and queues it for upload, because all other workers of
+// the job may be shutting down too.
 func (a *agent) leave() {
 	j := a.job
 	if j == nil || a.stopTimeout == 0 {
@@ -155,15 +183,16 @@ func (a *agent) leave() {
 	}
 }
 
-// announce tells the coordinator that this worker stops, so that the job goes on without it.
+// announce notifies the coordinator that this worker is shutting down, so that the job continues without it.
 func (a *agent) announce() {
 	a.outbox.Fact("", factLeaving, &pb.ConnectRequest{Message: &pb.ConnectRequest_Leaving{Leaving: &pb.Leaving{}}})
 }
 
-// attempt runs one generation and reports why it ended. When softStop ends, so does the generation,
-// at the next step boundary; when hardStop ends, it ends at once. After a panic attempt drops the job's
-// state, which may be half changed. It does so last, because that waits for a checkpoint in
-// progress, and the other ranks need the report.
+// attempt trains with one set of workers (a generation), and reports to the coordinator why that ended. Cancelling
+// softStop ends training at the next step boundary, and cancelling hardStop ends it immediately.
+//
+// After a panic, attempt drops the job's training state, which may be half updated. It sends its report first, because
+// dropping the state waits for any checkpoint in progress, and the other ranks cannot continue without the report.
 func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *pb.Assignment, rank int) {
 	err := func() (err error) {
 		defer panics.Catch(&err)
@@ -172,7 +201,9 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 			if softStop.Err() != nil || !j.lostFiles(err) {
 				return err
 			}
-			if j.reload = true; !want.Invited { // the next generation prepares the job again
+			// Cached files were deleted, so the job must be prepared again. An invited worker retries right away. A
+			// ring member reports a broken ring, and prepares the job when it gets its next assignment.
+			if j.reload = true; !want.Invited {
 				return &brokenError{err: fmt.Errorf("cached files were deleted, and will be fetched again: %w", err)}
 			}
 		}
@@ -187,9 +218,11 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 		a.reporter.forget()
 	}
 	if wrong, ok := errors.AsType[*mismatchError](err); ok {
-		j.mismatch = wrong // the generation has reported it
+		j.mismatch = wrong // generation.run has already reported the mismatch to the coordinator.
 	} else if softStop.Err() == nil {
-		if want.Invited { // the report may arrive after the invitation has ended, and must not fail the job then
+		// Blame only this worker for an error while it was merely invited to prepare the job. The report may arrive
+		// after the invitation has ended, and must not fail the whole job then.
+		if want.Invited {
 			err = &localError{err: err}
 		}
 		j.reload = j.reload || errors.As(err, new(*localError))
@@ -197,20 +230,22 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 	}
 }
 
-// drop forgets everything about j, including its state.
+// drop closes the data of job j and frees its training state.
 func (a *agent) drop(j *assigned) {
 	a.unload(j)
 	a.discard(j)
 	a.reporter.forget()
 }
 
-// work runs one generation of j.
+// work prepares job j if necessary, and then trains it with the workers listed in the assignment until that generation
+// ends.
 func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.Assignment, rank int) error {
 	log := a.log.With(zap.String("job", j.id), zap.Uint64("generation", j.generation))
 	if j.delivered = false; j.mismatch != nil {
 		return j.mismatch
 	}
-	if j.reload { // the disk or data may have been repaired
+	// Prepare the job again after a local failure, because the disk or the data may have been repaired since.
+	if j.reload {
 		a.unload(j)
 	}
 	if j.task == nil {
@@ -248,7 +283,8 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 	return err
 }
 
-// standBy answers an invitation. It reads the weights, reports that the worker is ready, and waits for the next order.
+// standBy handles an invitation, which asks the worker to get ready to join a running job. It loads the weights,
+// reports that the worker is ready, and waits for the next order.
 func (a *agent) standBy(ctx context.Context, j *assigned, log *zap.Logger) error {
 	if j.replica == nil {
 		if err := a.fitReplica(j, []int{0}, []int{0}, log); err != nil {
@@ -260,7 +296,8 @@ func (a *agent) standBy(ctx context.Context, j *assigned, log *zap.Logger) error
 	return a.reporter.work.await(ctx)
 }
 
-// report tells the coordinator why a generation ended.
+// report sends the error that ended training to the coordinator: RingBroken if the job can continue with a new ring,
+// and JobFailed otherwise.
 func (a *agent) report(j *assigned, err error) {
 	log := a.log.With(zap.String("job", j.id), zap.Uint64("generation", j.generation), zap.Error(err))
 	var broken *brokenError
@@ -278,7 +315,9 @@ func (a *agent) report(j *assigned, err error) {
 	}
 	var local *localError
 	log.Error("job failed")
-	var history []*pb.EpochResult // complete, because a search compares trials by their epochs
+	// Send the results of the finished epochs with the failure, because a hyperparameter search compares its trials by
+	// those results.
+	var history []*pb.EpochResult
 	if j.replica != nil && j.task != nil {
 		history = historyMessage(j.task.metrics, shorten(j.replica.history))
 	}
@@ -287,7 +326,7 @@ func (a *agent) report(j *assigned, err error) {
 	}}})
 }
 
-// stop ends the current generation and waits for it.
+// stop interrupts training immediately and waits for the training goroutine to exit.
 func (j *assigned) stop() {
 	if j.cancel != nil {
 		j.cancel(errSuperseded)
@@ -313,15 +352,16 @@ func (a *agent) release() {
 	a.throttle("")
 }
 
-// throttle tells the replicators which job trains.
+// throttle rate-limits the checkpoint uploads of the job that is now training. An empty job lifts the limit.
 func (a *agent) throttle(job string) {
 	a.stores.Throttle(job)
 	a.copies.Throttle(job)
 }
 
-// unload closes the job's data and its saver, but keeps its state in memory.
+// unload closes the job's datasets and its checkpoint saver, but keeps the training state in memory.
 func (a *agent) unload(j *assigned) {
-	if j.replica != nil { // a checkpoint may still be syncing
+	// Extend the watchdog's timeout, because closing the saver waits for any checkpoint that is still being synced.
+	if j.replica != nil {
 		defer a.reporter.work.allow(blobstore.ReadTime(j.replica.bytes))()
 	}
 	if j.saver != nil {
@@ -335,7 +375,8 @@ func (a *agent) unload(j *assigned) {
 	j.saver, j.task, j.reload = nil, nil, false
 }
 
-// Topics of facts (see outbox).
+// These are the topics of the reports that the worker resends in every session with a leader. A report replaces an
+// older one with the same job and topic. See [session.Outbox.Fact].
 const (
 	factBroken     = "ring broken"
 	factFailed     = "failed"
@@ -345,6 +386,7 @@ const (
 	factMismatch = "mismatch"
 	factNetwork  = "network"
 	factReady    = "ready"
-	factLeaving  = "leaving" // of no job
-	factVacated  = "vacated" // of no job, so that there is only one
+	factLeaving  = "leaving" // sent with an empty job id
+	// factVacated is sent with an empty job id, so that each report replaces the previous one, whatever its job.
+	factVacated = "vacated"
 )

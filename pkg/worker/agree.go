@@ -14,32 +14,37 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// agreeWords is the number of words that each rank contributes to the agreement: 1 if it
-// has a state, the state's epoch, step, attempt and edition, and how many of the last steps it has
-// measured.
+// agreeWords is the number of int32 values that each rank contributes when the ranks compare their training states. The
+// values are a flag that is 1 if the rank has a state; the state's epoch, step, attempt and edition (numerics version);
+// and the number of recent steps for which the rank has metrics.
 const agreeWords = 6
 
-// releaseVote is added to the last word of every rank by each rank of release 0.9 or later. It exceeds reporterPoints, so
-// the sum counts those ranks. Release 0.8 only compares these words with each other, and so does not notice it.
+// releaseVote lets the ranks detect a worker of release 0.8. Every worker of release 0.9 or later adds releaseVote to
+// the last of each rank's agreeWords. The constant exceeds reporterPoints, the largest regular value of that word, so
+// the sum reveals how many workers voted. Release 0.8 only compares these words with each other, so the votes do not
+// affect it.
 const releaseVote = 1 << 16
 
-// stagesVote is added likewise by each rank of release 0.10 or later, which can gather Muon's updates in stages. The sum of
-// these votes stays below releaseVote, so release 0.9 does not notice it.
+// stagesVote lets the ranks detect whether all of them can all-gather Muon's updates in stages. Every worker of release
+// 0.10 or later adds it to the same words as releaseVote. The sum of these votes stays below releaseVote, so it does
+// not affect release 0.9.
 const stagesVote = 1
 
-// agree brings all ranks to the same state: the most advanced one.
-// One sum over the ring, to which each rank contributes only its own words,
-// tells every rank what all have. So all take the same decision without a leader. Ranks
-// that are behind copy the state (see chain). The comparison of all replicas that follows is also the
-// barrier: no rank takes a step, which would change the state that others still copy.
+// agree brings all ranks to the most advanced training state that any of them has.
 //
-// A rank that is ahead used the same sums that the others missed, so every rank has
-// contributed to the state that all adopt.
+// Each rank writes its position into its own slots of a vector, and one all-reduce gives the whole vector to every
+// rank. All ranks therefore reach the same decision without a leader. Ranks that are behind then copy the state (see
+// chain). The final comparison of all states also acts as a barrier: no rank may take a step while others are still
+// copying its state.
+//
+// It is safe to adopt the state of a rank that is ahead. That rank completed an all-reduce to which all ranks had
+// contributed, and whose result the others merely missed.
 func (g *generation) agree(ctx context.Context) error {
 	best, holders, behind, err := g.furthest(ctx)
 	if err != nil {
 		return err
 	}
+	// Training must not restart from a state older than the job's last checkpoint.
 	floor := positionOf(g.assignment.GetCheckpoint().GetCursor())
 	switch {
 	case len(holders) == 0 && floor != position{}:
@@ -50,7 +55,8 @@ func (g *generation) agree(ctx context.Context) error {
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) == 0:
 		g.replica.start()
-		g.replica.held = !g.task.evaluatesStart // see evaluateStart
+		// If the start weights must be evaluated, the state counts as complete only after evaluateStart has done so.
+		g.replica.held = !g.task.evaluatesStart
 	default:
 		withdraw, err := g.share(ctx, best, holders, behind)
 		defer withdraw()
@@ -65,8 +71,9 @@ func (g *generation) agree(ctx context.Context) error {
 	return nil
 }
 
-// share takes this rank's part in passing on the state at a position. The caller must call withdraw when all
-// ranks have the state, and after an error.
+// share does this rank's part in distributing the training state at the given position: it serves the state, downloads
+// it, or does both. holders lists the ranks that have the state, and behind lists the others. The caller must call
+// withdraw once all ranks have the state, and also after an error.
 func (g *generation) share(ctx context.Context, at position, holders, behind []int) (withdraw func(), err error) {
 	through, withdraw := func(r io.Reader) io.Reader { return r }, func() {}
 	source, copied := chain(holders, behind, g.rank)
@@ -81,13 +88,18 @@ func (g *generation) share(ctx context.Context, at position, holders, behind []i
 	return withdraw, g.copyFrom(ctx, source, at, through)
 }
 
-// furthest returns the highest position of all ranks, the ranks that have it, and the others. Of
-// those that have it, the one that measured most steps speaks. It also enables what earlier releases lack, if no rank runs those.
+// furthest exchanges the positions of all ranks. It returns the most advanced position, the ranks whose state is at
+// that position, and the remaining ranks.
+//
+// It also chooses the rank that reports progress: of the most advanced ranks, the one that has metrics for the most
+// steps. Finally, it enables newer protocol features if all ranks support them.
 func (g *generation) furthest(ctx context.Context) (best position, holders, behind []int, err error) {
 	words := make([]int32, agreeWords*len(g.members))
 	if r := g.replica; r.held {
 		copy(words[agreeWords*g.rank:], []int32{1, int32(r.at.Epoch), int32(r.at.Step), int32(r.at.Attempt), int32(r.at.Edition), int32(g.reporter.measured(g.task, r.at))})
 	}
+	// Vote for the protocol features that this release supports. The votes share the last word of each rank with its
+	// count of measured steps.
 	own := &words[agreeWords*g.rank+5]
 	measured := *own
 	for rank := range g.members {
@@ -102,6 +114,7 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 		g.allowStripes()
 	}
 
+	// Every rank now has the same vector, so all ranks reach the same result.
 	speaker := 0
 	for rank := range g.members {
 		w := words[agreeWords*rank:]
@@ -125,7 +138,7 @@ func (g *generation) wanted(at position) *pb.FetchStateRequest {
 	return &pb.FetchStateRequest{JobId: g.task.job, Generation: g.assignment.Generation, Cursor: at.cursor()}
 }
 
-// offer lets other ranks copy the replica's state, which must not change until withdraw is called.
+// offer lets other ranks download this rank's training state. The state must not change until withdraw is called.
 func (g *generation) offer() (withdraw func(), err error) {
 	state, err := g.replica.view(g.task)
 	if err != nil {
@@ -141,8 +154,8 @@ func (g *generation) offer() (withdraw func(), err error) {
 	}), nil
 }
 
-// copyFrom replaces the replica's state by that of another rank. A state that the replica holds is overwritten
-// only when the whole transfer has succeeded: if the source is lost, it may be the most advanced one left.
+// copyFrom replaces this rank's training state with the state of rank source. An existing state is overwritten only
+// after the whole transfer has succeeded, because it may be the most advanced state left if the source fails.
 func (g *generation) copyFrom(ctx context.Context, source int, at position, through func(io.Reader) io.Reader) error {
 	who := g.members[source]
 	var state *checkpoint.State
@@ -153,7 +166,9 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 	})
 	if g.reporter.work.resume(); err != nil {
 		failure := &brokenError{err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
-		if status.Code(err) != codes.FailedPrecondition { // otherwise it answered: its own source or its generation has failed
+		// Blame the source unless it replied with FailedPrecondition. That reply means that the source is alive, but
+		// has left the ring or could not get the state itself.
+		if status.Code(err) != codes.FailedPrecondition {
 			failure.suspect = who.WorkerId
 		}
 		return failure

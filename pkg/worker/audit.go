@@ -9,17 +9,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// audit logs which records were used, as one JSON object per line:
+// audit logs which training records each step used, as one JSON object per line:
 //
 //	{"computed":{"job":…,"gen":…,"attempt":…,"epoch":…,"step":…,"lane":…,"records":[…]}}
 //	{"committed":{"job":…,"gen":…,"attempt":…,"epoch":…,"step":…}}
 //
-// Records are numbered in the order of the shards. For a preshuffled job, shard.Manifest.FileIndex gives their places in the files.
+// Records are numbered in shard order. For a preshuffled job, shard.Manifest.FileIndex maps these numbers to positions
+// in the original files.
 //
-// A computed line is written before the lane's gradient is summed, a committed line after
-// this worker has finished the step. Only the last committed attempt at a step counts. Lines
-// survive kill -9 of the worker, but perhaps not a crash of the machine. A nil audit writes
-// nothing.
+// A "computed" line is written for each lane (slice of the global batch) before its gradient is all-reduced. A
+// "committed" line is written after this worker has finished the step. If a step was attempted several times, only the
+// last committed attempt counts. The lines survive kill -9 of the worker, but not necessarily a crash of the machine. A
+// nil audit writes nothing.
 type audit struct {
 	mu   sync.Mutex // guards file
 	file *os.File
@@ -47,7 +48,8 @@ func openAudit(path string) (*audit, error) {
 	return &audit{file: f}, nil
 }
 
-// computed records the micro-batches of one attempt.
+// computed logs the records of batch b for one attempt at a step. It writes one line for each lane (slice of the global
+// batch).
 func (a *audit) computed(job string, gen uint64, attempt int, b *nn.Batch) error {
 	if a == nil {
 		return nil

@@ -12,41 +12,54 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Texts differ in length, so with fixed lanes every step would wait for the rank with the longest
-// ones. Instead the ranks divide the lanes anew in every step, by their tokens, which each rank reads
-// for itself, and by the speeds of the ranks, which they all-gather from time to time. What is computed
-// for a lane does not depend on the rank, so the result stays the same.
+// This file balances the load when records differ in length, as texts do.
 //
-// Evaluations keep the lanes of the generation: they sum over all their steps within a lane.
+// Every global batch is cut into fixed slices, called lanes. If each rank always computed the same lanes, every step
+// would wait for the rank that got the longest texts. Instead, the ranks divide the lanes anew in every step. The
+// division depends on each lane's token count, which every rank reads for itself, and on the speeds of the ranks, which
+// they all-gather periodically. A lane's result does not depend on which rank computes it, so the trained model stays
+// the same.
 //
-// Reading the tokens of all lanes takes all shards. If a rank's cache cannot hold them, lanes stay fixed.
+// Evaluations keep the lanes that the leader assigned, because each lane accumulates its results over all evaluation
+// steps.
+//
+// To count the tokens of all lanes, a rank needs all shards. If any rank's cache is too small for them, the lanes stay
+// fixed.
 
 const (
-	// speedInterval is about the time between two exchanges of speeds, unless a step takes longer.
+	// speedInterval is the approximate time between two exchanges of the ranks' speeds, unless a single step takes
+	// longer.
 	speedInterval = 10 * time.Second
-	// spareFactor is how many times its own number of lanes a rank may take, if lanes need no memory.
+	// spareFactor limits load balancing: a rank computes at most this many times its assigned number of lanes (slices
+	// of the batch). It applies only if additional lanes need almost no memory.
 	spareFactor = 2
-	// maxSpareBytes is the memory for all lanes of a job that still counts as none.
+	// maxSpareBytes is the amount of memory that is considered negligible. If the buffers for all lanes of a job need
+	// no more than this, every rank allocates them.
 	maxSpareBytes = 8 << 20
 )
 
-// movable is the training data of a job whose lanes may move in every step.
+// movable gives access to the training data of a job whose lanes (slices of the global batch) may be reassigned among
+// the ranks in every step.
 type movable struct {
-	// spare means that the learner has room for all lanes. Otherwise ranks only swap lanes.
+	// spare is true if the trainer has buffers for all lanes of the job, so that a rank can take on additional lanes.
+	// Otherwise ranks can only swap lanes.
 	spare bool
-	// tooLarge means that the shards of the job exceed this worker's cache.
+	// tooLarge is true if the job's shards do not fit into this worker's cache.
 	tooLarge bool
-	// open is task.train for the lanes, at most room, that choose picks by the tokens of all lanes.
+	// open returns a loader of training batches that starts at from. In each step, the loader passes the token counts
+	// of all lanes to choose, and loads the lanes that choose returns. room is the largest number of lanes that choose
+	// may return.
 	open func(ctx context.Context, choose func(tokens []float64) []int, room int, from position) batches
-	// tokens returns the tokens of all lanes in a step.
+	// tokens returns the token count of each lane in the given step.
 	tokens func(at position) ([]float64, error)
 }
 
-// meanTokens returns the mean number of tokens in a record if they determine its work, and otherwise 0.
+// meanTokens returns the mean number of tokens per training record. It returns 0 if the cost of a record does not
+// depend on its token count.
 func meanTokens(j *prepare.Job) (mean float64) {
 	m := j.Train.Manifest
 	if j.FeatureCache() > 0 || slices.ContainsFunc(m.Input.Features, func(f shard.Feature) bool { return len(f.Shape) == 3 }) {
-		return 0 // cached features, or images
+		return 0 // With cached features or with images, the token count does not determine the cost.
 	}
 	for _, p := range m.Planes {
 		if p.Variable && p.Role == shard.RoleTokens {
@@ -56,18 +69,22 @@ func meanTokens(j *prepare.Job) (mean float64) {
 	return mean
 }
 
-// moves reports whether the lanes of a job move in every step. With local steps a lane has a state,
-// and in fast arithmetic the result depends on which lanes a rank sums. Of a fed batch, a rank reads only its own lanes.
+// moves reports whether the job's lanes (slices of the global batch) are reassigned among the ranks in every step to
+// balance the load. That requires records of varying length, and is impossible in three cases. With local steps, each
+// lane has its own state. Without exact arithmetic, the result depends on which lanes a rank sums. And if the client
+// streams the batches, each rank reads only its own lanes.
 func moves(j *prepare.Job) bool {
 	return meanTokens(j) > 0 && j.Spec.Exact && j.Plan.LocalSteps() == 0 && j.Spec.FeedSteps == 0
 }
 
-// spare reports whether the lanes of a job move, and a rank can take more without more memory.
+// spare reports whether the job balances its load in every step, and a rank can compute additional lanes (slices of the
+// global batch) with negligible extra memory.
 func spare(j *prepare.Job) bool {
 	return moves(j) && j.Plan.WholeBatch() == "" && j.Plan.Memory(0, j.Spec.Lanes)-j.Plan.Memory(0, 0) <= maxSpareBytes
 }
 
-// laneRoom returns the number of lanes to allocate the trainer of a rank for.
+// laneRoom returns the number of lanes (slices of the global batch) for which a rank's trainer allocates buffers, given
+// the number of lanes that the rank was assigned.
 func laneRoom(j *prepare.Job, own int) int {
 	if spare(j) {
 		return j.Spec.Lanes
@@ -75,7 +92,7 @@ func laneRoom(j *prepare.Job, own int) int {
 	return own
 }
 
-// work returns the size of a batch, in records of mean length.
+// work estimates the cost of computing batch b. The unit is one record of mean length.
 func (t *task) work(b *nn.Batch) float64 {
 	if t.meanTokens == 0 {
 		return float64(b.Len())
@@ -89,19 +106,27 @@ func (t *task) work(b *nn.Batch) float64 {
 	return float64(tokens) / t.meanTokens
 }
 
-// balancer gives a rank the batches of the lanes that fall to it in each step.
+// balancer loads a rank's training batches for a job that balances its load. In each step, it selects the lanes (slices
+// of the global batch) that this rank must compute.
 type balancer struct {
-	batches // nil before the first exchange
+	batches // nil until the ranks have first exchanged their speeds
 	g       *generation
-	divider *balance.Divider // for verification; the loader has its own. nil if the lanes stay fixed
+	// divider determines which lanes other ranks compute, so that their work can be verified. The loader has a separate
+	// Divider. divider is nil if the lanes stay fixed.
+	divider *balance.Divider
 
-	steps, left int       // between the last exchange and the next, and until the next
-	exchangedAt time.Time // zero before the first
-	exchanged   effort    // of the generation until then
+	// steps is the number of steps between the last exchange of speeds and the next one, and left is how many of them
+	// remain.
+	steps, left int
+	// exchangedAt is the time of the last exchange of speeds, or zero before the first.
+	exchangedAt time.Time
+	// exchanged is the value of this rank's work counters at the last exchange of speeds.
+	exchanged effort
 }
 
-// before exchanges speeds if that is due before the next step. The first exchanges of a generation
-// follow each other closely, since the speed of a newcomer is unknown.
+// before must be called before each step. When an exchange is due, it all-gathers the speeds of the ranks and restarts
+// the loader with a new division of the work. The interval between exchanges starts at one step and at most doubles
+// each time, because the speed of a newly joined worker is unknown at first.
 func (b *balancer) before(ctx context.Context) error {
 	if b.left--; b.left > 0 {
 		return nil
@@ -121,11 +146,14 @@ func (b *balancer) before(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if slices.Contains(all[2], 1) { // at the first exchange, which is then the last
+	// Some rank's cache cannot hold all shards, so give up load balancing. The ranks discover this in their first
+	// exchange, and do not exchange speeds again.
+	if slices.Contains(all[2], 1) {
 		b.left = math.MaxInt
 		b.batches, err = g.task.train(ctx, g.lanes(), g.replica.at)
 		return err
 	}
+	// Use the shortest interval that any rank proposed, so that all ranks exchange their speeds at the same step.
 	b.steps = max(int(slices.Min(all[1])), 1)
 	b.left = b.steps
 	ranks := b.ranks(all[0])
@@ -136,7 +164,8 @@ func (b *balancer) before(ctx context.Context) error {
 	return nil
 }
 
-// ranks describes the members, given the bits of their speeds. An unknown speed counts as the median.
+// ranks describes the ring's members for package balance. speeds holds each rank's speed as the bits of a float64. A
+// rank whose speed is still unknown is assumed to have the median speed.
 func (b *balancer) ranks(speeds []uint64) []balance.Rank {
 	g, ranks := b.g, make([]balance.Rank, len(speeds))
 	var known []float64
@@ -169,7 +198,8 @@ func (b *balancer) Close() {
 	}
 }
 
-// openTraining returns the batches of this rank from the replica's position on.
+// openTraining returns a loader for this rank's training batches, starting at the current step. The loader balances the
+// load among the ranks if the job allows that.
 func (g *generation) openTraining(ctx context.Context) (batches, error) {
 	if g.balancer = nil; g.task.movable == nil || len(g.members) == 1 || g.replica.refitSteps() > 0 {
 		return g.openBatches(ctx, g.lanes())
@@ -178,7 +208,7 @@ func (g *generation) openTraining(ctx context.Context) (batches, error) {
 	return g.balancer, nil
 }
 
-// stepBatch returns the batch that the rank some places further in the ring has in the current step.
+// stepBatch returns the current step's batch for the rank that is offset places further along the ring.
 func (g *generation) stepBatch(offset int) (*nn.Batch, error) {
 	at := g.replica.at
 	if g.balancer == nil || g.balancer.divider == nil {

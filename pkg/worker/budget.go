@@ -11,39 +11,44 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// releaseTimeout is how long an examination waits until the worker is released from the job that it examines.
+// releaseTimeout is how long the examination of a finished job's model waits for the worker to free that job's trainer.
 const releaseTimeout = 10 * time.Second
 
-// budget divides the memory of a worker between the job that it trains and the model that it examines.
-// A nil budget has no limit.
+// budget divides a worker's memory among the job that it trains, a copy of that job's state for a checkpoint, and a
+// finished model that it examines (runs on test data). A nil budget has no limit.
 type budget struct {
-	limit  int64          // bytes that this process may use; 0 if unknown
-	engine *tensor.Engine // of the trainer; may be nil
+	limit int64 // bytes that this process may use; 0 if unknown
+	// engine is the trainer's tensor engine, or nil.
+	engine *tensor.Engine
 
-	mu        sync.Mutex // guards what follows
-	job       string     // that has a trainer; empty if none
-	training  float64    // bytes
+	mu sync.Mutex // guards the fields below
+	// job is the id of the job whose trainer is allocated, or empty.
+	job       string
+	training  float64 // bytes reserved for the trainer
 	examining float64
-	copying   float64 // a state that is being saved
+	copying   float64 // bytes reserved for a copy of the state that is being saved
 }
 
-// exceeds reports whether a number of bytes is more than the limit.
+// exceeds reports whether bytes is more than the memory limit.
 func (b *budget) exceeds(bytes float64) bool { return b.limit > 0 && bytes > float64(b.limit) }
 
-// train reserves need bytes for the trainer of a job, in place of its earlier reservation, and as much of
-// cache as is left, which it returns. It waits for an examination that is in the way.
+// train reserves need bytes for the job's trainer, replacing any earlier reservation for a trainer. It also reserves up
+// to cache bytes for the feature cache, as far as the limit allows, and returns that amount. If the examination of a
+// model holds memory that the trainer needs, train waits for the examination to end.
 func (b *budget) train(job string, need float64, cache int64) int64 {
 	if b.limit > 0 {
 		cache = max(min(cache, b.limit-int64(need)), 0)
 	}
-	_ = b.await(context.Background(), func() bool { // an examination has a deadline
+	// This wait needs no timeout, because the examination of a model has its own deadline.
+	_ = b.await(context.Background(), func() bool {
 		b.job, b.training = job, need+float64(cache)
 		return b.examining == 0 || !b.exceeds(b.training+b.examining)
 	})
 	return cache
 }
 
-// release returns the memory of the trainer, which must be unreachable, to the system.
+// release ends the trainer's reservation and returns its memory to the operating system. The caller must already have
+// dropped all references to the trainer.
 func (b *budget) release() {
 	if b == nil {
 		return
@@ -57,15 +62,16 @@ func (b *budget) release() {
 	b.job, b.training = "", 0
 }
 
-// examine reserves memory for examining the model of a job, after the trainer of that job has gone. The caller
-// must call release when that memory is unreachable.
+// examine reserves need bytes for examining the model of a finished job. It first waits for that job's trainer to be
+// freed. The caller must call release once it has dropped all references to the memory.
 func (b *budget) examine(ctx context.Context, job string, need float64) (release func(), err error) {
 	if b.exceeds(4 * need) {
 		return nil, fmt.Errorf("the model needs about %.1f GB, more than a quarter of this worker's memory", need/1e9)
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	_ = b.await(ctx, func() bool { return b.job != job }) // otherwise both must fit
+	// Ignore a timeout. If the job's trainer is still allocated, the check below requires that both fit into memory.
+	_ = b.await(ctx, func() bool { return b.job != job })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.exceeds(b.training + b.copying + need) {
@@ -80,7 +86,7 @@ func (b *budget) examine(ctx context.Context, job string, need float64) (release
 	}, nil
 }
 
-// spare reports whether a number of bytes fit besides all that is reserved.
+// spare reports whether the given number of bytes fits into memory in addition to all current reservations.
 func (b *budget) spare(bytes int64) bool {
 	if b == nil {
 		return true
@@ -90,7 +96,9 @@ func (b *budget) spare(bytes int64) bool {
 	return !b.exceeds(b.training + b.examining + b.copying + float64(bytes))
 }
 
-// reserveCopy reserves bytes for a copy of the state, if all reservations then fit into a fraction of a known limit.
+// reserveCopy tries to reserve memory for a copy of the training state, and reports whether it succeeded. It succeeds
+// only if there is no other copy, the memory limit is known, and all reservations together stay within the given
+// fraction of the limit.
 func (b *budget) reserveCopy(bytes int64, fraction float64) bool {
 	if b == nil {
 		return false
@@ -104,7 +112,8 @@ func (b *budget) reserveCopy(bytes int64, fraction float64) bool {
 	return true
 }
 
-// releaseCopy returns the memory of that copy, which must be unreachable, to the system.
+// releaseCopy ends the reservation made by reserveCopy and returns the memory to the operating system. The caller must
+// already have dropped all references to the copy.
 func (b *budget) releaseCopy() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -112,7 +121,7 @@ func (b *budget) releaseCopy() {
 	b.copying = 0
 }
 
-// await calls ok with the lock held until it returns true or ctx ends.
+// await polls ok, with b.mu held, until ok returns true or ctx is done.
 func (b *budget) await(ctx context.Context, ok func() bool) error {
 	for {
 		b.mu.Lock()

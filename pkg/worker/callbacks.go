@@ -7,13 +7,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// A callback within an epoch is due by the position alone, so all ranks wait between the same two steps, and so does
-// a later generation. The callback after an epoch stands in for that of its last step.
+// A client can ask the job to pause for a callback after certain steps within an epoch. Whether a callback is due
+// depends only on the step number. All ranks therefore pause between the same two steps, even after the ring has been
+// rebuilt. The last step of an epoch has no callback of its own, because the callback at the end of the epoch replaces
+// it.
 
-// remainingRecords names the tensor of StepCallbacks.with_order.
+// remainingRecords is the name of the tensor that lists the training records that the current epoch has not used yet.
+// The client receives it if it sets StepCallbacks.with_order.
 const remainingRecords = "lockstep.remaining_records"
 
-// callbackDue reports whether the client wants to see the last step, or one of the last round.
+// callbackDue reports whether the client has requested a callback after the step that just finished. With local steps,
+// it checks every step of the round that just finished.
 func (g *generation) callbackDue() bool {
 	wanted, r := g.assignment.StepCallbacks, g.replica
 	if wanted == nil || g.withRelease08 || r.at.Step == 0 || r.refitSteps() > 0 {
@@ -30,7 +34,8 @@ func (g *generation) callbackDue() bool {
 	return false
 }
 
-// callBack shows the last step to the client, and ends the job if that says so.
+// callBack offers the current results to the client and waits for its decision. If the client stops the job, callBack
+// ends the epoch early and returns true.
 func (g *generation) callBack(ctx, softStop context.Context) (ended bool, err error) {
 	result, began := g.trainedResult().message(g.task.metrics), time.Now()
 	result.Partial = true
@@ -39,6 +44,7 @@ func (g *generation) callBack(ctx, softStop context.Context) (ended bool, err er
 		return false, err
 	}
 
+	// Exclude the wait from the throughput and from the duration of the epoch.
 	g.reporter.waited()
 	if !g.epochBegan.IsZero() {
 		g.epochBegan = g.epochBegan.Add(time.Since(began))
@@ -49,7 +55,8 @@ func (g *generation) callBack(ctx, softStop context.Context) (ended bool, err er
 	return true, g.endEpoch(ctx, softStop, true)
 }
 
-// recordsFrom returns the training records of an epoch from a position on, by their places in the files.
+// recordsFrom lists the training records that the epoch will use from position at onward. Each record is identified by
+// its index in the original data files.
 func recordsFrom(sampler *shard.Dealer, m *shard.Manifest, at position) []int32 {
 	var all []int32
 	var own []int64

@@ -12,14 +12,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
-// saver decides when the replica of a job is saved. Only the current generation uses it.
+// saver writes a job's checkpoints, and tracks the timings that determine when the next checkpoint is due. Only the
+// goroutine that trains the job uses it.
 type saver struct {
 	*disk.Saver
 	unsaved time.Duration // training time since the last checkpoint
-	pause   time.Duration // of training for it; 0 if unknown
+	// pause is how long training was paused for the last checkpoint, or 0 if that is unknown.
+	pause time.Duration
 }
 
-// start saves the replica, and returns when it may change again.
+// start begins to write a checkpoint of the training state r. It returns as soon as training may modify the state
+// again.
 func (s *saver) start(ctx context.Context, t *task, r *replica) error {
 	return s.Start(ctx, r.at, func() (*checkpoint.State, error) {
 		if r.beforeRefit(t.span) {
@@ -34,23 +37,27 @@ func viewOf(t *task, r *replica) (_ *checkpoint.State, err error) {
 	return r.view(t)
 }
 
-// Unless a job sets checkpoint.every, it saves by time.
+// These constants schedule checkpoints by elapsed time. They apply unless the job sets checkpoint.every.
 const (
-	// saveFactor is how many times longer than a checkpoint the training before it takes: 3 % are spent on saving.
+	// saveFactor is the minimum ratio of training time to the time for a regular checkpoint. It limits the cost of
+	// checkpoints to about 3% of the time.
 	saveFactor = 33
-	// minSaveInterval is the least time between two checkpoints within an epoch.
+	// minSaveInterval is the minimum time between two checkpoints within an epoch.
 	minSaveInterval = time.Minute
-	// maxUnsaved is the work at risk, unless saving that often would take more than 1/minSaveFactor of the time.
+	// maxUnsaved is the most training time that a crash should lose. The limit is exceeded only if meeting it would
+	// spend more than 1/minSaveFactor of the time on checkpoints.
 	maxUnsaved    = 9 * time.Minute
 	minSaveFactor = 10
-	// smallState is the size up to which saving takes milliseconds, and is done after every epoch.
+	// smallState is the size in bytes up to which a training state is saved after every epoch, because saving it takes
+	// only milliseconds.
 	smallState = 4 << 20
-	// assumedDiskSpeed, in bytes per second, stands in for the first measurement.
+	// assumedDiskSpeed, in bytes per second, is used to estimate the duration of a checkpoint until one has been
+	// measured.
 	assumedDiskSpeed = 500 << 20
 )
 
-// checkpointDue reports whether to save now, given the training time since the last checkpoint, and how long
-// a step and a checkpoint take.
+// checkpointDue reports whether to save a checkpoint now. unsaved is the training time since the last checkpoint, step
+// is the duration of a step, and pause is the duration of a checkpoint.
 func checkpointDue(unsaved, step, pause time.Duration, epochEnded bool) bool {
 	cheap := unsaved >= saveFactor*pause && (epochEnded || unsaved >= minSaveInterval)
 	urgent := unsaved+step > maxUnsaved && unsaved >= minSaveFactor*pause
@@ -60,12 +67,13 @@ func checkpointDue(unsaved, step, pause time.Duration, epochEnded bool) bool {
 func (g *generation) savesByTime() bool     { return g.task.checkpointEvery == 0 }
 func (g *generation) savesEveryEpoch() bool { return g.savesByTime() && g.replica.bytes <= smallState }
 
-// expectedPause returns what the next checkpoint will cost. Hashing counts as a pause, because it takes a core from training.
+// expectedPause estimates how much training time the next checkpoint will cost. The estimate includes hashing the file
+// in the background, because that takes a core away from training.
 func (s *saver) expectedPause(r *replica) time.Duration {
 	return cmp.Or(max(s.pause, s.Sealing()), time.Duration(float64(r.bytes)/assumedDiskSpeed*float64(time.Second)))
 }
 
-// checkpoint saves the replica, after comparing it with those of the other ranks.
+// checkpoint verifies that all ranks have the same training state, and then saves it.
 func (g *generation) checkpoint(ctx context.Context) error {
 	defer g.times.Enter(g.times.Enter(timeline.Checkpoint))
 	began := time.Now()
@@ -82,7 +90,7 @@ func (g *generation) checkpoint(ctx context.Context) error {
 	return nil
 }
 
-// synced waits until the last checkpoint is on the disk.
+// synced waits until the most recent checkpoint has been synced to disk.
 func (g *generation) synced(ctx context.Context) error {
 	defer g.reporter.work.allow(blobstore.ReadTime(g.replica.bytes))()
 	return g.saver.Wait(ctx)

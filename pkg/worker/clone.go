@@ -14,12 +14,14 @@ import (
 const (
 	// cloneChunk is the number of floats that a thread copies at a time.
 	cloneChunk = 1 << 20
-	// File systems serialize the writes to a file. A copy in memory takes about as much CPU time (BenchmarkPause), but
-	// threads share it. That pays from minCloneThreads and minCloneBytes on.
+	// Copying the state before a checkpoint pays off only with at least minCloneThreads threads and a state of at least
+	// minCloneBytes. A copy in memory takes about as much CPU time as writing the file (see BenchmarkPause). However,
+	// several threads can share the copying, whereas file systems serialize the writes to one file.
 	minCloneThreads, minCloneBytes = 4, 64 << 20
 )
 
-// keepQuickly is keep from a copy of the state, if that shortens the pause of training and memory is ample.
+// keepQuickly saves and uploads a checkpoint, as keep does. If there is plenty of memory and it shortens the pause,
+// keepQuickly first copies the state, so that training can continue while the copy is written.
 func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	bytes := disk.BytesOf(s.Tensors)
 	trainsOn := !j.leaving && !t.span.over(position{Epoch: s.Cursor.Epoch})
@@ -33,23 +35,27 @@ func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written f
 	written()
 
 	watched := *c
-	watched.Progress, watched.Sealed = s.Progress, s.Sealed // the next checkpoint may wait for this write
+	// Keep the progress callbacks for this write, because the next checkpoint may have to wait for it.
+	watched.Progress, watched.Sealed = s.Progress, s.Sealed
 	entry, err := a.save(j.id, t.checkpointKeep, &watched, func() {})
 	j.saveFailed = err != nil
 	a.replicate(j, t, s.Cursor, entry, func() *checkpoint.State { return c })
 	return entry, err
 }
 
-// ownFraction returns the fraction of the memory that a job and its copy may take. Other workers on these cores have the same limit.
+// ownFraction returns the fraction of the memory limit that a job and a copy of its state may use together. The
+// fraction is this worker's share of the cores, and at most one half, because other workers on the same machine see the
+// same memory limit.
 func (a *agent) ownFraction() float64 {
 	cores := float64(runtime.NumCPU()) * machine.QuotaFraction(runtime.NumCPU())
 	return min(float64(a.threads)/cores, 0.5)
 }
 
-// clone returns a state with memory of its own. Some threads allocate it by tensor, and fill it by chunk.
+// clone returns a deep copy of s, using up to the given number of threads. The threads first allocate the tensors and
+// then copy them in chunks.
 func clone(s *checkpoint.State, threads int) *checkpoint.State {
 	c := *s
-	c.Progress, c.Sealed = nil, nil // it may outlast the job
+	c.Progress, c.Sealed = nil, nil // Drop the callbacks, because the copy may outlive the job.
 	c.Tensors = slices.Clone(s.Tensors)
 
 	var group errgroup.Group
@@ -70,7 +76,7 @@ func clone(s *checkpoint.State, threads int) *checkpoint.State {
 			start(func() { c.Tensors[i].F32 = make([]float32, len(t.F32)) })
 		}
 	}
-	_ = group.Wait() // nothing fails
+	_ = group.Wait() // The goroutines never return an error.
 
 	for i, t := range s.Tensors {
 		for at := 0; at < len(t.F32); at += cloneChunk {

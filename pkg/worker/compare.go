@@ -11,12 +11,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// mismatchError means that results differ that must be bit-identical, so that a machine has computed,
-// stored or transferred wrong data. The coordinator rolls the job back (see cluster.Mismatch).
+// mismatchError reports that results differ between workers although they should be bit-identical. Some machine must
+// have computed, stored or transferred data incorrectly. The coordinator responds by rolling the job back (see
+// cluster.Mismatch).
 type mismatchError struct {
-	what     string // differs
+	// what describes the result that differs.
+	what     string
 	suspects []*pb.Member
-	outvoted bool // the suspects are faulty; otherwise at least one of them is
+	// outvoted is true if all suspects are known to be faulty. Otherwise at least one of them is faulty.
+	outvoted bool
 }
 
 func (e *mismatchError) Error() string {
@@ -35,8 +38,8 @@ func (e *mismatchError) message(job string) *pb.ConnectRequest {
 	return &pb.ConnectRequest{Message: &pb.ConnectRequest_Mismatch{Mismatch: m}}
 }
 
-// compareReplicas returns a mismatchError unless all ranks have the same state. It sums over the
-// ring, so it is also a barrier.
+// compareReplicas returns a mismatchError unless all ranks have the same training state. It performs an all-reduce, so
+// it also acts as a barrier.
 func (g *generation) compareReplicas(ctx context.Context) error {
 	if len(g.members) == 1 {
 		return nil
@@ -63,7 +66,7 @@ func (g *generation) compare(ctx context.Context, digest uint64) error {
 	return g.judge(all[0])
 }
 
-// allGather returns the values of all ranks: the result is indexed by value, then by rank.
+// allGather exchanges values among all ranks. In the result, element [i][r] is the i-th value of rank r.
 func (g *generation) allGather(ctx context.Context, values ...uint64) ([][]uint64, error) {
 	n := len(g.members)
 	words := make([]int32, 2*n*len(values))
@@ -80,7 +83,8 @@ func (g *generation) allGather(ctx context.Context, values ...uint64) ([][]uint6
 	return slices.Collect(slices.Chunk(all, n)), nil
 }
 
-// judge blames the ranks whose replicas differ from the majority.
+// judge takes the digest of each rank's training state, and returns a mismatchError if they are not all equal. The
+// error blames the ranks that differ from the majority, or all ranks if there is no majority.
 func (g *generation) judge(digests []uint64) error {
 	right, count := majority(digests)
 	if count == len(digests) {
@@ -115,8 +119,9 @@ func names(members []*pb.Member) string {
 	return strings.Join(out, ", ")
 }
 
-// digestInterval returns the number of steps between two comparisons of the replicas. A digest reads
-// all parameters, so the interval is longer if a lazy optimizer updates only a fraction of them.
+// digestInterval returns the number of steps between two comparisons of the ranks' training states. A comparison hashes
+// all parameters. The interval is therefore longer if a lazy optimizer updates only a fraction of the parameters in
+// each step.
 func digestInterval(p *nn.Plan) int {
 	const maxFactor = 50
 	return digestEvery * min(max(p.Trained()/max(p.Updated(), 1), 1), maxFactor)

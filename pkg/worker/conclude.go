@@ -15,15 +15,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// conclusion holds the results of the model on the held-out records after the last epoch. It follows from the
-// state, so only a refit, which discards that model, must keep it in the replica.
+// conclusion holds the model's results on the validation and test data after the last epoch.
+//
+// These results can normally be recomputed from the training state, so they are not saved with it. The exception is a
+// job with data.refit, which discards the evaluated model and trains again.
 type conclusion struct {
-	// TestLoss and TestMetrics are the results on task.jobEnd, if there is one.
+	// TestLoss and TestMetrics are the results on the test data. They are set only if the job has both validation and
+	// test data (see task.jobEnd).
 	TestLoss    exactFloat   `json:"test_loss"`
 	TestMetrics []exactFloat `json:"test_metrics,omitempty"`
-	// Calibrated is the result on task.epochEnd of a model with a temperature; otherwise nil.
+	// Calibrated is the result of repeating the per-epoch evaluation after temperature scaling. It is nil if the model
+	// has no temperature.
 	Calibrated *evaluation `json:"calibrated,omitempty"`
-	// HeldOut goes into the model file; it may be nil.
+	// HeldOut holds what was derived from the held-out records, such as a calibration or a threshold. It is stored in
+	// the model file, and may be nil.
 	HeldOut *heldout.Result `json:"held_out,omitempty"`
 }
 
@@ -32,7 +37,8 @@ type evaluation struct {
 	Metrics []exactFloat `json:"metrics,omitempty"`
 }
 
-// conclude returns the conclusion of the job. It does not change the replica.
+// conclude runs the final evaluations after the last epoch, and calibrates the model if the job asks for that. It does
+// not change the training state.
 func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 	if c := g.replica.conclusion; c != nil {
 		return c, nil
@@ -67,10 +73,13 @@ func exactResult(loss float64, metrics []float64, err error) (exactFloat, []exac
 	return exactFloat(loss), exactFloats(metrics), err
 }
 
-// fitTemperature returns the temperature of the finished model, or nil if the job has none.
+// fitTemperature fits the temperature that calibrates the finished classifier. It returns nil if the job does not use
+// temperature scaling.
 func (g *generation) fitTemperature(sum heldout.Sum) (t *heldout.Temperature, err error) {
 	if g.task.temperature != nil {
-		defer g.reporter.work.allow(time.Minute + blobstore.ReadTime(2*g.task.modelBytes))() // the probe and its weights show no progress
+		// Extend the watchdog's timeout. Fitting may load the start weights and run them on sample records, and neither
+		// reports progress.
+		defer g.reporter.work.allow(time.Minute + blobstore.ReadTime(2*g.task.modelBytes))()
 		err = g.replica.learner.OnModel(func() (err error) {
 			t, err = g.task.temperature(sum)
 			return err
@@ -79,7 +88,8 @@ func (g *generation) fitTemperature(sum heldout.Sum) (t *heldout.Temperature, er
 	return t, err
 }
 
-// onModel calls do while the learner stands for the finished model at a temperature, which may be nil.
+// onModel calls do while the trainer evaluates and exports the finished model instead of its current parameters. If t
+// is not nil, the model's logits are divided by that temperature.
 func (g *generation) onModel(t *heldout.Temperature, do func() error) error {
 	if t == nil {
 		return g.replica.learner.OnModel(do)
@@ -87,7 +97,7 @@ func (g *generation) onModel(t *heldout.Temperature, do func() error) error {
 	return g.replica.learner.AtTemperature(t.Value, do)
 }
 
-// studied returns what a study knows of a job.
+// studied describes job j for package heldout, which analyzes a trained model's predictions on held-out records.
 func studied(j *prepare.Job) *heldout.Job {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest, Sampler: j.Train.Dealer, Calibrates: j.Calibrates(), Refits: j.Refit != nil}
 	of.Steps, _ = j.Length()
@@ -99,7 +109,8 @@ func studied(j *prepare.Job) *heldout.Job {
 	return of
 }
 
-// temperatureOf returns task.temperature for a job.
+// temperatureOf returns the function that fits the calibration temperature of the job's classifier, or nil if the job
+// does not use temperature scaling.
 func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, error) {
 	if !j.Spec.Calibrate || !studied(j).CanScale() {
 		return nil
@@ -119,7 +130,8 @@ func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, erro
 	}
 }
 
-// studyOf returns task.study for a job, or nil if it has nothing to conclude.
+// studyOf returns the function that analyzes the finished model's predictions on held-out records, for example to
+// choose a threshold. It returns nil if the job needs no such analysis.
 func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
 	of := studied(j)
 	study := tasks.Study(of)
@@ -135,7 +147,8 @@ func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.
 	}
 }
 
-// modelsOf returns task.models for a job.
+// modelsOf returns a function that gives the analysis of held-out records access to the trained weights and to the
+// weights from before training.
 func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
 	return func(l learner) heldout.Models {
 		trained := l.(*nn.Trainer).Parameters()
@@ -143,7 +156,7 @@ func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
 			if start := trained.WithoutLoRA(); start != nil && j.Spec.StartsAsPublished() {
 				return start, nil
 			}
-			loaded, err := j.WithWeights() // the trainer has forgotten them
+			loaded, err := j.WithWeights() // Read the initial weights again, because the trainer has freed them.
 			if err != nil {
 				return nil, local("start weights: %w", err)
 			}
@@ -152,7 +165,8 @@ func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
 	}
 }
 
-// accumulate adds the predictions for all records of a held-out split to t. Each rank predicts its own lanes.
+// accumulate runs the model on the data split that t selects, and adds the predictions to t. Each rank predicts its own
+// part of the records, and the ranks then all-reduce t.Words.
 func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) error {
 	on := g.task.epochEnd
 	if t.Split == shard.Test && g.task.jobEnd != nil {
@@ -167,7 +181,8 @@ func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) err
 	}
 	return g.sumOverLanes(ctx, func(lanes []int) ([]int32, bool, error) {
 		clear(t.Words)
-		for i := range lanes { // a learner may have room for only one at a time
+		// Predict one lane (slice of the batch) at a time, because the trainer's buffers may not hold more.
+		for i := range lanes {
 			err := g.eachBatch(ctx, on, lanes[i:i+1], func(b *nn.Batch) error {
 				if g.reporter.work.advance(); b.Len() == 0 {
 					return nil
@@ -185,15 +200,18 @@ func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) err
 	})
 }
 
-// results returns the history of epochs for the coordinator at the end of the job. The test result of a job
-// with validation data goes to the epoch whose parameters it is of, and calibrated results replace those of that epoch.
+// results returns the per-epoch results that are sent to the coordinator when the job is done. It attaches the final
+// results in c to the epoch whose parameters became the model: the test results are added to that epoch, and the
+// calibrated results replace its evaluation.
 func (g *generation) results(c *conclusion) []*pb.EpochResult {
 	history := historyMessage(g.task.metrics, shorten(g.replica.history))
 	if len(history) == 0 {
 		return history
 	}
 	last := history[len(history)-1]
-	if start := g.replica.initial; start != nil { // a long history lacks the first epoch
+	// Attach the evaluation of the start weights to the last epoch too, because shortening a long history may drop the
+	// first epoch.
+	if start := g.replica.initial; start != nil {
 		last.Start = start.message(g.task.metrics)
 	}
 	epoch := last
@@ -211,7 +229,8 @@ func (g *generation) results(c *conclusion) []*pb.EpochResult {
 	return history
 }
 
-// replace puts e in place of the evaluation after an epoch, which moves to the field Uncalibrated.
+// replace stores the calibrated evaluation e in an epoch's result. The original evaluation moves to the field
+// Uncalibrated.
 func (e *evaluation) replace(epoch *pb.EpochResult, names []string) {
 	epoch.Uncalibrated = &pb.EpochResult{Epoch: epoch.Epoch, TrainLoss: epoch.TrainLoss, TrainMetrics: epoch.TrainMetrics,
 		TestLoss: epoch.TestLoss, TestMetrics: epoch.TestMetrics, ValidationLoss: epoch.ValidationLoss, ValidationMetrics: epoch.ValidationMetrics}

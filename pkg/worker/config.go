@@ -22,95 +22,101 @@ type Config struct {
 	// ID names the worker in the cluster. It must be unique, and stay the same
 	// when the worker restarts.
 	ID string
-	// Labels describe the machine, such as "private". It gets the jobs that require no other labels.
+	// Labels describe the machine, for example "private". The worker is assigned only jobs whose required labels are
+	// all in this list.
 	Labels []string
-	// Coordinators lists the host:port of some or all coordinators. Any of them can
-	// name the leader.
+	// Coordinators lists the host:port addresses of some or all coordinators. Any coordinator can redirect the worker
+	// to the leader.
 	Coordinators []string
-	// Learn, if not nil, is called with the addresses of all coordinators whenever the leader names them, which
-	// it does for workers that have joined with a token. Its result replaces Coordinators.
+	// Learn, if not nil, is called whenever the leader sends the addresses of all coordinators. The leader sends them
+	// only to workers that joined the cluster with a token. The result of Learn replaces Coordinators.
 	Learn func(members []string) (coordinators []string)
 	// Listen is the host:port to listen on for other workers. Port 0 picks a free one.
 	Listen string
 	// Advertise is the host:port at which others reach this worker. By default it is the
 	// address that the worker listens on.
 	Advertise string
-	// Metrics is the host:port at which Prometheus gets metrics; empty means nowhere. Without
-	// TLS only this machine can reach it, unless Secure.Insecure is set.
+	// Metrics is the host:port on which Prometheus metrics are served. If it is empty, no metrics are served. Without
+	// TLS the metrics are reachable only from this machine, unless Secure.Insecure is set.
 	Metrics string
-	// HTTPHosts lists host names by which Prometheus may reach Metrics, besides IP addresses,
-	// localhost, the machine's name and the name in Advertise.
+	// HTTPHosts lists additional host names under which the metrics may be requested. IP addresses, localhost, the
+	// machine's name and the host in Advertise are always accepted.
 	HTTPHosts []string
 	// DataDir is the directory for checkpoints and models. Each worker needs its own.
 	DataDir string
-	// CheckpointDir, if not empty, holds the checkpoints instead of DataDir. A worker that stops then hands no state over.
+	// CheckpointDir, if not empty, is the directory for checkpoints, instead of DataDir. If it is set, the worker does
+	// not wait to upload its training state to the coordinators when it shuts down.
 	CheckpointDir string
-	// SaveLast saves the last state of every job, also a large one for which no checkpoint is due.
+	// SaveLast makes the worker save a checkpoint at the end of every job. By default, the last checkpoint of a large
+	// model is skipped unless one is due anyway.
 	SaveLast bool
-	// ContinueFrom, if not empty, is a checkpoint file from another cluster. The job that it belongs to
-	// continues from it, unless this worker has a checkpoint of its own. Other jobs ignore it.
+	// ContinueFrom, if not empty, is the path of a checkpoint file from another cluster. The job that wrote the
+	// checkpoint resumes from it, unless this worker has its own checkpoint of that job. Other jobs ignore the file.
 	ContinueFrom string
-	// ContinueJobs lists files with resolved jobs whose checkpoints any job with the same data continues. The caller
-	// vouches that the finished steps are the same.
+	// ContinueJobs lists resolved job files (with all defaults filled in) of earlier jobs. Any job with the same data
+	// may resume from a checkpoint of one of these jobs. The caller must ensure that the new job would have computed
+	// the finished steps identically.
 	ContinueJobs []string
-	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
-	// allows all files of this machine except DataDir and keys. Data that users send with jobs are always allowed.
+	// DataRoots lists the absolute paths of the directories from which jobs may read files. If it is empty, jobs may
+	// read any file on this machine except private keys and the contents of DataDir. Data that users upload with a job
+	// are always readable.
 	DataRoots []string
-	// Private lists further files that jobs may never read, such as one that has a token.
+	// Private lists additional files that jobs may never read, such as a file that contains a token.
 	Private []string
-	// CacheSize is the number of bytes that all caches may take together: checkpoints, models, shards, uploads and
-	// prepared datasets, those in ImageCache too. Only what is in use or has no other copy may exceed it. 0 means 100 GiB,
-	// or half of the disk space if that is less, but at least SentData plus ShardCache.
+	// CacheSize limits the total size in bytes of all caches: checkpoints, models, shards, uploads and prepared
+	// datasets, including those in ImageCache. Only files that are in use or have no other copy may exceed the limit.
+	// If it is 0, the limit is 100 GiB or half of the disk space, whichever is less, but at least SentData plus
+	// ShardCache.
 	CacheSize int64
-	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
-	// GiB, and a negative number accepts none.
+	// SentData limits the size in bytes of the cache for data that users upload with their jobs. 0 means 100 GiB. If it
+	// is negative, the worker accepts no uploads.
 	SentData int64
-	// ShardCache is the largest number of bytes to keep of the shards of datasets. It must hold the
-	// shuffle windows of this worker's lanes. 0 means 100 GiB, or half of the disk space or CacheSize if that is less.
+	// ShardCache limits the size in bytes of the cache for dataset shards. The cache must be large enough for the
+	// shuffle windows from which this worker reads. If it is 0, the limit is the smallest of 100 GiB, half of the disk
+	// space, and CacheSize.
 	ShardCache int64
-	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
-	// means none. Jobs may not name its files.
+	// ImageCache is a directory for caching prepared datasets, which the workers and coordinators on one machine can
+	// share. If it is empty, there is no shared cache. Jobs may not read its files as their data.
 	ImageCache string
-	// CopyCheckpoints is the address of a folder in S3, s3://BUCKET/FOLDER, to which checkpoints and
-	// models are copied, besides the copies on the coordinators. It must be the same on all
-	// workers. Empty means none.
+	// CopyCheckpoints is an S3 URL of the form s3://BUCKET/FOLDER. If it is set, checkpoints and models are copied
+	// there in addition to being stored on the coordinators. It must be the same on all workers.
 	CopyCheckpoints string
-	// Threads is the number of threads for arithmetic and for decoding data. 0 means one per core for
-	// arithmetic, and one per logical CPU for data.
+	// Threads is the number of threads for arithmetic and for decoding data. If it is 0, the worker uses one thread per
+	// physical core for arithmetic, and one per logical CPU for decoding.
 	Threads int
 	// ISA selects the kernels: "avx512", "avx2" or "portable". Empty means the fastest
 	// that this machine supports.
 	ISA string
-	// Audit is a file to which the worker appends the records of every step (see audit).
-	// Empty means none. The audit costs one write per lane and step.
+	// Audit, if not empty, is the path of a file to which the worker logs which training records each step used. This
+	// costs one write per step for each of the worker's lanes (slices of the global batch).
 	Audit string
-	// Kinds adds layers and recipes to those that job files may name. All programs of a
-	// cluster must have the same.
+	// Kinds registers custom layers and training recipes that job files may use. All programs in a cluster must
+	// register the same kinds.
 	Kinds nn.Kinds
-	// Children configures the processes in which a free worker decodes images and tokenizes texts for the
-	// leader. With the zero value it does so in its own process, without limits.
+	// Children configures the child processes in which an idle worker decodes images and tokenizes texts on behalf of
+	// the leader. With the zero value, the worker does this in its own process, without resource limits.
 	Children child.Config
 	// Secure configures mutual TLS.
 	Secure secure.Config
 
-	// ConnectTimeout bounds the wait to reach the neighbours in a new ring, by default
-	// 10 s, and the wait for a coordinator's answer, which is never longer than 3 s.
+	// ConnectTimeout limits how long the worker tries to reach its neighbors in a new ring. The default is 10 s. It
+	// also limits the wait for a coordinator's reply, although that wait never exceeds 3 s.
 	ConnectTimeout time.Duration
-	// StepTimeout is how long this worker's own work, or the transfer of a state, may stand still. A worker
-	// whose work hangs for longer counts as lost. Work that advances may take any time. Default 60 s.
+	// StepTimeout is how long this worker's own work, or a transfer of the training state, may go without progress. A
+	// worker that hangs for longer is treated as lost. Work that makes progress may take any amount of time. The
+	// default is 60 s.
 	StepTimeout time.Duration
-	// StopTimeout is how long a worker that stops may take to finish its step. A longer step is
-	// given up, and the state before it is saved. Default 15 s.
+	// StopTimeout is how long the worker may take to finish its current step when it shuts down. If the step takes
+	// longer, the worker abandons it and saves the state from before the step. The default is 15 s.
 	StopTimeout time.Duration
 
 	// Listener, if not nil, is used instead of listening on Listen.
 	Listener net.Listener
-	// Faults makes the disk misbehave, and sets memory and speed, for tests.
+	// Faults lets tests inject disk faults and override the machine's memory size and speed.
 	Faults machine.Faults
 	// Log receives structured logs; nil means none.
 	Log *zap.Logger
-	// Ready, if not nil, is called once when the worker serves, with its advertised
-	// address.
+	// Ready, if not nil, is called once with the worker's advertised address when the worker has started serving.
 	Ready func(address string)
 }
 
@@ -184,11 +190,11 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// advertised returns the address at which others reach this worker, given the one that it
-// listens on.
+// advertised returns the address at which other machines can reach this worker. listening is the address of the
+// worker's listener.
 func (c Config) advertised(listening net.Addr) (string, error) {
 	if host, port, err := net.SplitHostPort(c.Advertise); err == nil {
-		return net.JoinHostPort(host, port), nil // without brackets around an IPv4 address
+		return net.JoinHostPort(host, port), nil // Rejoining the parts removes any brackets around an IPv4 address.
 	}
 	host, port, err := net.SplitHostPort(listening.String())
 	if err != nil {

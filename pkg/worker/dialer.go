@@ -13,24 +13,29 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxRedial is the longest pause between two attempts to reach a machine that may have files.
+// maxRedial is the maximum backoff between attempts to reconnect to a machine from which files are fetched.
 const maxRedial = 5 * time.Second
 
-// dialer knows where the coordinators are, and connects to them and to other workers. It implements disk.Cluster.
+// dialer tracks the addresses of the coordinators, and opens connections to coordinators and to other workers. It
+// implements [disk.Cluster].
 type dialer struct {
-	options  []grpc.DialOption // to the coordinators
-	endpoint *tunnel.Endpoint  // to other workers
+	options  []grpc.DialOption // for connections to coordinators
+	endpoint *tunnel.Endpoint  // for connections to other workers
 
-	known     atomic.Pointer[[]string] // the coordinators, as configured or as a leader has named them
-	leader    atomic.Pointer[string]   // the address of the last session
-	ttl       atomic.Int64             // the time for which that leader lets a worker be silent
-	connected atomic.Bool              // there is a session with a coordinator
+	// known holds the coordinators' addresses, from the configuration or from the leader's latest update.
+	known atomic.Pointer[[]string]
+	// leader is the address of the coordinator with which the worker last had a session.
+	leader atomic.Pointer[string]
+	// ttl is the time.Duration after which the leader treats a worker without heartbeats as lost.
+	ttl atomic.Int64
+	// connected is true while the worker has a session with a coordinator.
+	connected atomic.Bool
 }
 
 // Online reports whether there is a session with a coordinator.
 func (d *dialer) Online() bool { return d.connected.Load() }
 
-// Coordinators returns the addresses of the coordinators, the leader's first.
+// Coordinators returns the addresses of the coordinators, with the last known leader first.
 func (d *dialer) Coordinators() []string {
 	all := slices.Clone(*d.known.Load())
 	if leader := d.leader.Load(); leader != nil {
@@ -39,7 +44,8 @@ func (d *dialer) Coordinators() []string {
 	return all
 }
 
-// Dial returns a client whose calls fail soon if the machine is frozen or powered off, so that the next one is asked.
+// Dial returns a connection to a worker or coordinator. Calls on it fail quickly if the other machine is frozen or
+// powered off, so that the caller can try the next machine.
 func (d *dialer) Dial(to *pb.Member) (*grpc.ClientConn, error) {
 	redial := backoff.DefaultConfig
 	redial.MaxDelay = maxRedial

@@ -8,15 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/forkjoin"
 )
 
-// digestChunk is the number of floats that a thread hashes at a time. The digest depends on it, so it is part of the protocol.
+// digestChunk is the number of floats that a thread hashes at a time. Changing it changes the digests that workers
+// compare, so it is part of the protocol.
 const digestChunk = 1 << 16
 
-// digest returns a hash of the replica. Equal replicas have equal digests, and others have
-// equal ones only by chance; it does not protect against deliberate collisions. Threads hash chunks
-// of the tensors, and the results are combined in order, so the number of threads does not matter.
+// digest returns a hash of the training state. Equal states have equal digests, and different states collide only by
+// chance. The hash does not protect against deliberate collisions.
+//
+// Several threads hash chunks of the tensors. The chunk hashes are combined in order, so the digest does not depend on
+// the number of threads.
 func (r *replica) digest() (uint64, error) { return r.digestWith(hashChunk) }
 
-// digestWith lets a benchmark time the part that threads do not share.
+// digestWith computes the digest with the given function for hashing chunks. A benchmark replaces that function to time
+// the serial part alone.
 func (r *replica) digestWith(hashChunk func([]float32) uint64) (uint64, error) {
 	h, err := r.recordDigest()
 	if err != nil {
@@ -47,7 +51,7 @@ func (r *replica) digestWith(hashChunk func([]float32) uint64) (uint64, error) {
 	return h, nil
 }
 
-// hashChunk hashes v in four interleaved chains, which hide the latency of each other's multiplications.
+// hashChunk hashes v. It keeps four independent hash states, so that the CPU can overlap their multiplications.
 func hashChunk(v []float32) uint64 {
 	var a, b, c, d uint64 = 1, 2, 3, 4
 	for ; len(v) >= 4; v = v[4:] {
@@ -59,7 +63,8 @@ func hashChunk(v []float32) uint64 {
 	return mixFloats(mix(mix(mix(mix(0, a), b), c), d), v)
 }
 
-// serialDigest is the digest of release 0.8, for rings with such a worker. It is one chain, which threads cannot share.
+// serialDigest hashes the training state the way release 0.8 does. It is used if any worker in the ring runs that
+// release. The algorithm is sequential, so it cannot use several threads.
 func (r *replica) serialDigest() (uint64, error) {
 	h, err := r.recordDigest()
 	if err != nil {
@@ -77,7 +82,7 @@ func (r *replica) serialDigest() (uint64, error) {
 	return h, nil
 }
 
-// recordDigest hashes all of the replica but its tensors.
+// recordDigest hashes everything in the training state except the tensors.
 func (r *replica) recordDigest() (uint64, error) {
 	text, err := r.describe()
 	if err != nil {
@@ -104,13 +109,14 @@ func mixIntegers(h uint64, v []int32) uint64 {
 	return h
 }
 
-// mix is one round of a multiplicative hash. For each w it is a bijection of h, so a single
-// difference cannot vanish.
+// mix adds the word w to the hash h with one round of a multiplicative hash. For a fixed w, mix is a bijection of h, so
+// two inputs that differ in a single word never get the same hash.
 func mix(h, w uint64) uint64 {
 	return bits.RotateLeft64((h^w)*0x9E3779B97F4A7C15, 29)
 }
 
-// canonicalBits gives every NaN the same bits, which instruction sets do not.
+// canonicalBits returns the bits of f, with all NaNs mapped to one value. Different instruction sets produce NaNs with
+// different bits.
 func canonicalBits(f float32) uint32 {
 	const sign, infinity = 1 << 31, 0x7F800000
 	b := math.Float32bits(f)

@@ -15,10 +15,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxRequest bounds the bytes of a message to a worker. The largest have a tokenizer or an image to encode.
+// maxRequest is the maximum size in bytes of a gRPC message that a worker accepts. The largest messages contain a
+// tokenizer or an image to encode.
 const maxRequest = 64 << 20
 
-// encodingServer implements the Encoding service.
+// encodingServer implements the Encoding gRPC service, through which the leader has idle workers decode images and
+// tokenize texts.
 type encodingServer struct {
 	pb.UnimplementedEncodingServer
 	host     *offload.Host
@@ -26,15 +28,16 @@ type encodingServer struct {
 	selfTest func() error
 }
 
-// newEncodingServer returns a server whose children together need at most a quarter of the worker's memory, since
-// the worker may get a job at any time.
+// newEncodingServer returns the worker's encoding service. By default, its child processes may together use at most a
+// quarter of the worker's memory, because the worker may be assigned a job at any time.
 func (w *worker) newEncodingServer() *encodingServer {
 	children := w.config.Children
 	children.Memory = cmp.Or(children.Memory, w.memory.limit/4)
 	return &encodingServer{host: offload.NewHost(children, w.dataThreads, w.disk.Journal), log: w.config.Log, selfTest: sync.OnceValue(selftest.Run)}
 }
 
-// Encode runs tasks of the leader until that hangs up. A call that begins with an empty request only drops the kept results.
+// Encode runs the encoding tasks that the leader sends, until the leader closes the stream. If the first request is
+// empty, Encode only discards the results that it has cached, and returns.
 func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	if err := s.selfTest(); err != nil {
 		s.log.Warn("refused to encode data for the leader", zap.Error(err))
@@ -55,7 +58,7 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	inputs := make(chan offload.Numbered)
-	go func() { cancel(receiveInputs(ctx, first, stream, inputs)) }() // ends with the stream
+	go func() { cancel(receiveInputs(ctx, first, stream, inputs)) }() // This goroutine exits when the stream ends.
 	var sending sync.Mutex
 	err = s.host.Serve(ctx, first.Setup, inputs, func(result offload.Numbered) error {
 		sending.Lock()
@@ -69,7 +72,7 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	return status.Error(codes.Aborted, err.Error())
 }
 
-// receiveInputs passes on the tasks of a stream, r first, and returns why the stream has ended.
+// receiveInputs forwards r and all later requests of the stream to inputs. It returns the error that ended the stream.
 func receiveInputs(ctx context.Context, r *pb.EncodeRequest, stream pb.Encoding_EncodeServer, inputs chan<- offload.Numbered) (err error) {
 	for err == nil {
 		select {
@@ -79,7 +82,8 @@ func receiveInputs(ctx context.Context, r *pb.EncodeRequest, stream pb.Encoding_
 			return ctx.Err()
 		}
 	}
-	if err == io.EOF { // the caller still waits for results
+	// The leader has sent all requests but is still waiting for results, so do not end the call yet.
+	if err == io.EOF {
 		<-ctx.Done()
 	}
 	return err

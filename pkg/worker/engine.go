@@ -11,9 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// startEngine starts the tensor engine and measures it. By default it has a thread for each of the cores, and
-// data have one for each of the logical CPUs. Afterwards the configuration has the instruction set in use, and
-// the threads that run: only those need memory.
+// startEngine starts the tensor engine and measures its speed. By default, the engine gets one thread per physical
+// core, and data decoding gets one per logical CPU.
+//
+// It then updates w.config with the instruction set in use and with the number of threads that actually run, because
+// only running threads need memory.
 func (w *worker) startEngine(cores, cpus int) (err error) {
 	c := &w.config
 	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: cmp.Or(c.Threads, cores)}); err != nil {
@@ -27,7 +29,9 @@ func (w *worker) startEngine(cores, cpus int) (err error) {
 	if w.speed.Speed = c.Faults.Speed; w.speed.Speed == 0 {
 		w.speed = speed.Measure(w.engine)
 		w.throttled = 1 - machine.QuotaFraction(c.Threads)
-		w.speed.Speed *= 1 - w.throttled // the timed products are too short to be throttled
+		// Correct the speed for the CPU quota. The benchmark's matrix products are too short for the quota to slow them
+		// down.
+		w.speed.Speed *= 1 - w.throttled
 	}
 	return nil
 }

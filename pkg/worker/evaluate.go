@@ -10,9 +10,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// evaluateStart evaluates the start weights if the ranks have just taken them. The result is part of
-// the initial state: a replica is not held without it. So ranks that an interruption leaves without
-// it start again, or copy the state of one that has it.
+// evaluateStart evaluates the start weights before the first step, if the ranks have just initialized their state from
+// them.
+//
+// The result is part of the initial training state, so the replica does not count as holding a state until the
+// evaluation has finished. If the evaluation is interrupted, a rank therefore either starts over or copies the state
+// from a rank that finished.
 func (g *generation) evaluateStart(ctx context.Context) error {
 	if g.replica.held {
 		return nil
@@ -27,12 +30,12 @@ func (g *generation) evaluateStart(ctx context.Context) error {
 	return nil
 }
 
-// shareOverRing lets the learner exchange numbers with the other ranks outside of training.
+// shareOverRing lets the trainer all-reduce intermediate values with the other ranks during evaluations.
 func (g *generation) shareOverRing(ctx context.Context) {
 	g.replica.learner.ShareWith(g.verifier.Sharing(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) }))
 }
 
-// trainedResult returns the result of the current epoch's steps.
+// trainedResult returns the training loss and metrics of the current epoch so far.
 func (g *generation) trainedResult() epochResult {
 	r := g.replica
 	result := epochResult{Epoch: r.at.Epoch, GlobalStep: g.task.span.globalStep(r.at), Repeats: r.repeats}
@@ -40,11 +43,13 @@ func (g *generation) trainedResult() epochResult {
 	return result
 }
 
-// endEpoch evaluates the model and moves on to the next epoch. The replica changes only
-// after the evaluation, so an interrupted endEpoch can be repeated with the same result.
-// stopped means that a callback has ended the job within the epoch.
+// endEpoch evaluates the model and advances to the next epoch. stopped is true if the client's callback has ended the
+// job in the middle of the epoch.
+//
+// The training state changes only after the evaluation, so an interrupted call can be repeated with the same result.
 func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error {
 	r := g.replica
+	// The final retraining on all records (data.refit) has no held-out data to evaluate.
 	if r.refitSteps() > 0 {
 		r.endRefit(g.task.span)
 		g.reporter.epoch(r.at, r.history)
@@ -62,6 +67,7 @@ func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error
 	if !g.epochBegan.IsZero() {
 		result.seconds = time.Since(g.epochBegan).Seconds()
 	}
+	// Let the client of a supervised job see the result and decide whether to continue.
 	if g.assignment.Supervised && !stopped {
 		stop, err := g.awaitClient(ctx, softStop, result.message(g.task.metrics))
 		if err != nil {
@@ -69,7 +75,8 @@ func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error
 		}
 		result.Halted = stop && result.Epoch+1 < g.task.span.Epochs
 	}
-	if r.at.Step < g.task.span.stepsIn(r.at.Epoch) { // by a callback or a loader
+	// The epoch is incomplete, so the client's callback or data loader must have ended it early.
+	if r.at.Step < g.task.span.stepsIn(r.at.Epoch) {
 		result.Halted, result.stoppedWithin = true, stopped
 	}
 	r.endEpoch(result, g.task.span)
@@ -82,7 +89,8 @@ func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error
 	return g.checkpoint(ctx)
 }
 
-// evaluate measures the model on a dataset. Each rank evaluates its own lanes.
+// evaluate computes the model's loss and metrics on a dataset. Each rank evaluates its own part of the records, and the
+// ranks all-reduce the results.
 func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, metrics []float64, err error) {
 	l := g.replica.learner
 	err = g.sumOverLanes(ctx, func(lanes []int) ([]int32, bool, error) {
@@ -96,8 +104,9 @@ func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, 
 	return l.EvalResult()
 }
 
-// sumOverLanes calls compute for the lanes of this rank, and replaces its words by their sum over the ranks.
-// If verification is due, compute is first called for the lanes of another rank.
+// sumOverLanes calls compute for this rank's lanes (its slices of each batch), and all-reduces the returned vector in
+// place. If this evaluation is selected for verification, compute is first called for the next rank's lanes, and the
+// ranks compare their results.
 func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int) (words []int32, finite bool, err error)) error {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
 	v := g.verifierIn(ctx)
@@ -121,7 +130,8 @@ func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int)
 	return g.withSuspects(v.Compare("the evaluation", measure))
 }
 
-// eachBatch calls f with the batches of some lanes of a dataset.
+// eachBatch calls f for every batch of an evaluation dataset. The batches contain only the given lanes (slices of the
+// global batch).
 func (g *generation) eachBatch(ctx context.Context, on *measured, lanes []int, f func(*nn.Batch) error) error {
 	source, err := on.open(ctx, lanes)
 	if err != nil {

@@ -19,12 +19,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// examiner examines the models of finished jobs, one at a time. It remembers the last result,
-// because every coordinator asks for it.
+// examiner runs the models of finished jobs on their test data, one model at a time. It caches the last result, because
+// every coordinator requests the same result.
 type examiner struct {
 	examine func(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 
-	turn chan struct{} // holds an element while the fields below are in use
+	// turn is a semaphore that guards the fields below.
+	turn chan struct{}
 	job  string
 	last []byte
 }
@@ -33,7 +34,7 @@ func newExaminer(w *worker) *examiner {
 	return &examiner{examine: w.examine, turn: make(chan struct{}, 1)}
 }
 
-// of returns the examination of a job's model.
+// of examines the model of the requested job, or returns the cached result if that job was examined last.
 func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error) {
 	select {
 	case e.turn <- struct{}{}:
@@ -58,7 +59,9 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	a := r.GetJob()
 	defer w.disk.TrimSoon()
 	defer w.disk.Use(a.GetJobId())()
-	if p := w.disk.ProvenanceOf(a.GetJobId()); p.HeldOut != nil && p.HeldOut.Answers != nil { // without loading gigabytes of weights
+	// If training has already scored the model's answers, return the scores from the model file's header. This avoids
+	// loading gigabytes of weights.
+	if p := w.disk.ProvenanceOf(a.GetJobId()); p.HeldOut != nil && p.HeldOut.Answers != nil {
 		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
 	}
 	from, err := w.filesOf(ctx, a)
@@ -79,17 +82,19 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // read only: nothing can be lost
+	defer file.Close() // Ignore the error: the file was only read.
 	return w.examineFile(ctx, a, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
 }
 
-// scoredAnswers returns the examination of a job with score_answers.
+// scoredAnswers builds the JSON examination result for a job with score_answers, from the scores that were computed at
+// the end of training.
 func (w *worker) scoredAnswers(job string, scores *heldout.Answers) ([]byte, error) {
 	scores.Changed = w.changed.Of(job)
 	return json.Marshal(model.Examination{Answers: scores})
 }
 
-// examineFile examines a model for at most about the given time.
+// examineFile runs the model in file on the job's records, and returns the result as JSON. It stops after roughly the
+// time given by budget.
 func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
 	if p, err := file.Provenance(); err == nil && p.HeldOut != nil && p.HeldOut.Answers != nil {
 		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
@@ -104,7 +109,8 @@ func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.J
 	return examination.Run(ctx, j, file, model.Options{Threads: w.config.Threads, ISA: w.config.ISA}, records, budget)
 }
 
-// stream returns the records of a split. Those from shards have no place in a file: the leader adds it.
+// stream opens the records of a data split. Records that are read from shards do not include their location in the
+// original files; the leader adds that to the result later.
 func (w *worker) stream(a *pb.Assignment, j *prepare.Job, m *shard.Manifest) (_ *dataset.Stream, done func(), err error) {
 	if a.Shards == "" {
 		records, err := dataset.StreamSplit(j.Spec.Data, j.Root, m)
@@ -117,7 +123,7 @@ func (w *worker) stream(a *pb.Assignment, j *prepare.Job, m *shard.Manifest) (_ 
 		return nil, nil, err
 	}
 	return set.Stream(), func() {
-		_ = set.Close() // opened for reading only
+		_ = set.Close() // Ignore the error: the shards were only read.
 		shards.Close()
 	}, nil
 }

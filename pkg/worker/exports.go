@@ -13,21 +13,23 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A rank that passes a state on is one chunk behind its source, so a state has many.
+// A training state is sent in about minChunks or more chunks, as long as each has at least minChunkBytes. Small chunks
+// reduce the delay, because a rank that forwards the state always lags one chunk behind its source.
 const minChunks, minChunkBytes = 256, 512
 
-// exports passes the state of a generation to the peer service, which sends it to ranks
-// that are behind. It offers one state at a time, and encodes it from the replica's own memory for
-// each request.
+// exports holds the training state that this worker offers to other ranks. The training goroutine publishes the state,
+// and the peer service sends it to the ranks that are behind. Only one state is offered at a time. It is not copied:
+// each request encodes it directly from the trainer's memory.
 type exports struct {
-	mu      sync.RWMutex // guards what follows; held for reading while the state is read
+	// mu guards the fields below. It is also held for reading while the offered state is being encoded.
+	mu      sync.RWMutex
 	offer   export
 	size    int64
 	encode  func(io.Writer) error // nil if nothing is on offer
 	changed chan struct{}         // closed and replaced when the offer changes
 }
 
-// export identifies a state.
+// export identifies a training state that one worker can request from another.
 type export struct {
 	job         string
 	generation  uint64
@@ -40,8 +42,8 @@ func exportOf(r *pb.FetchStateRequest) export {
 
 func newExports() *exports { return &exports{changed: make(chan struct{})} }
 
-// publish offers a state. The state must not change until the caller has called withdraw,
-// which fails the transfers in progress without waiting for their receivers.
+// publish offers a training state to other workers. The state must not change until the caller has called withdraw.
+// Calling withdraw fails any transfers in progress, and does not wait for their receivers.
 func (e *exports) publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func()) {
 	e.put(exportOf(want), size, encode)
 	return func() { e.put(export{}, 0, nil) }
@@ -55,9 +57,9 @@ func (e *exports) put(offer export, size int64, encode func(io.Writer) error) {
 	e.changed = make(chan struct{})
 }
 
-// serve sends the state that matches want, in chunks. It waits until that is offered or ctx
-// ends, because the other worker may be a little ahead of this one. It turns a panic into an
-// error, because it runs on the goroutine of a request.
+// serve sends the training state identified by want, in chunks. The requesting worker may be slightly ahead of this
+// one, so serve first waits until the state is published or ctx is done. It runs on a request's goroutine, and
+// therefore converts a panic into an error.
 func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChunk) error) (err error) {
 	defer panics.Catch(&err)
 	e.mu.RLock()
@@ -83,23 +85,27 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 	return out.Flush()
 }
 
-// unlocked gives up the read lock during wait.
+// unlocked releases the read lock, calls wait, and acquires the lock again.
 func (e *exports) unlocked(wait func()) {
 	e.mu.RUnlock()
 	defer e.mu.RLock()
 	wait()
 }
 
-// errWithdrawn ends a transfer whose state may have changed.
+// errWithdrawn aborts the transfer of a training state that is no longer offered, and may therefore have changed.
 var errWithdrawn = errors.New("the generation ended during the transfer of its state")
 
-// chunkWriter sends a state while it is encoded. Its caller holds the read lock of exports.
+// chunkWriter splits an encoded training state into chunks and sends them as they are written. The caller must hold the
+// read lock of exports.
 type chunkWriter struct {
 	exports *exports
-	offer   chan struct{} // exports.changed when the transfer began
-	size    int           // of a chunk
-	total   int64         // 0 after the first chunk
-	send    func(*pb.StateChunk) error
+	// offer is the value of exports.changed when the transfer began. A different value means that the state was
+	// withdrawn.
+	offer chan struct{}
+	size  int // chunk size in bytes
+	// total is the size of the state. It is sent with the first chunk and then set to 0.
+	total int64
+	send  func(*pb.StateChunk) error
 }
 
 func (w *chunkWriter) Write(p []byte) (n int, err error) {

@@ -10,12 +10,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A generation ends with one of three kinds of fault, or because of a new order. Any error
-// that is neither of the two types below means that the job cannot succeed on any worker. So
-// does a panic (see agent.attempt).
+// When training fails, the type of the error determines what happens to the job. After a brokenError, the job continues
+// with a new ring. After a localError, it may continue without this worker. After a mismatchError, it is rolled back.
+// Any other error, or a panic (see agent.attempt), means that the job cannot succeed on any worker.
 
-// brokenError means that this rank could not work with the others. Its state is intact, and
-// waits for the next generation.
+// brokenError reports that this rank could not communicate with the other ranks. Its training state is intact, and
+// stays in memory until the leader forms a new ring.
 type brokenError struct {
 	suspect string // the id of the worker to blame; empty if unknown
 	err     error
@@ -24,14 +24,15 @@ type brokenError struct {
 func (e *brokenError) Error() string { return e.err.Error() }
 func (e *brokenError) Unwrap() error { return e.err }
 
-// localError means that the cause lies only in this worker. The job may continue without it.
+// localError reports a failure that affects only this worker, such as a bad disk. The job may continue without this
+// worker.
 type localError struct{ err error }
 
 func (e *localError) Error() string { return e.err.Error() }
 func (e *localError) Unwrap() error { return e.err }
 
-// broken wraps an error of a ring. The neighbour that the error names becomes the suspect,
-// unless it left the ring in an orderly way.
+// broken wraps an error from the all-reduce ring in a brokenError. If the error identifies a neighbor, that neighbor
+// becomes the suspect, unless it left the ring cleanly.
 func broken(members []*pb.Member, err error) error {
 	if err == nil {
 		return nil
@@ -60,12 +61,13 @@ func isMember(members []*pb.Member, id string) bool {
 	return false
 }
 
-// local returns a localError, for faults of this worker's disk or its copy of the data.
+// local formats an error and marks it as a localError. Use it for problems with this worker's disk or with its copy of
+// the data.
 func local(format string, args ...any) error {
 	return &localError{err: fmt.Errorf(format, args...)}
 }
 
-// lostFiles reports whether a generation may have failed only because somebody has deleted cached files.
+// lostFiles reports whether err may have been caused merely by somebody deleting this worker's cached files.
 func (j *assigned) lostFiles(err error) bool {
 	other := errors.As(err, new(*brokenError)) || errors.As(err, new(*mismatchError)) || errors.As(err, new(*panics.Error))
 	return err != nil && !other && j.deleted()

@@ -12,44 +12,50 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The ring of a fed job takes only steps whose batches the coordinators have:
+// In a fed job, the client uploads the batches to the coordinators while the job trains. The ranks may take a step only
+// once its batch has been stored. Rank 0 asks the leader how far they may go, and passes the answer on:
 //
 //	leader --Await--> rank 0 --all-gather--> the other ranks
 //
-// So all ranks wait between the same two steps, where they can save a checkpoint or leave. pkg/cluster/feed.go
-// has the rules of the window, and feed_loader.go reads the batches.
+// All ranks therefore wait between the same two steps, where they can save a checkpoint or leave the ring.
+// pkg/cluster/feed.go decides which batches the coordinators keep, and feed_loader.go reads them.
 
-// feedRetry is the pause after a failed call to the leader.
+// feedRetry is the delay before a failed request to the leader is retried.
 const feedRetry = 200 * time.Millisecond
 
-// feedGate holds a generation back until its next batch is stored.
+// feedGate pauses training until the client has uploaded the next batch to the coordinators.
 type feedGate struct {
 	*generation
-	loader  *fedLoader
-	until   int // the global step before which the ranks ask again
-	saves   saveBackoff
-	failing time.Time // since when the leader has not answered; otherwise zero
+	loader *fedLoader
+	// until is the global step at which the ranks must ask the leader again before they continue.
+	until int
+	saves saveBackoff
+	// failing is the time since which all requests to the leader have failed, or zero if the last request succeeded.
+	failing time.Time
 }
 
-// saveBackoff spaces the checkpoints that the leader asks for. Only those of rank 0 free the window, so while its
-// disk is full, all ranks would otherwise save in vain between any two steps.
+// saveBackoff rate-limits the checkpoints that the leader requests in order to discard old batches. Only rank 0's
+// checkpoints are uploaded and let the leader do that. Without a backoff, a full disk on rank 0 would make all ranks
+// save a useless checkpoint after every step.
 type saveBackoff struct {
-	last  time.Time
-	pause time.Duration // after last, in addition to pollInterval
+	last time.Time
+	// pause is how long to wait after the last checkpoint, in addition to pollInterval.
+	pause time.Duration
 }
 
-// saved notes a checkpoint that has held up the training for cost.
+// saved records a checkpoint that paused training for the duration cost, and increases the backoff.
 func (b *saveBackoff) saved(now time.Time, cost time.Duration) {
 	b.last = now
 	b.pause = min(2*b.pause+max(pollInterval, cost), max(minSaveInterval, minSaveFactor*cost))
 }
 
-// succeeded notes that the last checkpoint was not in vain.
+// succeeded resets the backoff after a checkpoint has served its purpose.
 func (b *saveBackoff) succeeded() { b.pause = 0 }
 
 func (b *saveBackoff) waits(now time.Time) bool { return now.Sub(b.last) < pollInterval+b.pause }
 
-// await returns once the ring may take its next step, or with an error if a rank leaves.
+// await blocks until the batch for the next step is available, and saves any checkpoints that the leader requests
+// meanwhile. It returns an error if a rank leaves the ring.
 func (g *feedGate) await(ctx, softStop context.Context) error {
 	step := g.span().globalStep(g.replica.at)
 	for step >= g.until {
@@ -61,7 +67,9 @@ func (g *feedGate) await(ctx, softStop context.Context) error {
 			continue
 		}
 
-		g.saver.Forget() // this state may be on the disk, but only a new file is uploaded
+		// Write the checkpoint even if this state is already on disk, because only a newly written checkpoint is
+		// uploaded.
+		g.saver.Forget()
 		if err := g.checkpoint(ctx); err != nil {
 			return err
 		}
@@ -70,10 +78,11 @@ func (g *feedGate) await(ctx, softStop context.Context) error {
 	return nil
 }
 
-// agreeOnSteps tells all ranks one answer of the leader, and returns whether they save a checkpoint now.
+// agreeOnSteps has rank 0 ask the leader which batches are available, and shares the reply with all ranks. It returns
+// true if the ranks must save a checkpoint now.
 func (g *feedGate) agreeOnSteps(ctx, softStop context.Context, step int) (save bool, err error) {
 	defer g.times.Enter(g.times.Enter(timeline.Data))
-	g.reporter.work.advance() // waiting for the client is not a stall
+	g.reporter.work.advance() // Report progress to the watchdog, because waiting for the client's batches is not a hang.
 
 	var answer *pb.AwaitBatchesResponse
 	if g.rank == 0 {
@@ -95,12 +104,16 @@ func (g *feedGate) agreeOnSteps(ctx, softStop context.Context, step int) (save b
 	return all[2][0] == 1, leaves
 }
 
-// ask returns the leader's answer, or nil if there is no leader or a new order is on its way. If that lasts, the ring breaks.
+// ask asks the leader which batches are available. It returns a nil reply if the request fails, as happens during an
+// election or while a new assignment is on its way. If requests keep failing for feedTimeout, ask returns a
+// brokenError.
 func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse, error) {
 	g.reporter.work.pause()
 	defer g.reporter.work.resume()
 
-	if !g.saver.Failed() || g.task.feed.Uploading() { // a copy in memory can replace the file
+	// Reset the backoff if the checkpoint was written or is being uploaded. Even after a failed write, a copy in memory
+	// can be uploaded instead of the file.
+	if !g.saver.Failed() || g.task.feed.Uploading() {
 		g.saves.succeeded()
 	}
 
@@ -115,7 +128,7 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 		if time.Since(g.failing) > feedTimeout {
 			return nil, &brokenError{err: fmt.Errorf("ask the leader for the batch of step %d: %w", step+1, err)}
 		}
-		_ = ctxtime.Sleep(ctx, feedRetry) // the caller notices the end
+		_ = ctxtime.Sleep(ctx, feedRetry) // Ignore the error: the caller checks for cancellation itself.
 		return nil, nil
 	}
 
@@ -124,7 +137,8 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 		g.saves.succeeded()
 	}
 	answer.Checkpoint = answer.Checkpoint && !saving
-	answer.Until = min(answer.Until, max(answer.Stored-minReadAhead, int64(step)+1)) // ask again before the reads run out
+	// Ask the leader again a few steps before the stored batches run out, so that prefetching can continue.
+	answer.Until = min(answer.Until, max(answer.Stored-minReadAhead, int64(step)+1))
 	return answer, nil
 }
 

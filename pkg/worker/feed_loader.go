@@ -22,24 +22,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 )
 
-// feedTimeout limits how long calls for batches may fail or stand still before the generation ends.
+// feedTimeout is how long requests for batches may keep failing or stalling before the worker reports the ring as
+// broken.
 const feedTimeout = time.Minute
 
-// fedData is the training data of a fed job.
+// fedData reads the training batches of a fed job, which the client uploads to the coordinators during training.
 type fedData struct {
 	*disk.Feed
 	job  *prepare.Job
 	work *activity
 }
 
-// fedBatch has some lanes of a step, and the digest of all.
+// fedBatch is the result of reading one step's batch from the leader. Batch holds only the requested lanes (slices of
+// the global batch), while digest covers the whole global batch.
 type fedBatch struct {
 	*nn.Batch
 	digest batchfile.Digest
 	err    error
 }
 
-// read reads some lanes of a global step, through elections. Its error is batchfile.ErrEnd, batchfile.ErrUnfit or a brokenError.
+// read fetches the given lanes of one step's batch from the leader. It retries temporary failures, so that it survives
+// a leader election. The error in the result is batchfile.ErrEnd, batchfile.ErrUnfit, a recovered panic or a
+// brokenError.
 func (d *fedData) read(ctx context.Context, into *dataset.FedReader, lanes []int, step int) fedBatch {
 	for began := time.Now(); ; {
 		b := d.attempt(ctx, into, lanes, step)
@@ -67,12 +71,16 @@ func (d *fedData) attempt(ctx context.Context, into *dataset.FedReader, lanes []
 		from, err = d.Read(ctx, step, firsts)
 		return from, err
 	})
-	if b.err == nil { // the reader needed the whole step to divide the records among the lanes
+	// Make the step number relative to the job's start again. The reader needed the absolute number to divide the
+	// records among the lanes.
+	if b.err == nil {
 		b.Step -= start.Step
 		b.EpochOffset, b.StepOffset = start.Epoch, start.Step
 	}
 	if errors.Is(b.err, batchfile.ErrDamaged) {
-		_, verdict := io.Copy(io.Discard, from) // the leader knows whether another copy would help
+		// Read the rest of the stream to get the leader's final status. Only the leader can determine whether retrying
+		// with another copy of the batch would help.
+		_, verdict := io.Copy(io.Discard, from)
 		b.err = cmp.Or(verdict, b.err)
 	}
 
@@ -84,18 +92,20 @@ func (d *fedData) attempt(ctx context.Context, into *dataset.FedReader, lanes []
 	return b
 }
 
-// A rank reads several steps at once, so that a distant leader costs a fraction of a round trip per step: as many as have
-// readAheadBytes when they are decoded. More would take the leader's link from the step that the ring needs next.
-// A step above largeStepBytes is read alone.
+// A rank prefetches the batches of several steps concurrently, to hide the round trip to a distant leader. It fetches
+// as many steps as fit into readAheadBytes after decoding, but between minReadAhead and maxReadAhead. Fetching more
+// would take the leader's bandwidth away from the batch that is needed next. Batches larger than largeStepBytes are
+// fetched one at a time.
 const (
 	minReadAhead, maxReadAhead = 2, 16
 	readAheadBytes             = 4 << 20
 	largeStepBytes             = 128 << 20
 )
 
-// readAhead returns the number of steps that a rank reads at once, if it has some records of each.
+// readAhead returns how many steps' batches a rank fetches concurrently, given the number of records that it reads per
+// step.
 func readAhead(m *shard.Manifest, records int) int {
-	const buffers = 4 // records' worth of them in a reader
+	const buffers = 4 // A reader's internal buffers take about as much memory as this many records.
 	bytes := 1
 	for _, p := range m.Planes {
 		bytes += 4 * p.Count * (records + buffers)
@@ -107,28 +117,36 @@ func readAhead(m *shard.Manifest, records int) int {
 	return min(max(readAheadBytes/bytes, minReadAhead), maxReadAhead)
 }
 
-// fedLoader implements batches. It reads ahead as far as allow lets it. Only one goroutine may call its methods.
+// fedLoader loads the batches that a job's client has uploaded to the leader. It prefetches batches up to the step set
+// by allow. It implements batches, and is not safe for concurrent use.
 type fedLoader struct {
-	data    *fedData
-	lanes   []int
-	readers []*dataset.FedReader // for the steps in turn; the last batch of Next occupies one
-	others  *dataset.FedReader   // for the lanes of other ranks
-	ctx     context.Context
+	data  *fedData
+	lanes []int
+	// readers are used for successive steps in rotation. One of them always holds the batch that Next returned last.
+	readers []*dataset.FedReader
+	// others reads the records of other ranks, for verification.
+	others *dataset.FedReader
+	ctx    context.Context
 
-	next, stored int       // the step of Next, and the argument of allow
-	reads        []fedRead // of the steps from next on
+	// next is the step whose batch Next will return. stored is the first step whose batch is not available yet.
+	next, stored int
+	// reads lists the fetches that have been started, for step next and the steps after it.
+	reads []fedRead
 
-	digest batchfile.Digest // of the batch that Next has returned last
-	waited time.Duration    // in Next
+	// digest is the digest of the batch that Next returned last.
+	digest batchfile.Digest
+	// waited accumulates the time that Next has spent waiting for batches.
+	waited time.Duration
 }
 
-// fedRead is a read that has begun.
+// fedRead is a background fetch of one step's batch.
 type fedRead struct {
 	result chan fedBatch
 	cancel context.CancelFunc
 }
 
-// open returns the loader of some lanes from a global step on. It must be closed.
+// open returns a loader for the given lanes (slices of the global batch), starting at the given global step. The caller
+// must close the loader.
 func (d *fedData) open(ctx context.Context, lanes []int, step int) (_ *fedLoader, err error) {
 	spec, sample := d.job.Spec, d.job.Train.Manifest
 	perLane := (spec.GlobalBatch + spec.Lanes - 1) / spec.Lanes
@@ -142,7 +160,8 @@ func (d *fedData) open(ctx context.Context, lanes []int, step int) (_ *fedLoader
 	return &fedLoader{data: d, lanes: lanes, readers: readers[1:], others: readers[0], ctx: ctx, next: step}, nil
 }
 
-// allow lets the loader read the steps before one. If the window has gone back, its batches may change, so all ranks read them again.
+// allow lets the loader prefetch the batches of all steps before stored. If stored has decreased, the client may upload
+// different batches for these steps, so the loader discards what it has prefetched and fetches it again.
 func (l *fedLoader) allow(stored int) {
 	if stored < l.stored {
 		l.Close()
@@ -151,7 +170,7 @@ func (l *fedLoader) allow(stored int) {
 	l.begin(stored)
 }
 
-// begin starts the reads of the steps before one, as far as there are readers.
+// begin starts fetching the batches of the steps before until, as long as free readers are left.
 func (l *fedLoader) begin(until int) {
 	for step := l.next + len(l.reads); step < until && len(l.reads) < len(l.readers)-1; step++ {
 		ctx, cancel := context.WithCancel(l.ctx)
@@ -184,7 +203,8 @@ func (l *fedLoader) Next(ctx context.Context) (*nn.Batch, error) {
 	}
 }
 
-// readLanes returns the lanes of another rank, which are valid until the next call.
+// readLanes fetches another rank's part of a step's batch, so that this rank can verify that rank's work. The batch is
+// valid until the next call.
 func (l *fedLoader) readLanes(ctx context.Context, lanes []int, step int) (*nn.Batch, error) {
 	l.data.work.pause()
 	defer l.data.work.resume()
@@ -193,7 +213,7 @@ func (l *fedLoader) readLanes(ctx context.Context, lanes []int, step int) (*nn.B
 	return b.Batch, b.err
 }
 
-// Close implements batches. It ends the reads that have begun.
+// Close implements batches. It cancels the fetches in progress and waits for them to end.
 func (l *fedLoader) Close() {
 	for _, r := range l.reads {
 		r.cancel()

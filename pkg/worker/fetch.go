@@ -22,7 +22,7 @@ func (p *peers) fetch(ctx context.Context, source *pb.Member, want *pb.FetchStat
 	})
 }
 
-// receive calls use with the state of another worker while it arrives.
+// receive requests a training state from another worker, and calls use with a reader that streams it.
 func (p *peers) receive(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, use func(io.Reader) error) error {
 	conn, err := p.endpoint.NewClient(source)
 	if err != nil {
@@ -50,7 +50,7 @@ func (p *peers) receive(ctx context.Context, source *pb.Member, want *pb.FetchSt
 	}})
 }
 
-// chunkReader reads the chunks of a state as one stream.
+// chunkReader presents the chunks in which a training state arrives as one io.Reader.
 type chunkReader struct {
 	next            func() (*pb.StateChunk, error)
 	left            []byte
@@ -61,7 +61,7 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 	for len(r.left) == 0 {
 		chunk, err := r.next()
 		if errors.Is(err, io.EOF) {
-			return 0, io.EOF // the decoder notices if that is too early
+			return 0, io.EOF // If the stream ended too early, the checkpoint decoder will detect that.
 		}
 		if err != nil {
 			return 0, fmt.Errorf("after %d of about %d bytes: %w", r.received, r.total, err)

@@ -18,17 +18,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// storeRetryMax is the longest pause between two attempts to store a model.
+// storeRetryMax is the maximum backoff between attempts to upload a model.
 const storeRetryMax = 10 * time.Second
 
-// finished is the model of a job whose training has ended.
+// finished is the final model of a job, ready to be uploaded.
 type finished struct {
 	sha256 string
-	// store returns once the model is durable.
+	// store uploads the model, and returns once a quorum of the coordinators has stored it.
 	store func(ctx context.Context) error
 }
 
-// then returns a model whose store also calls next, once the model is durable. next may be nil.
+// then returns a copy of f whose store function also calls next after the model has been stored. If next fails, a retry
+// does not upload the model again. next may be nil.
 func (f finished) then(next func(context.Context) error) finished {
 	if next == nil {
 		return f
@@ -46,8 +47,9 @@ func (f finished) then(next func(context.Context) error) finished {
 	}}
 }
 
-// finish saves the last checkpoint if that pays, and the model, and checks that all ranks have the same. One rank
-// then makes the model durable, and reports that the job is done. The checkpoint is hashed and synced meanwhile.
+// finish completes a job after its last step. Every rank saves a last checkpoint if that is worthwhile, writes the
+// model file, and checks that all ranks produced the same model. The reporting rank then uploads the model and reports
+// that the job is done. Meanwhile, the checkpoint is hashed and synced in the background.
 func (g *generation) finish(ctx, softStop context.Context) error {
 	g.skipsCheckpoint = !g.lastCheckpointPays()
 	begin := g.checkpoint
@@ -62,6 +64,8 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	}
 	storeOptimizer := g.optimizerStore()
 	c, model, err := g.agreedModel(ctx)
+	// If the checkpoint was postponed, save it now after an error, or on the ranks that have no model to upload. Never
+	// save it after a mismatch, because the state may be corrupt.
 	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks && !g.skipsCheckpoint) {
 		err = cmp.Or(err, g.savePostponed(ctx))
 	}
@@ -87,8 +91,11 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	return nil
 }
 
-// lastCheckpointPays reports whether the state is saved although only the model is left to make. A job that saves by
-// time risks as much work here as at the end of any epoch, unless its client has yet to collect the optimizer's state.
+// lastCheckpointPays reports whether to save a checkpoint after the last step, when only the model file remains to be
+// written.
+//
+// A job that schedules its checkpoints by time follows the same rule here as at the end of any epoch. However, it
+// always saves if its client is supervising it or has yet to collect the optimizer's state.
 func (g *generation) lastCheckpointPays() bool {
 	if !g.savesByTime() || g.savesEveryEpoch() || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
 		return true
@@ -96,14 +103,18 @@ func (g *generation) lastCheckpointPays() bool {
 	return checkpointDue(g.saver.unsaved, 0, g.saver.expectedPause(g.replica), true)
 }
 
-// modelGoesFirst reports whether the last checkpoint waits for the model's hash, because that is much sooner done. Unless it is
-// skipped, the other ranks then save it while the speaker stores the model, after which nobody needs it. After an error all save it.
+// modelGoesFirst reports whether the last checkpoint is postponed until the model has been written and hashed. That is
+// done if the checkpoint is skipped anyway, or if the model takes much less time than the checkpoint.
+//
+// Unless the checkpoint is skipped, the other ranks then save it while the reporting rank uploads the model. Once the
+// model is stored, the checkpoint is no longer needed. After an error, all ranks save it.
 func (g *generation) modelGoesFirst() bool {
-	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil // which may take long
+	// Making predictions for the held-out records may take a long time.
+	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil
 	return g.skipsCheckpoint || len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }
 
-// savePostponed saves the last checkpoint if the model went first.
+// savePostponed saves the last checkpoint if it was postponed in favor of the model (see modelGoesFirst).
 func (g *generation) savePostponed(ctx context.Context) error {
 	if !g.modelGoesFirst() {
 		return nil
@@ -114,7 +125,7 @@ func (g *generation) savePostponed(ctx context.Context) error {
 	return g.saver.start(ctx, g.task, g.replica)
 }
 
-// agreedModel concludes the job, saves its model, and checks that all ranks have the same.
+// agreedModel runs the final evaluations, writes the model file, and checks that the model is identical on all ranks.
 func (g *generation) agreedModel(ctx context.Context) (c *conclusion, model finished, err error) {
 	if c, err = g.conclude(ctx); err == nil {
 		model, err = g.saveModel(c)
@@ -127,7 +138,9 @@ func (g *generation) agreedModel(ctx context.Context) (c *conclusion, model fini
 
 // saveModel writes the model to this worker's disk.
 func (g *generation) saveModel(c *conclusion) (model finished, err error) {
-	defer g.reporter.work.allow(blobstore.ReadTime(3 * g.task.modelBytes))() // writing, hashing and comparing with the base show no progress
+	// Extend the watchdog's timeout. Writing the model, hashing it and comparing it with the pretrained weights do not
+	// report progress.
+	defer g.reporter.work.allow(blobstore.ReadTime(3 * g.task.modelBytes))()
 	err = g.onModel(cmp.Or(c.HeldOut, &heldout.Result{}).Temperature, func() (err error) {
 		model, err = g.task.saveModel(g.replica, c.HeldOut)
 		return err
@@ -135,10 +148,10 @@ func (g *generation) saveModel(c *conclusion) (model finished, err error) {
 	return model, err
 }
 
-// deliver stores the model. It tries until the generation ends, with a warning on the job, because
-// giving up would discard finished training.
+// deliver uploads the finished model to the coordinators. Giving up would discard the whole training run, so deliver
+// retries until it is cancelled, and shows a warning on the job meanwhile.
 func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
-	defer g.reporter.work.allow(forever)() // an upload has its own deadlines
+	defer g.reporter.work.allow(forever)() // Disable the watchdog's timeout, because uploads have their own deadlines.
 	problem := session.NewWarning("storing the model", g.outbox)
 	first, told := time.Now(), time.Now()
 	save := sync.OnceValue(func() error { return g.savePostponed(ctx) })
@@ -152,12 +165,14 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 		if softStop.Err() == nil {
 			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
 			text := fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err)
-			// The cause may change, and so may what users should delete. The pauses double, to spare the job's log.
+			// Update the warning from time to time, because the cause may change, and with it the advice on what to
+			// delete. The interval doubles, so that the updates do not flood the job's log.
 			if problem.Raise(g.task.job, text); time.Since(told) > min(told.Sub(first)+time.Second, time.Hour) {
 				told = time.Now()
 				problem.Tell(g.task.job, text)
 			}
 		}
+		// The upload may keep failing, so protect the training result with a checkpoint.
 		if err := save(); err != nil {
 			return err
 		}

@@ -16,52 +16,58 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// world connects a generation with the other workers. Tests simulate it.
+// world is the interface through which a training worker communicates with the other workers of its job. Tests replace
+// it with a simulation.
 type world interface {
-	// connect joins the ring of an assignment. leave gives up the place in it, and notifies
-	// neighbours that still wait.
+	// connect joins the all-reduce ring described by the assignment. Calling leave disconnects from the ring and
+	// notifies any neighbors that are still waiting.
 	connect(ctx context.Context, a *pb.Assignment, rank int) (r ring, leave func(), err error)
-	// fetch calls use with the encoded state of another worker. If whole is set, it does so only after all
-	// of it has arrived and was verified, unless the disk has no room for it. The bytes pass through
-	// the reader that through returns, as they arrive.
+	// fetch downloads the encoded training state of another worker and passes it to use. If whole is true, use is
+	// called only after the entire state has been written to disk and verified, unless the disk is full. through wraps
+	// the incoming stream, which lets the caller forward the bytes as they arrive.
 	fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error
-	// publish offers an encoded state of size bytes to workers that fetch it, until withdraw is called.
+	// publish offers an encoded training state of the given size to other workers, until withdraw is called.
 	publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func())
 }
 
-// generation is one membership of this worker in the ring of a job. It goes
-// through
+// generation runs this worker's part of a job for as long as the set of workers stays the same. Whenever a worker joins
+// or leaves, the leader starts a new generation. A generation goes through these phases:
 //
 //	join -> agree -> train -> finish -> (wait for an order)
 //
-// and may be stopped at any moment, with the replica intact. Only the goroutine that runs
-// the generation touches the replica.
+// It may be stopped at any moment, and leaves the training state (the replica) intact. Only the goroutine that runs the
+// generation accesses the replica.
 type generation struct {
 	world
-	probe      probe // nil if the network is not measured
+	// probe measures the link to another worker. It is nil if links are not measured.
+	probe      probe
 	tcp        *slowStart
 	task       *task
 	replica    *replica
 	rank       int
 	members    []*pb.Member
 	assignment *pb.Assignment
-	// speaks is set on the rank that reports progress.
+	// speaks is true on the one rank that reports the job's progress to the coordinator and uploads the model.
 	speaks bool
-	// withRelease08 is set if a member runs that release, which lacks replica.digest and packed stripes.
+	// withRelease08 is true if any worker in the ring runs release 0.8. That release supports neither the parallel
+	// state digest (replica.digest) nor the striped all-reduce of quantized gradients.
 	withRelease08 bool
-	// stages is set if all members can gather Muon's updates in stages.
+	// stages is true if all workers in the ring can all-gather Muon's updates in stages, overlapped with their
+	// computation.
 	stages bool
-	// allowStripes is AllowPackedStripes of the ring, or nil if it has no stripes.
+	// allowStripes is the ring's AllowPackedStripes method, or nil if the ring is not an *allreduce.Ring.
 	allowStripes func()
-	// finished is set when this rank has done its part of the whole job.
+	// finished is true once this rank has completed its part of the whole job.
 	finished bool
-	// skipsCheckpoint is set if the last state is saved only after an error, or when the worker stops.
+	// skipsCheckpoint is true if the job ends without a last checkpoint. The final state is then saved only after an
+	// error or when the worker shuts down.
 	skipsCheckpoint bool
 
 	verifier verifier
 	tuning   tuning
 	poller   *poller
-	balancer *balancer // nil if the lanes are the same in every step
+	// balancer redistributes the work among the ranks in every step. It is nil if the job does not balance its load.
+	balancer *balancer
 
 	ring     ring
 	times    *timeline.Recorder
@@ -72,17 +78,24 @@ type generation struct {
 	log      *zap.Logger
 
 	supervision *supervision
-	shown       int64 // the last step whose point the client has got with a result
+	// shown is the last step whose loss has been sent to the client's callback.
+	shown int64
 
 	reportedAt time.Time // when this worker last reported its throughput
-	reported   effort    // what it had done then
-	worked     float64   // see effort.records
-	epochBegan time.Time // when this worker started the epoch's first step; zero if it did not
+	// reported is the value of the work counters at the last throughput report.
+	reported effort
+	// worked is the amount of training data that this rank has computed, in records of mean length.
+	worked float64
+	// epochBegan is when this worker started the first step of the current epoch. It is zero if this generation began
+	// in the middle of the epoch.
+	epochBegan time.Time
 }
 
-// run trains until the job is done, the generation breaks, or hardStop ends. If softStop ends, it only
-// finishes the current step. When the job is done or results differ, run stays in the ring until softStop ends, so that
-// slower neighbours can finish.
+// run joins the ring and trains until the job is done, the ring breaks, or hardStop is cancelled. If softStop is
+// cancelled, run finishes the current step and returns.
+//
+// When the job is done or a mismatch has been found, run stays in the ring until softStop is cancelled, so that slower
+// neighbors can finish their last all-reduce.
 func (g *generation) run(hardStop, softStop context.Context) error {
 	stopReading := g.readAhead(softStop)
 	g.reporter.work.pause()
@@ -113,15 +126,15 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	return cmp.Or(err, g.reporter.work.await(softStop))
 }
 
-// readAhead asks for the first shards of a new job, so that they arrive while the ranks connect and agree. The
-// transfers outlast stop.
+// readAhead starts downloading the first shards of a new job, so that they arrive while the ranks are still connecting.
+// Calling stop closes the temporary loader, but downloads that have started continue.
 func (g *generation) readAhead(ctx context.Context) (stop func()) {
 	if g.task.begin == nil || g.task.feed != nil || g.assignment.Generation > 1 || g.assignment.Checkpoint != nil || len(g.members) == 1 {
 		return func() {}
 	}
 	first, err := g.task.train(ctx, g.lanes(), position{})
 	if err != nil {
-		return func() {} // training reports it
+		return func() {} // Ignore the error: training will open the data again and report it.
 	}
 	return first.Close
 }
@@ -130,7 +143,9 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	if err := g.agree(softStop); err != nil {
 		return err
 	}
-	defer g.watchNetwork(softStop)() // not before: probes would slow the transfer of the state, and measure it
+	// Start measuring the network only now. Earlier probes would have slowed down the transfer of the training state,
+	// and been distorted by it.
+	defer g.watchNetwork(softStop)()
 	g.replica.learner.WatchProgress(func(done float64) error {
 		g.reporter.computed(done)
 		return context.Cause(hardStop)
@@ -139,7 +154,8 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	if err := g.evaluateStart(hardStop); err != nil {
 		return err
 	}
-	if g.task.refit == nil { // it starts from them again
+	// Free the initial weights, unless the job will retrain from them at the end (data.refit).
+	if g.task.refit == nil {
 		g.replica.forgetStart()
 	}
 	if err := g.train(hardStop, softStop); err != nil {
@@ -148,10 +164,11 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	return g.finish(hardStop, softStop)
 }
 
-// lanes returns the lanes of this rank.
+// lanes returns the lanes (slices of the global batch) that the leader has assigned to this rank.
 func (g *generation) lanes() []int { return g.lanesAt(0) }
 
-// lanesAt returns the lanes of the rank that is some places further in the ring.
+// lanesAt returns the lanes (slices of the global batch) assigned to the rank that is offset places further along the
+// ring.
 func (g *generation) lanesAt(offset int) []int {
 	own := g.members[(g.rank+offset)%len(g.members)].Lanes
 	lanes := make([]int, len(own))

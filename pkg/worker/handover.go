@@ -14,13 +14,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// maxHandoverSilence limits how long a job offers its optimizer's state to a client that does not poll.
+// maxHandoverSilence is how long a finished job keeps offering its optimizer state after the client's last poll.
 const maxHandoverSilence = 30 * time.Second
 
-// maxOptimizerWait limits how long a finished model is held back because the optimizer's state finds no room.
+// maxOptimizerWait is how long the completion of a job is delayed while the coordinators have no disk space for its
+// optimizer state. After that, the job ends without the optimizer state.
 const maxOptimizerWait = 10 * time.Minute
 
-// optimizerStore returns the function that makes the optimizer's last state durable, or nil if this rank need not.
+// optimizerStore returns a function that uploads the final optimizer state to the coordinators. It returns nil if the
+// job does not store that state, or if another rank uploads it.
 func (g *generation) optimizerStore() func(context.Context) error {
 	if !g.assignment.StoreOptimizer || !g.speaks {
 		return nil
@@ -44,8 +46,10 @@ func (g *generation) optimizerStore() func(context.Context) error {
 	}
 }
 
-// handOver offers the optimizer's state at the end of a job that is not supervised, if its client, a coordinator or
-// a rank runs release 0.8, and so cannot use a stored state. The job does not depend on the client.
+// handOver lets the client download the optimizer state directly from rank 0 at the end of the job. This is the
+// fallback if the client, a coordinator or a worker runs release 0.8, which cannot use an optimizer state stored on the
+// coordinators. Supervised jobs do not need it, because they offer the state after every epoch. If the client does not
+// respond, the job finishes anyway.
 func (g *generation) handOver(softStop context.Context) error {
 	if g.assignment.StoreOptimizer && !g.withRelease08 {
 		return nil
@@ -59,7 +63,7 @@ func (g *generation) handOver(softStop context.Context) error {
 	defer g.showTensors(r.history[len(r.history)-1].message(g.task.metrics), slotTensors(r.learner))()
 
 	for heard := time.Now(); time.Since(heard) < maxHandoverSilence && softStop.Err() == nil; {
-		g.reporter.work.advance() // the transfer has its own deadlines
+		g.reporter.work.advance() // Report progress to the watchdog, because the client's download has its own deadlines.
 		switch g.supervision.decision(softStop) {
 		case clientLives:
 			heard = time.Now()
@@ -72,7 +76,8 @@ func (g *generation) handOver(softStop context.Context) error {
 
 // slotTensors returns the arrays that the optimizer keeps for the parameters, such as the moments of Adam.
 func slotTensors(l learner) []nn.Tensor {
-	inModel := map[string]bool{} // a layer may be named optimizer
+	// Exclude the model's own tensors explicitly, because a layer may itself be named "optimizer".
+	inModel := map[string]bool{}
 	for _, t := range l.ParamTensors() {
 		inModel[t.Name] = true
 	}

@@ -8,12 +8,13 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 )
 
-// sessionService names the health check that passes only while the worker is connected to the
-// leading coordinator. A rolling update must wait for it: a worker without a session cannot take
-// over the state of a job from those that are replaced next.
+// sessionService is the name of the health check that passes only while the worker is connected to the leader. A
+// rolling update must wait for this check. A worker that is not connected cannot take over a job's training state from
+// the workers that are replaced next.
 const sessionService = "session"
 
-// healthServer answers health checks. The one without a name passes as long as the worker runs.
+// healthServer answers gRPC health checks. The default check, which has an empty service name, passes as long as the
+// worker is running.
 type healthServer struct {
 	*health.Server
 	connected *atomic.Bool

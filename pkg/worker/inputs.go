@@ -15,7 +15,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// files says where the files of a job lie on this worker.
+// files describes where a job's input files are on this worker, and which paths the job may read.
 type files struct {
 	root  string
 	scope *pathscope.Scope
@@ -34,7 +34,8 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 	return w.uploaded(ctx, a, paths)
 }
 
-// allFiles returns all files of an assignment.
+// allFiles makes all input files of a job available, including its raw data files. They are either on this worker's
+// file system already, or are fetched from the user's upload.
 func (w *worker) allFiles(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
 		scope, err := pathscope.ForNode(w.config.DataRoots, append([]string{w.config.DataDir, w.config.ImageCache, w.config.Secure.Key}, w.config.Private...)...)
@@ -47,7 +48,8 @@ func (w *worker) allFiles(ctx context.Context, a *pb.Assignment) (*files, error)
 	return w.uploaded(ctx, a, nil)
 }
 
-// uploaded opens the files of an upload at or below some paths, or without paths all.
+// uploaded fetches and opens the files that the user uploaded with the job. If paths is not empty, only the files at or
+// below those paths are fetched.
 func (w *worker) uploaded(ctx context.Context, a *pb.Assignment, paths []string) (*files, error) {
 	tree, err := w.disk.OpenUpload(ctx, a, paths)
 	if err != nil {
@@ -56,7 +58,7 @@ func (w *worker) uploaded(ctx context.Context, a *pb.Assignment, paths []string)
 	return &files{tree.Root, tree.Scope, tree.Close}, nil
 }
 
-// modelPaths returns the files and folders of an upload that hold a job's weights and tokenizers.
+// modelPaths returns the paths of the job's weights and tokenizers within the user's upload.
 func modelPaths(spec *job.Spec) (paths []string) {
 	for _, file := range spec.Start.Fields() {
 		paths = append(paths, file)
@@ -73,8 +75,8 @@ func modelPaths(spec *job.Spec) (paths []string) {
 	return paths
 }
 
-// absent returns the error of data that cannot be opened. A coordinator had files at this path, so that
-// the user did not send them.
+// absent wraps an error from opening a job's data. If the files are missing or off limits on this worker, it suggests
+// uploading them. The client skipped the upload in that case, because a coordinator had files at the same path.
 func absent(root string, err error) error {
 	if !blobstore.IsID(root) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
 		return local("data: %w; `lockstep submit --upload always` sends files that are not on every worker", err)
@@ -82,7 +84,8 @@ func absent(root string, err error) error {
 	return local("data: %w", err)
 }
 
-// specOf returns the job of an assignment, or an empty one if it has mistakes, which fit reports.
+// specOf parses the job file in an assignment. If the file is invalid, specOf returns an empty spec; worker.fit reports
+// the error later.
 func (w *worker) specOf(a *pb.Assignment) *job.Spec {
 	spec, err := job.Reader{Kinds: w.config.Kinds}.Decode("job", a.SpecYaml, nil)
 	if err != nil {

@@ -15,21 +15,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// linksServer implements the service Links.
+// linksServer implements the Links gRPC service, which other workers call to measure the network.
 type linksServer struct{ pb.UnimplementedLinksServer }
 
-// Probe implements the service.
+// Probe discards the payload and replies immediately, so that the caller can time the transfer.
 func (linksServer) Probe(context.Context, *pb.ProbeRequest) (*pb.ProbeResponse, error) {
 	return &pb.ProbeResponse{}, nil
 }
 
-// probe connects with another worker and returns once a small transfer has arrived there.
+// probe connects to another worker, sends it a small payload, and returns once the payload has arrived.
 type probe func(ctx context.Context, to *pb.Member) error
 
-// probeBytes tells links of 100 Mbit/s from faster ones.
+// probeBytes is the size of a network probe's payload. It is large enough to distinguish a 100 Mbit/s link from a
+// faster one.
 const probeBytes = 256 << 10
 
-// probe is a probe with real connections.
+// probe sends probeBytes to another worker over a new connection, and returns once they have arrived.
 func (p *peers) probe(ctx context.Context, to *pb.Member) error {
 	conn, err := p.endpoint.NewClient(to)
 	if err != nil {
@@ -40,15 +41,17 @@ func (p *peers) probe(ctx context.Context, to *pb.Member) error {
 	return err
 }
 
-// linkMeter implements the service LinkMeter.
+// linkMeter implements the LinkMeter gRPC service, which measures the link from this worker to another on request.
 type linkMeter struct {
 	pb.UnimplementedLinkMeterServer
 	endpoint *tunnel.Endpoint
 }
 
-// Measure probes the route that a ring would take to another worker.
+// Measure measures the latency to another worker and, if requested, the bandwidth. It uses the same route as the
+// all-reduce ring would.
 func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.MeasureLinkResponse, error) {
-	if callerRole(ctx) != secure.Machine { // the caller chooses the address that this worker dials
+	// Require a machine certificate, because the caller chooses the address that this worker will dial.
+	if callerRole(ctx) != secure.Machine {
 		return nil, status.Error(codes.PermissionDenied, "a worker that has joined with a token may not start a probe")
 	}
 	if r.To == nil {
@@ -72,7 +75,7 @@ func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.M
 	return answer, err
 }
 
-// callerRole returns the role in the caller's certificate. In plain mode everybody is a machine.
+// callerRole returns the role in the caller's TLS certificate. Without TLS, every caller has the role secure.Machine.
 func callerRole(ctx context.Context) secure.Role {
 	if p, ok := peer.FromContext(ctx); ok {
 		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.PeerCertificates) > 0 {

@@ -8,17 +8,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// loadWindow is the time over which the load is a mean, or one step if that takes longer.
+// loadWindow is the period over which the load statistics are averaged. If a step takes longer, they cover one step.
 const loadWindow = 3 * time.Second
 
-// load says what the worker did lately: between the ends of two steps, so that long steps do
-// not make the rates jump. One goroutine at a time uses it.
+// load computes the worker's recent throughput and time per phase, for the heartbeats. It always measures from the end
+// of one step to the end of another, so that long steps do not make the rates jump. It is not safe for concurrent use.
 type load struct {
 	times    *timeline.Recorder
 	from, to timeline.Totals
 }
 
-// take returns the present load.
+// take returns the worker's current memory use and its recent training statistics.
 func (l *load) take() *pb.Load {
 	now := l.times.LastStep()
 	switch {

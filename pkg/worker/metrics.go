@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// openMetrics listens for Prometheus if the worker has an address for that. The caller must call
-// serve, which answers until its context ends.
+// openMetrics opens the listener for Prometheus metrics, if Config.Metrics is set. The caller must call serve, which
+// handles requests until its context is done.
 func (w *worker) openMetrics() (serve func(context.Context) error, err error) {
 	address := w.config.Metrics
 	if address == "" {
@@ -34,7 +34,7 @@ func (w *worker) openMetrics() (serve func(context.Context) error, err error) {
 	}, nil
 }
 
-// metrics lists what this worker tells Prometheus.
+// metrics returns the metrics that this worker exports to Prometheus.
 func (w *worker) metrics() []metrics.Family {
 	one := func(name, help string, value func() float64) metrics.Family {
 		return metrics.Family{Name: name, Help: help, Read: metrics.One(value)}
@@ -73,7 +73,7 @@ func (w *worker) metrics() []metrics.Family {
 	}
 }
 
-// phases reports the time of each phase of the training loop.
+// phases reports the total time that the worker has spent in each phase of the training loop.
 func (w *worker) phases(add func(float64, ...string)) {
 	t := w.times.Totals()
 	for p := range timeline.Ring {

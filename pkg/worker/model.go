@@ -9,10 +9,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// modelSaver returns task.saveModel for a job.
+// modelSaver returns the function that writes the job's model file when training has ended.
 func (w *worker) modelSaver(a *pb.Assignment, j *prepare.Job) (func(*replica, *heldout.Result) (finished, error), error) {
 	p, err := model.ProvenanceOf(j)
-	if err == nil { // an error must not wait for the end of the training
+	// Build the metadata once now, so that an error appears before training rather than after it.
+	if err == nil {
 		_, err = p.Metadata(j.Spec, j.Train.Manifest)
 	}
 	return func(r *replica, learned *heldout.Result) (finished, error) {

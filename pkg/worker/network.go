@@ -13,57 +13,66 @@ import (
 )
 
 const (
-	networkEvery  = 5 * time.Second // between reports
-	networkCovers = 3               // such intervals
-	// probeEvery is the time between probes of a worker that mostly waits for others, and
-	// slowProbeEvery that of others.
+	networkEvery  = 5 * time.Second // time between two reports to the coordinator
+	networkCovers = 3               // number of reporting intervals that each report covers
+	// probeEvery is the time between network probes while the worker spends most of its time waiting for other ranks.
+	// At other times, the worker probes only every slowProbeEvery.
 	probeEvery     = time.Second
 	slowProbeEvery = 10 * time.Second
-	probeTimeout   = 3 * time.Second // after which a probe ends
-	// probeFraction is the part of the time in which probes may use a link, once it was measured.
+	// probeTimeout is the time after which a network probe is abandoned.
+	probeTimeout = 3 * time.Second
+	// probeFraction is the largest fraction of the time that probes may occupy a link whose speed has already been
+	// measured.
 	probeFraction = 0.1
-	// saturatedRest is the pause between probes if they time out on all links. The bytes of such a
-	// probe still travel, so it costs more than its time, and it cannot tell the links apart.
+	// saturatedRest is the pause between probes when they time out on every link. Such probes cannot show which link is
+	// slow. They also cost more than their duration suggests, because their data are still sent after the timeout.
 	saturatedRest = 5 * time.Minute
-	// probed is the number of members that one worker probes: the next ones in the ring.
+	// probed is the maximum number of other workers that one worker probes. It chooses the workers that follow it in
+	// the ring.
 	probed = 16
-	// The time of a link is the second shortest of the last probes, once there are enough: a busy
-	// machine may delay some of them, a bad link delays nearly all.
+	// A link is rated by the second shortest of its last keptProbes probes, once there are at least minProbes. This
+	// filters out noise: a busy machine delays only some probes, whereas a bad link delays nearly all of them.
 	keptProbes, minProbes = 5, 3
 )
 
-// network measures, while a generation trains, how much its worker waits and how long probes of the
-// other members take, and tells the coordinator.
+// network monitors the network during training. It measures how long this worker waits for the other ranks and how long
+// test transfers (probes) to them take, and reports both to the coordinator.
 type network struct {
 	*generation
 	others []*pb.Member
-	took   map[string][]time.Duration // by worker, the last one last
-	past   []timeline.Totals          // at the ends of the last steps that were reported
+	// took holds the durations of the latest probes for each worker id, oldest first.
+	took map[string][]time.Duration
+	// past holds the timeline's totals at the most recent reports, each taken at the end of a step.
+	past []timeline.Totals
 }
 
-// tuning notes when the steps of a generation have become steady. The first has probes and verification, and in
-// the next ones the ring tries groupings of buckets and, for selectorUpdates, algorithms.
+// tuning tracks when the warm-up of a new ring has ended, so that step times are representative. The first step
+// includes extra work for scaling the gradients and for verification. In the next steps, the ring tries different
+// groupings of the gradient buckets, and for selectorUpdates updates it also tries different all-reduce algorithms.
 type tuning struct {
 	updates int
-	endedAt atomic.Int64 // the count of steps in the timeline; 0 until then
+	// endedAt is the timeline's step count when the warm-up ended, or 0 while it lasts.
+	endedAt atomic.Int64
 }
 
 const selectorUpdates = 7
 
-// stepped follows every update. grouped means that the ranks have chosen their grouping.
+// stepped must be called after every parameter update. grouped is true once the ranks have chosen how to group their
+// gradient buckets.
 func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
 	if t.updates++; t.endedAt.Load() == 0 && grouped && (ranks == 1 || t.updates >= selectorUpdates) {
 		t.endedAt.Store(times.LastStep().Steps)
 	}
 }
 
-// after reports whether the tuning went on after a point of the timeline.
+// after reports whether the warm-up was still in progress at the given point of the timeline.
 func (t *tuning) after(at timeline.Totals) bool {
 	ended := t.endedAt.Load()
 	return ended == 0 || at.Steps < ended
 }
 
-// watchNetwork starts to measure the network. The caller must call stop, which waits for the end.
+// watchNetwork starts a goroutine that monitors the network. The caller must call stop, which ends the goroutine and
+// waits for it.
 func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 	if g.probe == nil {
 		return func() {}
@@ -81,10 +90,11 @@ func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 	}
 }
 
-// remoteMembers returns the next members in the ring that are on other machines.
+// remoteMembers returns the workers to probe: those that follow rank in the ring and run on other machines.
 func remoteMembers(members []*pb.Member, rank int) (out []*pb.Member) {
 	host := func(m *pb.Member) string {
-		h, _, _ := net.SplitHostPort(m.Address) // the ring has used the address
+		// Ignore the error: the ring has already connected to this address, so it is valid.
+		h, _, _ := net.SplitHostPort(m.Address)
 		return h
 	}
 	for d := 1; d < len(members) && len(out) < probed; d++ {
@@ -95,13 +105,13 @@ func remoteMembers(members []*pb.Member, rank int) (out []*pb.Member) {
 	return out
 }
 
-// run probes one member after the other until ctx ends.
+// run probes the other workers in turn and sends periodic reports, until ctx is done.
 func (n *network) run(ctx context.Context) {
 	tick := time.NewTicker(probeEvery)
 	defer tick.Stop()
 	n.past = []timeline.Totals{n.times.Totals()}
 	reported, tried, next := time.Now(), time.Time{}, 0
-	var rest time.Duration // after the last probe
+	var rest time.Duration // minimum pause after the last probe
 	for {
 		select {
 		case <-ctx.Done():
@@ -124,7 +134,7 @@ func (n *network) run(ctx context.Context) {
 	}
 }
 
-// restAfter returns the pause after a probe of a link that was measured before.
+// restAfter returns how long to pause after a probe of the given duration, on a link whose speed is already known.
 func (n *network) restAfter(probe time.Duration) time.Duration {
 	for _, m := range n.others {
 		if took := n.took[m.WorkerId]; len(took) == 0 || slices.Max(took) < probeTimeout {
@@ -134,7 +144,8 @@ func (n *network) restAfter(probe time.Duration) time.Duration {
 	return saturatedRest
 }
 
-// try probes a member. Only errors that say nothing about the network do not count.
+// try probes worker m and records the duration. A probe that times out is recorded too. Any other failure is ignored,
+// because it reveals nothing about the speed of the link.
 func (n *network) try(ctx context.Context, m *pb.Member) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -147,8 +158,8 @@ func (n *network) try(ctx context.Context, m *pb.Member) {
 	n.took[m.WorkerId] = took[max(0, len(took)-keptProbes):]
 }
 
-// spent returns the time that the worker trained between two counts, and the part of it in which it
-// only waited for others.
+// spent returns how long the worker trained between two snapshots of its timeline, and how much of that time it spent
+// waiting for other ranks.
 func spent(from, to timeline.Totals) (all, waiting time.Duration) {
 	for _, p := range []timeline.Phase{timeline.Data, timeline.Forward, timeline.Backward, timeline.Waiting, timeline.Update} {
 		all += to.Time[p] - from.Time[p]
@@ -156,14 +167,16 @@ func spent(from, to timeline.Totals) (all, waiting time.Duration) {
 	return all, to.Time[timeline.Waiting] - from.Time[timeline.Waiting]
 }
 
-// waits reports whether the worker has mostly waited since the last step that it reported.
+// waits reports whether the worker has spent more than half of its training time since the last reported step waiting
+// for other ranks.
 func (n *network) waits() bool {
 	all, waiting := spent(n.past[len(n.past)-1], n.times.Totals())
 	return waiting > all/2
 }
 
-// report tells the coordinator what was measured in whole steps, unless the worker mostly did something else
-// than training. A step that has not ended is reported only if the worker has mostly waited in it.
+// report sends the measurements to the coordinator, unless the worker has spent too little of the period on training. A
+// report normally covers whole steps. If no step has ended since the last report, the unfinished step is reported only
+// if the worker has spent most of it waiting.
 func (n *network) report() {
 	from, last, now := n.past[0], n.past[len(n.past)-1], n.times.LastStep()
 	if now.Steps > last.Steps {

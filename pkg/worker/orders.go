@@ -8,12 +8,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
-// run carries out orders until ctx ends. While there is a job, run owns a goroutine for
-// its generation and the job's saver.
+// run carries out the leader's orders until ctx is done. While the worker has a job, run owns the goroutine that trains
+// the job and the one that saves its checkpoints.
 func (a *agent) run(ctx context.Context) error {
 	defer a.release()
 	var queue []session.Order
 	for {
+		// Carry out the queued orders in sequence, until one has to wait for the current step to finish.
 		var stepEnded <-chan struct{}
 		for ; len(queue) > 0; queue = queue[1:] {
 			if stepEnded = a.finishStep(queue); stepEnded != nil {
@@ -32,8 +33,11 @@ func (a *agent) run(ctx context.Context) error {
 	}
 }
 
-// finishStep asks the current generation to end after its step, and returns a channel that is closed then.
-// It returns nil if the first order of the queue need not wait for that, or a later one says that the step is lost.
+// finishStep decides whether the first order in the queue should wait for the current training step. If so, it asks
+// training to stop after that step, and returns a channel that is closed once training has stopped.
+//
+// It returns nil if the order does not end any running training, or if any queued order requires training to stop
+// immediately.
 func (a *agent) finishStep(queue []session.Order) <-chan struct{} {
 	j := a.job
 	if j == nil || !j.endedBy(queue[0]) {
@@ -56,7 +60,8 @@ func (a *agent) finishStep(queue []session.Order) <-chan struct{} {
 	return j.ended
 }
 
-// endedBy reports whether an order concerns j and ends its current generation.
+// endedBy reports whether order o ends the current training run (generation) of job j, by assigning a newer generation
+// or by releasing the worker.
 func (j *assigned) endedBy(o session.Order) bool {
 	if o.Assignment != nil {
 		return o.Assignment.JobId == j.id && o.Assignment.Generation > j.generation
@@ -64,8 +69,8 @@ func (j *assigned) endedBy(o session.Order) bool {
 	return o.Release.GetJobId() == j.id && o.Release.Generation >= j.generation && !o.Release.HandOver
 }
 
-// obey carries out one order. The watchdog watches that too: a worker that is stuck in an order would
-// never join its next ring, whose members wait without a deadline.
+// obey carries out one order from the leader. The watchdog monitors this work too. A worker that hung here would never
+// join its next ring, and the other members wait for it without a deadline.
 func (a *agent) obey(ctx context.Context, o session.Order) {
 	a.reporter.work.resume()
 	defer a.reporter.work.pause()

@@ -21,24 +21,26 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// chunkBytes is the size of the chunks in which states and models are sent.
+// chunkBytes is the maximum size of the chunks in which training states and models are sent.
 const chunkBytes = 1 << 20
 
-// peerServer implements the services Peer and Inspection. Other workers call the first, and
-// coordinators both: to adopt a model, to examine it, and to see what the worker did.
+// peerServer implements the Peer and Inspection gRPC services. Other workers call Peer to form a ring and to copy the
+// training state. Coordinators call both services, to fetch a model, to run it on test data, and to read the worker's
+// timeline.
 type peerServer struct {
 	pb.UnimplementedPeerServer
 	pb.UnimplementedInspectionServer
-	hub      *allreduce.Hub
-	exports  *exports
-	timeout  time.Duration // how long to wait until a state is offered
+	hub     *allreduce.Hub
+	exports *exports
+	// timeout is how long FetchState waits for the requested state to be published.
+	timeout  time.Duration
 	model    func(context.Context, *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error)
 	examiner *examiner
 	times    *timeline.Recorder
 }
 
-// newServer returns the gRPC server of a worker. Its callers have deadlines of their own, and may stop reading
-// while their disks work, so it only drops connections that have been dead for long.
+// newServer returns the worker's gRPC server. Its keepalive timeout is very long, because clients may stop reading
+// while they wait for their disks, and they enforce their own deadlines.
 func newServer(hub *allreduce.Hub, creds credentials.TransportCredentials) *grpc.Server {
 	return grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(maxRequest), grpc.Creds(hub.ServerCredentials(creds)),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: time.Hour}))...)
@@ -53,7 +55,7 @@ func (p *peerServer) register(server *grpc.Server) {
 // Ring serves the connection from the left neighbour in a ring.
 func (p *peerServer) Ring(stream pb.Peer_RingServer) error { return p.hub.ServeRing(stream) }
 
-// FetchState sends the state that the current generation offers to ranks that are behind.
+// FetchState streams this worker's training state to a rank that needs to catch up.
 func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchStateServer) error {
 	ctx, cancel := context.WithTimeout(stream.Context(), p.timeout)
 	defer cancel()
@@ -77,7 +79,7 @@ func (p *peerServer) FetchModel(r *pb.FetchModelRequest, stream pb.Peer_FetchMod
 	return sendFile(f, size, stream)
 }
 
-// Trace returns what this worker did in the last steps of a job.
+// Trace returns the timeline of this worker's most recent steps of a job.
 func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResponse, error) {
 	spans := p.times.Spans(r.GetJobId())
 	if len(spans) == 0 {
@@ -120,14 +122,15 @@ func sendFile(f io.Reader, total int64, stream pb.Peer_FetchModelServer) error {
 	return nil
 }
 
-// peers implements world with real processes.
+// peers implements the world interface with gRPC connections to other worker processes.
 type peers struct {
 	*exports
 	hub      *allreduce.Hub
 	creds    credentials.TransportCredentials
 	endpoint *tunnel.Endpoint
-	disk     *disk.Disk           // for states in transit
-	timeout  func() time.Duration // how long to wait for the next chunk of a state
+	// disk buffers a training state while it is being downloaded.
+	disk    *disk.Disk
+	timeout func() time.Duration // how long to wait for the next chunk of a state
 }
 
 // connect implements world.

@@ -9,45 +9,48 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
-// Whatever depends on clocks or on orders must happen between the same two steps on all ranks. So about
-// once a second, and after every long step, the ranks poll each other with one small all-reduce: does one
-// of them leave, and how much work is not saved?
+// Decisions that depend on a clock or on an order from the leader must take effect between the same two steps on all
+// ranks. The ranks therefore poll each other with a small all-reduce about once a second, and after every long step. A
+// poll determines whether any rank wants to leave the ring, and whether a checkpoint is due.
 
 const (
 	pollInterval = time.Second
-	// pollFactor is how many times longer than a poll the training between two polls takes, at least.
+	// pollFactor is the minimum ratio of the training time between two polls to the duration of a poll. It keeps the
+	// cost of polling at about 1%.
 	pollFactor = 100
 	// maxPollSteps bounds the steps between two polls.
 	maxPollSteps = 256
 )
 
-// The words that each rank contributes to a poll. Times are in milliseconds.
+// These are the indexes of the values that each rank contributes to a poll. All times are in milliseconds.
 const (
-	pollLeaves  = iota // 1 if the rank leaves the generation
+	pollLeaves  = iota // 1 if the rank wants to leave the ring
 	pollWindow         // the time since the last poll
-	pollLatency        // of the last poll
+	pollLatency        // the duration of the last poll
 	pollUnsaved        // the training time since the last checkpoint
-	pollPause          // how long training paused for that
+	pollPause          // the expected duration of the next checkpoint
 	pollWords
 )
 
-// poller schedules the polls of a generation.
+// poller schedules the polls, which are small periodic all-reduces in which the ranks agree on when to save a
+// checkpoint and when to stop.
 type poller struct {
-	words      []int32
-	ended      time.Time // the last poll
-	latency    time.Duration
-	step       time.Duration // the mean of the steps before it
-	steps      int           // since then
-	distance   int           // steps from one poll to the next
-	epochEnded bool          // since the last step
+	words    []int32
+	ended    time.Time // when the last poll ended
+	latency  time.Duration
+	step     time.Duration // mean duration of the steps before the last poll
+	steps    int           // number of steps since the last poll
+	distance int           // steps from one poll to the next
+	// epochEnded is true if an epoch has ended since the last step.
+	epochEnded bool
 }
 
 func newPoller(ranks int) *poller {
 	return &poller{words: make([]int32, pollWords*ranks), ended: time.Now(), distance: 1}
 }
 
-// between is called before every step and evaluation. It saves a checkpoint that is due by time, and
-// returns an error if the generation ends here.
+// between is called before every step and every evaluation. If a poll of the other ranks is due, between runs it and
+// saves a checkpoint if enough time has passed. It returns an error if this rank or another one is leaving the ring.
 func (g *generation) between(ctx, softStop context.Context) error {
 	p := g.poller
 	epochEnded := p.epochEnded
@@ -55,7 +58,9 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	evaluates := g.task.epochEnd != nil && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch)
 	due := p.steps >= p.distance || evaluates || epochEnded && (p.distance == 1 || g.savesByTime() && !g.savesEveryEpoch())
 	if !due {
-		return context.Cause(softStop) // others may begin one more step, which is short
+		// Leave without notifying the other ranks. They may begin one more step in vain, but steps are short when a
+		// poll is skipped.
+		return context.Cause(softStop)
 	}
 	leaves := context.Cause(softStop)
 	if err := g.poll(ctx, leaves != nil); err != nil {
@@ -75,7 +80,8 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	return leaves
 }
 
-// poll exchanges the words, and schedules the next poll from them.
+// poll exchanges timings with the other ranks, along with whether each rank is leaving. From the timings, all ranks
+// compute the same number of steps until the next poll.
 func (g *generation) poll(ctx context.Context, leaves bool) error {
 	defer g.times.Enter(g.times.Enter(timeline.Checkpoint))
 	p, began := g.poller, time.Now()
@@ -92,7 +98,9 @@ func (g *generation) poll(ctx context.Context, leaves bool) error {
 	}
 	if p.latency = time.Since(began); p.steps > 0 {
 		p.step = p.longest(pollWindow) / time.Duration(p.steps)
-		interval := max(pollInterval, pollFactor*p.shortest(pollLatency)) // the others also waited for the slowest rank
+		// Use the shortest duration that any rank measured for a poll. The longer ones include the wait for the slowest
+		// rank.
+		interval := max(pollInterval, pollFactor*p.shortest(pollLatency))
 		p.distance = int(min(max(interval/max(p.step, 1), 1), 2*time.Duration(p.distance), maxPollSteps))
 	}
 	p.steps = 0
@@ -101,7 +109,8 @@ func (g *generation) poll(ctx context.Context, leaves bool) error {
 
 func milliseconds(d time.Duration) int32 { return int32(min(d.Milliseconds(), math.MaxInt32)) }
 
-// longest and shortest return the extremes of one word over all ranks.
+// longest returns the largest duration that any rank contributed to the last poll at the given index. shortest returns
+// the smallest.
 func (p *poller) longest(word int) (d time.Duration) {
 	for ; word < len(p.words); word += pollWords {
 		d = max(d, time.Duration(p.words[word])*time.Millisecond)

@@ -7,27 +7,30 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// position tells how far a training state has come. Of two states, the one with the higher
-// position is ahead, and equal positions mean equal bits. So a cursor is not enough:
+// position describes how far a training state has advanced. The state with the higher position is ahead, and two states
+// with equal positions are bit-identical. To guarantee that, a position needs two fields besides the epoch and the
+// step:
 //
-//   - Attempt counts the attempts at the step that were probes, or in which a gradient overflowed
-//     its exponent. Each of them changes exponents, which are part of the state.
-//   - Edition identifies the numerics that computed the state, because a checkpoint may come
-//     from an older build (see lineage).
+//   - Attempt counts the tries at the current step that only adjusted the scale of the integer
+//     gradients, either initially or after an overflow. The scale is part of the state.
+//   - Edition identifies the numerics version that computed the state, because a checkpoint may
+//     come from an older build (see lineage).
 type position struct {
 	Epoch, Step, Attempt, Edition int
 }
 
-// lineage returns the Edition of a state that a job of an edition computes from one at p. If p has
-// another edition, the upper bits get a hash of p. They distinguish workers that continued
-// from different checkpoints, and so have different states at the same cursor.
+// lineage returns the Edition field for a state that is computed from the state at p with the given edition (numerics
+// version).
+//
+// If p was computed with a different edition, the upper bits of the result hold a hash of p. Workers that switched
+// editions at different checkpoints have different states at the same step, and the hash tells those states apart.
 func (p position) lineage(edition int) int {
 	const bits = 16
 	if p.Edition%(1<<bits) == edition {
 		return p.Edition
 	}
 	h := mix(mix(mix(uint64(p.Edition), uint64(p.Epoch)), uint64(p.Step)), uint64(p.Attempt))
-	return int(1+h>>(64-bits+2))<<bits | edition // less than 1<<31
+	return int(1+h>>(64-bits+2))<<bits | edition // The result is below 1<<31, so it fits into an int32.
 }
 
 func (p position) compare(q position) int {
@@ -50,14 +53,17 @@ func positionOf(c *pb.Cursor) position {
 	return position{Epoch: int(c.GetEpoch()), Step: int(c.GetStep())}
 }
 
-// span is the length of a job.
+// span describes the length of a job in epochs and steps.
 type span struct {
 	Epochs        int
 	StepsPerEpoch int
-	Steps         int // in the whole job; the last epoch may have fewer than StepsPerEpoch
-	// RefitPass is the number of steps in one pass over the records of the refit; 0 if the job has none.
+	// Steps is the total number of steps. The last epoch may have fewer than StepsPerEpoch.
+	Steps int
+	// RefitPass is the number of steps in one pass over all records, for a job that retrains on them at the end
+	// (data.refit). It is 0 for other jobs.
 	RefitPass int
-	// Refits means that the current epoch is the last, and has all remaining steps: see refit.go.
+	// Refits is true once the job retrains on all records (data.refit). All remaining steps then count as part of the
+	// current epoch.
 	Refits bool
 }
 

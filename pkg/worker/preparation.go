@@ -12,25 +12,26 @@ import (
 )
 
 const (
-	// quietFetch is how much longer than other work the fetching of data or a checkpoint may stand still: sources
-	// that do not answer are tried one after the other.
+	// quietFetch extends the watchdog's timeout while the worker fetches data or a checkpoint. A fetch may show no
+	// progress for a long time, because it tries unresponsive machines one after the other.
 	quietFetch = 5 * disk.FetchTimeout
-	// readyTimeout is how long it may stand still before it is given up.
+	// readyTimeout is how long a fetch of data or of a checkpoint may make no progress before it is cancelled.
 	readyTimeout = time.Hour
 )
 
-// preparation makes a job ready on its own goroutine. If other workers give up waiting or are
-// lost meanwhile, a new generation starts. The preparation continues then, so that the new
-// generation need not start it again.
+// preparation is a background goroutine that fetches and opens a job's files. The leader may form a new ring meanwhile,
+// because other workers have failed or have given up waiting. The preparation keeps running in that case, so that its
+// work need not be repeated.
 type preparation struct {
 	cancel  context.CancelFunc
-	done    chan struct{} // closed when what follows is set
+	done    chan struct{} // closed once the fields below are set
 	task    *task
 	err     error
 	stalled bool
 }
 
-// ready waits until the preparation of j has ended, and returns its task.
+// ready starts preparing job j unless a preparation is already running, waits for it to finish, and returns the
+// prepared job.
 func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*task, error) {
 	if j.preparing == nil {
 		j.deleted = a.watch()
@@ -51,7 +52,8 @@ func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*t
 	return p.task, p.err
 }
 
-// begin starts a preparation. It continues even if ctx ends; only its own cancel stops it.
+// begin starts preparing a job in the background. Cancelling ctx does not stop the preparation; call its cancel
+// function instead.
 func (a *agent) begin(ctx context.Context, want *pb.Assignment) *preparation {
 	ctx, cancel := progress.WithStallTimeout(context.WithoutCancel(ctx), readyTimeout)
 	p := &preparation{cancel: cancel, done: make(chan struct{})}

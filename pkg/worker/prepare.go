@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// digestEvery is the number of steps between two comparisons of the replicas. They are
-	// also compared before each checkpoint.
+	// digestEvery is the number of steps between two checks that all ranks have the same training state. The ranks also
+	// check this before each checkpoint.
 	digestEvery = 200
 	// prefetch is the number of batches to read ahead.
 	prefetch = 3
 )
 
-// split is an open part of a job's data: for training, validation or testing.
+// split is an opened part of a job's dataset, such as the training, validation or test set.
 type split struct {
 	*prepare.Split
 	set *dataset.Set
 }
 
-// prepare makes the job of an assignment ready on this worker. The coordinator has already
-// accepted the job, so any error is due to this worker's version or its copy of the data.
+// prepare fetches and opens everything that this worker needs to train the assigned job. The coordinator has already
+// validated the job, so any error must be due to this worker's version or to its copy of the data.
 func (w *worker) prepare(ctx context.Context, a *pb.Assignment) (*task, error) {
 	from, err := w.filesOf(ctx, a)
 	if err != nil {
@@ -81,6 +81,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
+	// The training batches come either from the client, by way of the leader, or from the dataset.
 	if j.Spec.FeedSteps > 0 {
 		data.feed = w.disk.OpenFeed(a)
 		t.feed, t.meanTokens = &fedData{data.feed, j, &w.reporter.work}, meanTokens(j)
@@ -90,6 +91,8 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if t.movable != nil && data.shards != nil {
 		t.movable.tooLarge = shardBytes(j) > data.shards.Limit
 	}
+	// After each epoch, evaluate the validation data if there are any, and keep the test data for the end of the job.
+	// Otherwise evaluate the test data after each epoch.
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
 	if data.validation != nil {
 		t.epochEnd, t.jobEnd = data.validation.measured(), t.epochEnd
@@ -104,7 +107,8 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	return t, nil
 }
 
-// fit fits the network of an assignment to its data, as the coordinator did. The result is an outline, without weights.
+// fit parses the job file and derives the network's shapes from the dataset's manifests, as the coordinator did when it
+// accepted the job. It does not load any weights.
 func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	decoding := dataset.Decoding{Cache: w.config.ImageCache, Threads: w.dataThreads}
 	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.Decode(a.JobId, a.SpecYaml, nil)
@@ -122,7 +126,8 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	return j, nil
 }
 
-// newTrainer is the newLearner of a job. It reads the weights only once it knows that they fit.
+// newTrainer creates a trainer for the given number of lanes (slices of the global batch), or resizes old if that is
+// not nil. It checks that the trainer fits into memory before it reads the weights.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
 	rows, scratch := j.Rows(lanes), j.ThreadMemory(w.config.Threads)
 	if w.memory.limit > 0 {
@@ -148,25 +153,30 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 		if err != nil {
 			return nil, local("job file: %w", err)
 		}
-		if loaded.Plan != j.Plan { // converting weights leaves garbage
+		// Converting the loaded weights has left garbage. Free it before the trainer is allocated.
+		if loaded.Plan != j.Plan {
 			machine.Reclaim(float64(4 * j.Plan.Parameters()))
 		}
 		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, laneRoom(j, lanes)); err != nil {
 			return nil, err
 		}
 		if j.Plan.Trained() < j.Plan.Parameters() {
-			l.Init() // lets Checkpoint hash the frozen weights now, instead of while the ring waits
+			// Initialize the parameters now, so that Checkpoint can hash the frozen weights right away rather than
+			// while the other ranks are waiting.
+			l.Init()
 		}
 	}
 	keepFeatures(l, j, cache)
 	return l, nil
 }
 
-// keepFeatures lets a trainer cache, in a number of bytes, the output of frozen layers for records that do not
-// change from epoch to epoch.
+// keepFeatures lets the trainer use up to the given number of bytes to cache the outputs of frozen layers. Only records
+// that are the same in every epoch are cached.
 func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	var records [2]int64
-	if len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil { // a refit numbers the records differently
+	// Cache training records only if a record's number always refers to the same input. That is not so with
+	// augmentation, with batches from the client, or with data.refit, which renumbers the records.
+	if len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil {
 		records[0] = j.Train.Manifest.Records
 	}
 	if s := cmp.Or(j.Validation, j.Test); s != nil {
@@ -175,14 +185,15 @@ func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	l.KeepFeatures(bytes, records[0], records[1])
 }
 
-// splits holds the open data of a job; all but train are nil if the job has none.
+// splits holds the opened datasets of a job. Every field except train may be nil.
 type splits struct {
 	train, test, validation, refit *split
-	shards                         *jobShards // nil if the job has none
-	feed                           *disk.Feed // nil unless the job is fed
+	shards                         *jobShards // nil if the worker reads the raw data files instead of shards
+	feed                           *disk.Feed // nil unless the client streams the training batches
 }
 
-// openData opens all data of a job, and returns the job as it reads them. Shards are fetched only when they are read.
+// openData opens all datasets of a job. Shards are not fetched until they are read. The returned job differs from j if
+// its data must be parsed by the rules of an older release (data.rules).
 func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job) (*prepare.Job, *splits, error) {
 	if a.Shards == "" {
 		return w.openFiles(ctx, j)
@@ -197,8 +208,9 @@ func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job)
 	return j, all, err
 }
 
-// withRulesOfShards returns a job with the rules by which its shards were read, so that its model reads new
-// records alike. Only release 0.4 made shards without recording their rules.
+// withRulesOfShards returns j with data.rules set to the version of the parsing rules that produced its shards. The
+// trained model will then parse new records in the same way as its training data. If the assignment has no version, the
+// shards come from release 0.4, the only release that did not record it.
 func withRulesOfShards(j *prepare.Job, a *pb.Assignment) (_ *prepare.Job, err error) {
 	read := cmp.Or(int(a.Rules), int(rules.Unstated))
 	if now := j.Spec.Data.Rules(); now == 0 || now == read || j.Spec.Has("data.rules") {
@@ -209,8 +221,11 @@ func withRulesOfShards(j *prepare.Job, a *pb.Assignment) (_ *prepare.Job, err er
 	return &older, err
 }
 
-// openFiles reads the data files of a job without shards. A job does not say which release queued it, but its
-// checksums do: if the present rules give other records, it gets the older rules that give the right ones.
+// openFiles opens the raw data files of a job that has no shards.
+//
+// An older release may have queued the job and parsed the files by different rules. The job does not record that
+// release, but it does have checksums of the records. If the current rules do not reproduce them, openFiles tries each
+// older version of the rules, and returns the job with the version that matches.
 func (w *worker) openFiles(ctx context.Context, j *prepare.Job) (*prepare.Job, *splits, error) {
 	read := func(j *prepare.Job) (*splits, error) {
 		return openSplits(j, nil, func(m *shard.Manifest) (*dataset.Set, error) {
@@ -263,7 +278,7 @@ func (s *splits) close() error {
 	return errors.Join(s.train.close(), s.test.close(), s.validation.close(), s.refit.close())
 }
 
-// supply makes the split the training data of a task.
+// supply makes task t read its training batches from this split.
 func (s *split) supply(t *task, j *prepare.Job) {
 	t.train = func(ctx context.Context, lanes []int, from position) (batches, error) {
 		return s.set.Loader(ctx, s.Dealer, lanes, from.Epoch, from.Step, prefetch), nil
@@ -285,7 +300,7 @@ func (s *split) supply(t *task, j *prepare.Job) {
 	}
 }
 
-// measured returns the split as data for evaluations, or nil if there is none.
+// measured returns the split as a dataset for evaluation. It returns nil if s is nil.
 func (s *split) measured() *measured {
 	if s == nil {
 		return nil

@@ -13,7 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// newEndpoint returns what makes all connections to other workers, and accepts tunnels from them.
+// newEndpoint returns the tunnel endpoint, which opens all connections to other workers and accepts tunneled
+// connections from them.
 func (w *worker) newEndpoint(toWorkers []grpc.DialOption) *tunnel.Endpoint {
 	direct, toLeader := w.tuner.Dialer(secure.Direct(w.config.Secure)), w.dialer.options
 	if !w.config.Secure.Proxy {
@@ -29,7 +30,7 @@ func (w *worker) newEndpoint(toWorkers []grpc.DialOption) *tunnel.Endpoint {
 	})
 }
 
-// checked records whether the leader reaches this worker, and logs changes.
+// checked records the result of the leader's attempt to connect to this worker, and logs the result if it has changed.
 func (w *worker) checked(r *pb.Reachability) {
 	address := zap.String("address", w.address)
 	switch was := w.reachability.Swap(r); {

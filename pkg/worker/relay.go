@@ -7,14 +7,16 @@ import (
 	"slices"
 )
 
-// The ranks that lack the state form one chain behind each rank that has it. Each passes the bytes on while
-// it receives them, so every link carries the state once, and all transfers end at about the same time:
+// The ranks that lack the newest training state form one chain behind each rank that has it. Each rank forwards the
+// bytes while it is still receiving them. Every link therefore carries the state only once, and all transfers end at
+// about the same time:
 //
 //	holder 0 -> behind 0 -> behind 2 -> behind 4
 //	holder 1 -> behind 1 -> behind 3
 
-// chain returns the rank from which a rank copies the state, or -1 if it is one of the holders, and whether
-// another rank copies from it.
+// chain returns the place of rank in the distribution of the training state. holders lists the ranks that have the
+// state, and behind lists those that need it. source is the rank to download from, or -1 if rank is a holder. copied is
+// true if another rank downloads from this rank.
 func chain(holders, behind []int, rank int) (source int, copied bool) {
 	all := slices.Concat(holders, behind)
 	i := slices.Index(all, rank)
@@ -26,14 +28,16 @@ func chain(holders, behind []int, rank int) (source int, copied bool) {
 
 var errRelayEnded = errors.New("the transfer of the state to this worker has ended")
 
-// relay passes one transfer of a state on. The receiver sets the pace, but its failure does not fail the transfer.
+// relay forwards a training state to the next rank while this worker is still downloading it. A slow receiver slows the
+// download, but a failed receiver does not make the download fail.
 type relay struct {
 	from io.Reader
 	out  *io.PipeReader
 	in   *io.PipeWriter
 }
 
-// relay offers the state at a position while it arrives through the returned function. The caller must call withdraw.
+// relay offers the training state at the given position to the next rank, before this worker has received it. The
+// caller must wrap its own download with through, which forwards the bytes, and must call withdraw afterwards.
 func (g *generation) relay(ctx context.Context, at position) (through func(io.Reader) io.Reader, withdraw func()) {
 	r := &relay{}
 	r.out, r.in = io.Pipe()
@@ -48,7 +52,7 @@ func (g *generation) relay(ctx context.Context, at position) (through func(io.Re
 
 func (r *relay) end() { r.in.CloseWithError(errRelayEnded) }
 
-// through returns a reader whose bytes are passed on.
+// through wraps from in a reader that also forwards everything it reads to the next rank.
 func (r *relay) through(from io.Reader) io.Reader {
 	r.from = from
 	return r
@@ -57,7 +61,9 @@ func (r *relay) through(from io.Reader) io.Reader {
 func (r *relay) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p)
 	if n > 0 {
-		_, _ = r.in.Write(p[:n]) // fails at once if the receiver has given up
+		// Ignore the error. If the next rank has given up, the write fails immediately and this worker's download
+		// continues.
+		_, _ = r.in.Write(p[:n])
 	}
 	if err != nil {
 		r.in.CloseWithError(err)
@@ -65,7 +71,7 @@ func (r *relay) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// encode writes the bytes as they arrive. A second call fails.
+// encode copies the bytes of the download to the writer as they arrive. Only the first call can succeed.
 func (r *relay) encode(to io.Writer) error {
 	defer r.out.Close()
 	_, err := io.Copy(to, r.out)

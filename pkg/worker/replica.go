@@ -14,45 +14,57 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// replica is the training state of one job in this worker's memory. It is the same, bit for
-// bit, on every rank at the same position. It changes only in start, startEvaluated, commit, overflow,
-// endEpoch, startRefit, endRefit and restore, each of which leaves it intact. In between it may be read. A checkpoint is
-// decoded into its memory; meanwhile, and if that fails, it is not held.
+// replica is this worker's in-memory copy of a job's training state. The replicas of all ranks are bit-identical when
+// they are at the same position.
+//
+// A replica changes only in start, startEvaluated, commit, overflow, endEpoch, startRefit, endRefit and restore. Each
+// of these methods leaves it consistent, and it may be read at any time between them. Checkpoints are decoded directly
+// into the replica's memory, so held is false during decoding and after decoding has failed.
 type replica struct {
-	lanes   []int // the lanes that the learner computes
-	width   int   // the number of lanes that it has room for
-	edition int   // of the job; 0 means edition.First
+	// lanes lists the slices of the global batch that this worker computes.
+	lanes []int
+	// width is the number of lanes for which the trainer was sized.
+	width int
+	// edition is the job's numerics version. 0 means edition.First.
+	edition int
 	learner learner
-	bytes   int64 // of its tensors in a checkpoint, roughly
-	threads int   // that hash the state; 0 means 1
-	// progress, if not nil, is called while the state is hashed, written or read, by any goroutine.
+	bytes   int64 // approximate size of the tensors in a checkpoint
+	threads int   // number of threads for hashing the state; 0 means 1
+	// progress, if not nil, is called repeatedly while the state is being hashed, written or read. It may be called
+	// from any goroutine.
 	progress func()
-	// held is false until the replica has a state: started, copied or restored.
+	// held is true if the replica contains a valid training state, which was either initialized, copied from another
+	// worker, or restored from a checkpoint.
 	held bool
-	// spent means that the learner has freed its initial weights, so start must not be called.
-	spent   bool
-	at      position
-	repeats int          // how often a step was computed again because a gradient overflowed
-	legacy  *legacySums  // of the current epoch; usually nil
+	// spent is true once the trainer has freed its initial weights. start must not be called after that.
+	spent bool
+	at    position
+	// repeats counts the steps that were recomputed because a gradient overflowed.
+	repeats int
+	// legacy holds the current epoch's partial results if they came from a checkpoint of an earlier release. It is
+	// usually nil.
+	legacy  *legacySums
 	initial *epochResult // the evaluation of the start weights, or nil
 	history []epochResult
 	stopped string // why the job stopped before its last epoch
-	// conclusion is that of the first training, once a refit has begun; otherwise nil.
+	// conclusion holds the final evaluation of the first training run once the job has begun to retrain on all records
+	// (data.refit). Otherwise it is nil.
 	conclusion *conclusion
-	// batches identifies the batches of a fed job before at.
+	// batches is the hash chain of all batches consumed so far, in a job whose client streams the batches.
 	batches batchfile.Chain
 }
 
-// legacySums is what the checkpoints of earlier releases have in place of the statistics of an
-// unfinished epoch: the results of its steps, each times its number of records.
+// legacySums is the format in which checkpoints of earlier releases store the results of an unfinished epoch. Loss and
+// Metrics are sums over the epoch's steps, with each step weighted by its number of records.
 type legacySums struct {
 	Records int          `json:"records"`
 	Loss    exactFloat   `json:"loss"`
 	Metrics []exactFloat `json:"metrics"`
 }
 
-// trainResult returns the training loss and metrics of the current epoch. If an earlier release
-// began it, they are the means of its two parts, weighted by their records.
+// trainResult returns the training loss and metrics of the current epoch. If the epoch was resumed from a checkpoint of
+// an earlier release, the results from before and after the checkpoint are averaged, weighted by their numbers of
+// records.
 func (r *replica) trainResult() (loss exactFloat, metrics []exactFloat) {
 	o := r.learner.EpochResult()
 	loss, metrics = exactFloat(o.Loss), exactFloats(o.Metrics)
@@ -75,34 +87,37 @@ func (r *replica) trainResult() (loss exactFloat, metrics []exactFloat) {
 type epochResult struct {
 	Epoch        int          `json:"epoch"`
 	GlobalStep   int          `json:"global_step"`
-	Repeats      int          `json:"repeats,omitempty"` // since the job began
+	Repeats      int          `json:"repeats,omitempty"` // steps recomputed after an overflow since the job began
 	TrainLoss    exactFloat   `json:"train_loss"`
 	TrainMetrics []exactFloat `json:"train_metrics"`
-	// Tested means that the epoch ended with an evaluation, on the validation data if
-	// Validated is set, otherwise on the test data.
+	// Tested is true if the epoch ended with an evaluation. The evaluation used the validation data if Validated is
+	// true, and the test data otherwise.
 	Tested      bool         `json:"tested"`
 	Validated   bool         `json:"validated,omitempty"`
 	TestLoss    exactFloat   `json:"test_loss"`
 	TestMetrics []exactFloat `json:"test_metrics"`
-	// Kept is set if the job keeps the best parameters as its model, and this epoch's were
-	// the best so far.
+	// Kept is true if the job keeps its best parameters as the final model, and this epoch produced the best parameters
+	// so far.
 	Kept bool `json:"kept,omitempty"`
-	// Seen marks a start that may have been trained on the evaluated records.
+	// Seen is set only on the evaluation of the start weights. It is true if those weights may already have been
+	// trained on the evaluated records.
 	Seen bool `json:"seen,omitempty"`
-	// Start is the evaluation of the start weights, in the result of the first epoch.
+	// Start is the evaluation of the start weights. It is set only in the result of the first epoch.
 	Start *epochResult `json:"start,omitempty"`
-	// RefitSteps is the length of the refit that follows the epoch, or 0.
+	// RefitSteps is the number of steps in the final retraining on all records (data.refit), if that follows this
+	// epoch. Otherwise it is 0.
 	RefitSteps int `json:"refit_steps,omitempty"`
-	// Halted means that the client of a supervised or fed job has stopped it here, before its last step.
+	// Halted is true if the client stopped the job in this epoch, before the job's last step. A client can do so from
+	// its callback or by ending its stream of batches.
 	Halted bool `json:"halted,omitempty"`
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
 	// state, and 0 if this worker did not run the whole epoch.
 	seconds float64
-	// stoppedWithin tells endEpoch that a callback, and not a loader, has ended the epoch early.
+	// stoppedWithin is true if the client's callback, rather than its data loader, ended the epoch early.
 	stoppedWithin bool
 }
 
-// message returns r as a message to the coordinator; names lists the metrics.
+// message converts r to its protobuf form. names lists the names of the metrics.
 func (r epochResult) message(names []string) *pb.EpochResult {
 	m := &pb.EpochResult{
 		Epoch: int32(r.Epoch), GlobalStep: int64(r.GlobalStep), RepeatedSteps: int64(r.Repeats), Seconds: r.seconds,
@@ -129,7 +144,7 @@ func historyMessage(names []string, history []epochResult) []*pb.EpochResult {
 	return out
 }
 
-// shorten leaves out most epochs of a very long training.
+// shorten downsamples the history of a job with very many epochs.
 func shorten(history []epochResult) []epochResult {
 	return downsample.Epochs(history, func(r epochResult) (int, bool) { return r.Epoch, r.Kept })
 }
@@ -149,7 +164,7 @@ func named[T ~float64](names []string, values []T) map[string]float64 {
 	return out
 }
 
-// exactFloat is a float64 whose text form preserves every bit, and NaN and infinities.
+// exactFloat is a float64 whose text encoding is lossless and supports NaN and infinities.
 type exactFloat float64
 
 func exactFloats(values []float64) (out []exactFloat) {
@@ -159,7 +174,7 @@ func exactFloats(values []float64) (out []exactFloat) {
 	return out
 }
 
-// MarshalText writes hexadecimal floating point.
+// MarshalText encodes f in hexadecimal floating-point notation.
 func (f exactFloat) MarshalText() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(f), 'x', -1, 64), nil
 }
@@ -173,7 +188,7 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 
 func (r *replica) jobEdition() int { return cmp.Or(r.edition, edition.First) }
 
-// start gives the replica the job's initial state.
+// start resets the replica to the job's initial training state.
 func (r *replica) start() {
 	r.learner.Init()
 	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: r.jobEdition()}, nil, nil, ""
@@ -181,7 +196,8 @@ func (r *replica) start() {
 	r.batches = batchfile.Chain{}
 }
 
-// startEvaluated records the evaluation of the initial state, which completes that state.
+// startEvaluated stores the evaluation of the start weights, which completes the initial training state. If counts is
+// true, early stopping and the learning rate schedule take the result into account.
 func (r *replica) startEvaluated(result epochResult, counts bool) {
 	if result.Seen = !counts; counts {
 		r.judge(&result)
@@ -189,7 +205,8 @@ func (r *replica) startEvaluated(result epochResult, counts bool) {
 	r.held, r.initial = true, &result
 }
 
-// judge passes an evaluation to early stopping and to the schedule, and returns why the job should stop.
+// judge passes an evaluation result to early stopping and to the learning rate schedule. It returns the reason why the
+// job should stop, or "" if it should continue.
 func (r *replica) judge(result *epochResult) (stop string) {
 	metrics := make([]float64, len(result.TestMetrics))
 	for i, m := range result.TestMetrics {
@@ -200,12 +217,13 @@ func (r *replica) judge(result *epochResult) (stop string) {
 	return verdict.Stop
 }
 
-// commit moves the replica to the next step, after the learner has committed the step.
+// commit advances the replica's position to the next step. Call it after the trainer has applied the update.
 func (r *replica) commit() {
 	r.at = position{Epoch: r.at.Epoch, Step: r.at.Step + 1, Edition: r.at.lineage(r.jobEdition())}
 }
 
-// overflow records that the learner raised exponents instead of committing the step.
+// overflow records an attempt at a step that only adjusted the scale of the integer gradients and did not update the
+// parameters. probe is true if the attempt was an initial estimate of the scale rather than an overflow.
 func (r *replica) overflow(probe bool) {
 	if !probe {
 		r.repeats++
@@ -214,8 +232,9 @@ func (r *replica) overflow(probe bool) {
 	r.at.Attempt++
 }
 
-// endEpoch moves the replica from the end of an epoch to the next epoch, or to the end of
-// the job if the result of the evaluation stops it. If the job has a refit, that is due instead of its end.
+// endEpoch records an epoch's result and advances the replica to the next epoch. If early stopping or the client stops
+// the job, it advances to the end of the job instead. A job with data.refit does not end there, but becomes ready to
+// retrain on all records.
 func (r *replica) endEpoch(result epochResult, s span) {
 	next, stop := r.at.Epoch+1, ""
 	if result.Tested {
@@ -235,6 +254,8 @@ func (r *replica) endEpoch(result epochResult, s span) {
 		next = s.Epochs
 	}
 	to := position{Epoch: next, Edition: r.at.lineage(r.jobEdition())}
+	// The retraining continues the step numbers of this epoch. Increment Attempt, so that the position still reflects
+	// the change of state.
 	if s.over(to) && s.RefitPass > 0 {
 		result.RefitSteps = max(result.GlobalStep, s.RefitPass)
 		to.Epoch, to.Step, to.Attempt = r.at.Epoch, r.at.Step, r.at.Attempt+1
@@ -249,20 +270,23 @@ func (r *replica) endEpoch(result epochResult, s span) {
 	r.legacy, r.at = nil, to
 }
 
-// startRefit keeps the conclusion of the first training, and gives the learner its initial state.
+// startRefit stores c, the final evaluation of the first training run, and resets the trainer to its initial state for
+// the retraining on all records.
 func (r *replica) startRefit(c *conclusion) {
 	r.learner.Init()
 	r.conclusion, r.at.Edition = c, r.at.lineage(r.jobEdition())
 	r.at.Attempt++
 }
 
-// endRefit moves the replica from the last step of the refit to the end of the job.
+// endRefit advances the replica to the end of the job, after the last step of the retraining on all records
+// (data.refit).
 func (r *replica) endRefit(s span) {
 	r.learner.ResetEpoch()
 	r.at = position{Epoch: s.Epochs, Edition: r.at.lineage(r.jobEdition())}
 }
 
-// record is the serialized form of everything in a replica except cursor and tensors.
+// record is the JSON metadata of a checkpoint. It holds the whole training state except for the tensors, the epoch and
+// the step.
 type record struct {
 	Attempt int           `json:"attempt"`
 	Edition int           `json:"edition"`
@@ -276,7 +300,7 @@ type record struct {
 	Batches    batchfile.Chain `json:"batches,omitzero"`
 }
 
-// describe returns the record of r as JSON. Equal replicas give equal text.
+// describe encodes the replica's metadata (see record) as JSON. Equal replicas produce identical text.
 func (r *replica) describe() (string, error) {
 	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Repeats: r.repeats, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped,
 		Conclusion: r.conclusion, Batches: r.batches})
@@ -286,7 +310,8 @@ func (r *replica) describe() (string, error) {
 	return string(text), nil
 }
 
-// forgetStart frees the initial weights, which a replica that holds a state does not need.
+// forgetStart frees the trainer's copy of the initial weights, which is not needed once the replica holds a training
+// state.
 func (r *replica) forgetStart() {
 	if r.learner.ForgetStart() {
 		r.spent = true

@@ -10,57 +10,75 @@ import (
 )
 
 const (
-	// reporterPoints is the number of step points that may wait to be sent, for example while
-	// there is no coordinator. When they are more, the older half is dropped.
+	// reporterPoints is the maximum number of steps whose metrics are buffered, for example while no coordinator is
+	// reachable. When the buffer is full, its older half is dropped.
 	reporterPoints = 4096
-	// resent is the time for which points are kept after they were sent. Reports get lost when a
-	// coordinator or worker fails and when the generation changes, so each new session and generation
-	// sends these points again; coordinators ignore those that they have.
+	// resent is how long the metrics of a step are kept after they have been sent. A report can get lost when a
+	// coordinator or a worker fails, or when the ring changes. The kept metrics are therefore sent again after every
+	// reconnection and every change of the ring. The coordinators ignore duplicates.
 	resent = 10 * time.Second
 )
 
 const (
-	// smoothing is the least weight of the last step in the rate of records per second. A step of
-	// smoothingTime has all the weight.
+	// The reported throughput is an exponential moving average. The weight of the latest step is its duration divided
+	// by smoothingTime, but at least smoothing and at most 1.
 	smoothing     = 0.1
 	smoothingTime = 30 * time.Second
-	// longStep is the time after which the progress within a step is reported.
+	// longStep is how long a step must have been running before the worker reports which fraction of it is done.
 	longStep = 2 * time.Second
 )
 
-// reporter tracks the progress of this worker and collects the measurements of steps. All ranks do,
-// but only one, which speaks, sends them to the coordinator: if it is lost, another one sends what is
-// missing. The step loop adds them without allocating, and the session takes them twice per second.
+// reporter tracks this worker's progress and buffers the metrics of each step.
+//
+// Every rank collects the metrics, but only one rank, the reporting rank, sends them to the coordinator. If that rank
+// is lost, another rank can send what is missing. The training loop adds metrics without allocating, and the session
+// collects them twice per second.
 type reporter struct {
 	work activity
 
-	mu         sync.Mutex // guards what follows
-	job        string     // the job whose state is in memory; empty if none
-	active     bool       // this worker speaks for a generation, and must report its steps
-	ended      bool       // it was until a moment ago, and must report the last steps
+	mu  sync.Mutex // guards the fields below
+	job string     // the job whose state is in memory; empty if none
+	// active is true while this worker is the rank that reports the job's progress.
+	active bool
+	// ended is true if this worker has just stopped being the reporting rank, and must still send the metrics of its
+	// last steps.
+	ended      bool
 	generation uint64
-	lanes      int // that are trained now
-	span       span
-	names      []string
-	at         position
-	history    []epochResult
-	points     []point   // the last steps before measuredTo, without gaps
-	metrics    []float64 // len(names) values for each point
+	// lanes is the number of lanes (slices of the global batch) that this worker is training now.
+	lanes   int
+	span    span
+	names   []string
+	at      position
+	history []epochResult
+	// points holds the measurements of consecutive steps, ending at measuredTo.
+	points []point
+	// metrics holds len(names) values for each element of points.
+	metrics    []float64
 	measuredTo position
-	sent       int // the number of points that were sent, by this worker or presumably by the one that speaks
-	rate       float64
-	last       time.Time
-	changed    bool
-	told       int // the epochs of history that were sent
-	timed      int // steps of this generation
-	untimed    int // records of the steps since the clock last moved
+	// sent is the number of leading points that have been sent. A rank that does not report assumes that the reporting
+	// rank has sent them.
+	sent    int
+	rate    float64
+	last    time.Time
+	changed bool
+	// told is the first epoch whose result has not been sent yet.
+	told int
+	// timed is the number of steps that have been timed since the ring was formed.
+	timed int
+	// untimed counts the records of steps that were too short for the clock to measure. They are added to the next
+	// timed step.
+	untimed int
 
-	// The job that the worker has, and the one that waits for the end of its step; empty if none.
+	// current is the job to which this worker is assigned. next is the job whose new assignment is waiting for the
+	// current step to finish. Each is empty if there is no such job.
 	current, next string
-	passes, pass  int     // through the network, that the step needs and has finished
-	done          float64 // of the present pass
+	// passes is the number of passes through the network that the current step needs, and pass is how many have
+	// finished.
+	passes, pass int
+	done         float64 // finished fraction of the current pass
 
-	// As they were at the last report.
+	// These fields record the situation at the previous call of take: the position, the progress counter, and whether
+	// that call reported on the job in next.
 	takenAt    position
 	takenCount uint64
 	toldNext   bool
@@ -70,16 +88,18 @@ type point struct {
 	at             position
 	when           time.Time
 	loss, rate, lr float64
-	norm           float64 // of the gradient; 0 if it was not measured
+	norm           float64 // gradient norm, or 0 if it was not measured
 }
 
-// begin records the state with which a generation starts. If active is set, the reporter
-// sends its steps.
+// begin initializes the reporter when training starts on a new ring. active is true if this worker is the rank that
+// reports progress to the coordinator.
 func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active, p.ended, p.sent, p.lanes = active, false, 0, len(r.lanes)
-	if p.measuredLocked(t, r.at) == 0 { // others did steps without this worker
+	// Drop the buffered metrics if they do not end at the current step, as happens when other workers have trained
+	// without this one.
+	if p.measuredLocked(t, r.at) == 0 {
 		p.points, p.metrics = p.points[:0], p.metrics[:0]
 	}
 	p.measuredTo = r.at
@@ -92,7 +112,7 @@ func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 	p.rate, p.last, p.changed, p.told, p.timed, p.untimed, p.passes = 0, time.Now(), true, 0, 0, 0, 0
 }
 
-// measured returns how many of the steps before at this worker has measured and still knows.
+// measured returns the number of steps immediately before position at for which this worker still has metrics.
 func (p *reporter) measured(t *task, at position) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +126,8 @@ func (p *reporter) measuredLocked(t *task, at position) int {
 	return len(p.points)
 }
 
-// attend records the job and the generation that this worker has been assigned; an empty job if none.
+// attend records the job and the generation (ring membership) to which this worker is assigned. An empty job means that
+// the worker is free.
 func (p *reporter) attend(job string, generation uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,28 +137,29 @@ func (p *reporter) attend(job string, generation uint64) {
 	}
 }
 
-// attended returns the job of attend.
+// attended returns the job to which this worker is assigned, or "" if the worker is free.
 func (p *reporter) attended() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.current
 }
 
-// expect records that a job waits for this worker to finish its step.
+// expect records that a new assignment for the given job is waiting for this worker to finish its current step.
 func (p *reporter) expect(job string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.next = job
 }
 
-// beginStep records that a step of this many passes through the network begins.
+// beginStep records the start of a step that needs the given number of passes through the network.
 func (p *reporter) beginStep(passes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.passes, p.pass, p.done = passes, 0, 0
 }
 
-// computed records the fraction of a pass that is done. A smaller one than the last begins the next pass.
+// computed records which fraction of the current pass through the network is done. A fraction smaller than the previous
+// one means that the next pass has begun.
 func (p *reporter) computed(done float64) {
 	p.work.advance()
 	p.mu.Lock()
@@ -148,7 +170,8 @@ func (p *reporter) computed(done float64) {
 	p.done = done
 }
 
-// end stops the reports of a generation, after one with its last steps.
+// end records that training on the current ring has stopped. If the reporting rank has unsent metrics, the next call of
+// take returns them in a final report.
 func (p *reporter) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,36 +179,37 @@ func (p *reporter) end() {
 	p.active, p.lanes = false, 0
 }
 
-// training returns the number of lanes that this worker trains now.
+// training returns the number of lanes (slices of the global batch) that this worker is training now.
 func (p *reporter) training() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lanes
 }
 
-// keep records the state that remains in memory after a generation ended, perhaps before begin.
+// keep records the position of the training state that stays in memory after the ring has broken. That can happen
+// before begin has been called.
 func (p *reporter) keep(job string, at position) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.job, p.at = job, at
 }
 
-// forget records that there is no longer a state in memory.
+// forget records that the worker no longer has a training state in memory.
 func (p *reporter) forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active, p.ended, p.job, p.points, p.metrics, p.history = false, false, "", nil, nil, nil
 }
 
-// held returns the job whose state is in memory, the position of that state, and the job's last
-// generation here.
+// held returns the job whose training state is in memory, the position of that state, and the number of the last
+// generation (ring membership) to which this worker was assigned.
 func (p *reporter) held() (job string, at position, generation uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.job, p.at, p.generation
 }
 
-// step records a committed step.
+// step records the metrics of a finished step and updates the throughput.
 func (p *reporter) step(at position, o *nn.Outcome) {
 	now := time.Now()
 	p.mu.Lock()
@@ -194,7 +218,8 @@ func (p *reporter) step(at position, o *nn.Outcome) {
 	p.untimed += o.Records
 	if took := now.Sub(p.last); took > 0 {
 		weight := min(max(took.Seconds()/smoothingTime.Seconds(), smoothing), 1)
-		if p.timed++; p.timed <= 2 { // the first step is slower than the others
+		// Restart the moving average at the second step, because the first step is slower than the rest.
+		if p.timed++; p.timed <= 2 {
 			weight = 1
 		}
 		p.rate += float64(weight * (float64(p.untimed)/took.Seconds() - p.rate))
@@ -216,7 +241,8 @@ func (p *reporter) dropLocked(n int) {
 	p.sent = max(0, p.sent-n)
 }
 
-// epoch records the end of an epoch. Its evaluation does not count towards the rate of records per second.
+// epoch records the end of an epoch. It restarts the step timer, so that the evaluation does not lower the reported
+// throughput.
 func (p *reporter) epoch(at position, history []epochResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -224,14 +250,14 @@ func (p *reporter) epoch(at position, history []epochResult) {
 	p.last = time.Now()
 }
 
-// waited records the end of a wait, which does not count towards the rate of records per second.
+// waited restarts the step timer after a wait, so that the wait does not lower the reported throughput.
 func (p *reporter) waited() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = time.Now()
 }
 
-// pointsAfter returns the points of the steps after one, as far as they are still kept.
+// pointsAfter returns the buffered metrics of all steps after the given global step.
 func (p *reporter) pointsAfter(step int64) []*pb.StepPoint {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -242,22 +268,27 @@ func (p *reporter) pointsAfter(step int64) []*pb.StepPoint {
 	return p.pointsLocked(first)
 }
 
-// extend records that the job has become longer, by its refit.
+// extend updates the length of the job, which grows when the final retraining on all records (data.refit) is added.
 func (p *reporter) extend(s span) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.span = s
 }
 
-// take returns the progress since the last call, or nil if there is none. A new session sets
-// all, to get the whole history and the last points again. A worker that does not speak reports only that
-// its work advances while its position does not; that Progress has no cursor.
+// take returns the progress since the previous call, or nil if there is nothing to report. A new session passes true
+// for all, to get the results of all epochs and the recent step metrics again.
+//
+// Only the reporting rank sends its position and metrics. Any other rank sends a message without a position, and only
+// to show that it is still working during a long step or transfer.
 func (p *reporter) take(all bool) *pb.Progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	count := p.work.count()
+	// The worker lingers if it is making progress but has not reached a new step since the previous call.
 	lingers := p.current != "" && p.at == p.takenAt && (count != p.takenCount || p.work.slack.Load() > 0)
 	p.takenAt, p.takenCount = p.at, count
+	// If an assignment is waiting for this step to end, send every other report for that job, so that the leader sees
+	// progress on it too.
 	if p.toldNext = lingers && !all && p.next != "" && !p.toldNext; p.toldNext {
 		return &pb.Progress{JobId: p.next}
 	}
@@ -289,7 +320,7 @@ func (p *reporter) take(all bool) *pb.Progress {
 	return m
 }
 
-// pointsLocked returns the points from an index on.
+// pointsLocked converts the buffered step metrics from index first onward to their protobuf form.
 func (p *reporter) pointsLocked(first int) []*pb.StepPoint {
 	out := make([]*pb.StepPoint, 0, len(p.points)-first)
 	n := len(p.names)
@@ -303,7 +334,7 @@ func (p *reporter) pointsLocked(first int) []*pb.StepPoint {
 	return out
 }
 
-// sentLocked records that all points were sent, and drops those that need not be sent again.
+// sentLocked marks all buffered step metrics as sent, and drops those that are too old to be sent again (see resent).
 func (p *reporter) sentLocked() {
 	p.sent = len(p.points)
 	if p.sent == 0 {

@@ -17,17 +17,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// How a job outlives its workers: rank 0 has its checkpoints replicated, and so does every worker
-// that stops. If no member has a state, rank 0 fetches the durable checkpoint, and the others wait
-// in the ring and then copy the state from it.
+// This file lets a job survive the loss of all its workers. Rank 0 uploads its checkpoints to the coordinators, and so
+// does every worker that shuts down. If no member of a new ring has a training state, rank 0 downloads the uploaded
+// checkpoint. The other ranks wait in the ring, and then copy the state from rank 0.
 
-// fitReplica gives j a replica for the lanes of a generation. Its state stays in memory
-// or, if there is none, comes from this worker's newest checkpoint.
+// fitReplica creates or resizes the job's trainer so that it can compute the given lanes (slices of the global batch).
+// widest is the largest set of lanes that the trainer must handle, including during verification. A training state that
+// is already in memory is kept. Otherwise fitReplica loads this worker's newest checkpoint, if it has one.
 func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) error {
+	// A trainer that has lost its state and has freed its initial weights cannot start over, so replace it.
 	if r := j.replica; r != nil && !r.held && r.spent {
 		a.discard(j)
 	}
-	defer a.reporter.work.allow(blobstore.ReadTime(2 * j.task.modelBytes))() // reading and hashing weights show no progress
+	// Extend the watchdog's timeout, because reading and hashing the weights do not report progress.
+	defer a.reporter.work.allow(blobstore.ReadTime(2 * j.task.modelBytes))()
 	r := cmp.Or(j.replica, &replica{edition: j.task.edition, threads: a.threads, progress: a.reporter.work.advance})
 	if !slices.Equal(r.lanes, lanes) || r.width != len(widest) {
 		l, err := j.task.newLearner(widest, r.learner)
@@ -50,19 +53,20 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 		err = r.restore(j.task, state)
 	}
 	if err != nil {
-		// Without a checkpoint this worker is like a new one.
+		// This is not fatal: the worker continues without a state, like a worker that is new to the job.
 		log.Warn("cannot use the checkpoints on disk", zap.Error(err))
 	}
 	return nil
 }
 
-// discard frees the replica of j.
+// discard frees the trainer and the training state of job j.
 func (a *agent) discard(j *assigned) {
 	j.replica = nil
 	a.memory.release()
 }
 
-// restoreDurable gives the replica the job's durable checkpoint if no member has a state.
+// restoreDurable loads the job's checkpoint from the coordinators or from S3. Only rank 0 does this, and only if the
+// leader has found that no worker in the ring has a training state.
 func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assignment) error {
 	k := want.GetCheckpoint()
 	floor := positionOf(k.GetCursor())
@@ -74,7 +78,9 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	defer cancel()
 	state, err := a.restore(ctx, j.id, k, j.replica.decoder(j.task))
 	switch {
-	case err != nil && k.GetStored(): // the coordinators repair their copies, or give the checkpoint up
+	// Report a broken ring rather than fail the job. The coordinators will either repair their copies of the checkpoint
+	// or discard it.
+	case err != nil && k.GetStored():
 		return &brokenError{err: fmt.Errorf("fetch the checkpoint at %s: %w", floor, err)}
 	case err == nil:
 		err = j.replica.restore(j.task, state)
@@ -87,10 +93,12 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	return nil
 }
 
-// keep saves a checkpoint and, on rank 0, has it replicated. If the disk
-// fails, a copy in memory is replicated instead, provided that there is room for one.
+// keep writes a checkpoint to disk and, on rank 0, queues it for upload. If the write fails, a copy in memory is
+// uploaded instead, provided that there is enough memory for it.
 func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
-	// Some file systems fail only when they sync. So after a failure training waits for that too.
+	// Training normally resumes before the file is synced. Some file systems report errors only when syncing, however,
+	// and by then the state can no longer be copied. So if the previous checkpoint failed, training also waits for the
+	// sync.
 	released := false
 	entry, err := a.save(j.id, t.checkpointKeep, s, func() {
 		if released = !j.saveFailed; released {
@@ -107,7 +115,8 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 	return entry, err
 }
 
-// replicate has rank 0 upload the last checkpoint. If the disk has failed, it uploads the result of inMemory, unless that is nil.
+// replicate queues the checkpoint that was just saved for upload. It does nothing except on rank 0. If the checkpoint
+// could not be written to disk, replicate uploads the copy that inMemory returns, unless that is nil.
 func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry checkpoint.Entry, inMemory func() *checkpoint.State) {
 	if !j.first.Load() {
 		return
@@ -118,7 +127,8 @@ func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry chec
 	}
 
 	switch {
-	case t.span.over(position{Epoch: at.Epoch}): // the model follows at once
+	// Do not upload the final checkpoint to the coordinators, because the model is about to be uploaded.
+	case t.span.over(position{Epoch: at.Epoch}):
 	case !j.saveFailed:
 		a.stores.Add(j.id, u)
 	case a.stores.Idle():
@@ -128,7 +138,8 @@ func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry chec
 	}
 }
 
-// handOver queues the state of a worker that stops. The replica must not change any more.
+// handOver queues the in-memory training state for upload when the worker shuts down. The state must not change
+// afterwards.
 func (a *agent) handOver(j *assigned) error {
 	state, err := j.replica.view(j.task)
 	if err == nil {

@@ -9,7 +9,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// revoke enforces the revocations that the leader has sent.
+// revoke adds the certificate revocations that the leader has sent to this worker's revocation list.
 func (w *worker) revoke(revocations []*pb.Revocation) {
 	var all []secure.Revocation
 	for _, r := range revocations {
@@ -25,7 +25,8 @@ func (w *worker) refuseRevoked(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil {
 			if err := w.revoked.Check(r.TLS.VerifiedChains); err != nil {
-				out.Header().Set("Connection", "close") // the next one may show a new certificate
+				// Close the connection, so that the client can present a new certificate when it reconnects.
+				out.Header().Set("Connection", "close")
 				http.Error(out, err.Error(), http.StatusForbidden)
 				return
 			}

@@ -19,7 +19,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// shardBytes returns about the size of all shards of a job.
+// shardBytes returns the approximate total size of a job's shards.
 func shardBytes(j *prepare.Job) (bytes int64) {
 	for _, s := range j.Splits() {
 		bytes += s.Manifest.Records * s.Manifest.RecordBytes()
@@ -27,23 +27,27 @@ func shardBytes(j *prepare.Job) (bytes int64) {
 	return bytes
 }
 
-// preshuffleHelps reports whether the lanes of a job would hold fewer records at once if it were preshuffled.
+// preshuffleHelps reports whether shuffling the dataset once in advance (the preshuffle setting) would reduce the
+// number of records that a worker must cache at a time.
 func preshuffleHelps(j *prepare.Job) bool {
 	s, m := j.Spec, j.Train.Manifest
 	held := min(m.Window, m.Records/int64(s.Lanes))
 	return held > shard.WindowFor(m.RecordBytes()) && !s.InOrder && s.Draws <= 1 && s.FeedSteps == 0
 }
 
-// jobShards ties the waits for the shards of a job to its generations and to the watchdog.
+// jobShards wraps the source of a job's shards. It cancels waits for a shard when training is stopped, and keeps the
+// watchdog from treating those waits as hangs.
 type jobShards struct {
 	*disk.Shards
-	work       *activity
-	generation atomic.Pointer[context.Context] // ends all waits for shards
+	work *activity
+	// generation holds the context of the current training run. Cancelling it ends all waits for shards.
+	generation atomic.Pointer[context.Context]
 
 	preshuffleHelps bool
 }
 
-// shardsOf returns the shards of an assignment, which must be closed. Fetching counts as progress of work.
+// shardsOf returns the source of the job's shards, which the caller must close. Downloads report their progress to
+// work.
 func (w *worker) shardsOf(a *pb.Assignment, work *activity) *jobShards {
 	s := &jobShards{work: work}
 	s.generation.Store(new(context.Background()))
@@ -51,15 +55,15 @@ func (w *worker) shardsOf(a *pb.Assignment, work *activity) *jobShards {
 	return s
 }
 
-// begin prepares for a generation, which lasts as long as ctx.
+// begin prepares the shard source for a new ring with the given members. Waits for shards end when ctx is done.
 func (s *jobShards) begin(ctx context.Context, members []*pb.Member) {
 	s.generation.Store(&ctx)
 	s.SetMembers(members)
 	s.Forget()
 }
 
-// Open implements datacache.Source. Machines that do not answer are asked one after the other, so the
-// watchdog rests for quietFetch.
+// Open implements [datacache.Source]. It suspends the watchdog for up to quietFetch, because the download may have to
+// try several unresponsive machines in turn.
 func (s *jobShards) Open(ctx context.Context, name string) (datacache.File, error) {
 	ctx, cancel := context.WithCancel(s.work.watching(ctx))
 	defer cancel()
@@ -75,7 +79,8 @@ func (s *jobShards) Open(ctx context.Context, name string) (datacache.File, erro
 	return f, s.advise(err)
 }
 
-// advise adds the job's own remedy to the error of a small cache.
+// advise adds a hint to an error about a shard cache that is too small, if the preshuffle setting would reduce this
+// job's need for cache space.
 func (s *jobShards) advise(err error) error {
 	if !s.preshuffleHelps || !errors.Is(err, shardcache.ErrTooSmall) {
 		return err
@@ -83,7 +88,8 @@ func (s *jobShards) advise(err error) error {
 	return fmt.Errorf("%w; or to hold only a window of each lane, which changes the hash, use %s", err, remedy.SetInEdition("preshuffle", true, 11))
 }
 
-// rebuildShards prepares the dataset of a job from its files, into this machine's cache of prepared datasets.
+// rebuildShards recreates the job's shards from its raw data files, and stores them in this worker's dataset cache. It
+// is the fallback when no other machine has the shards.
 func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error) {
 	w.config.Log.Warn("no machine has the shards of the job, so this worker reads its data files", zap.String("job", a.JobId))
 	from, err := w.allFiles(ctx, a)

@@ -10,20 +10,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
-// minSlowStart is the fraction of a step from which slow start deserves a warning.
+// minSlowStart is the fraction of a step's time that TCP slow start must cost before the worker warns about it.
 const minSlowStart = 0.03
 
-// slowStart warns if a job loses time because the connections of this worker restart slowly after every pause.
-// A nil slowStart never warns.
+// slowStart warns if a job loses time because this worker's TCP connections fall back to slow start after every idle
+// period. A nil slowStart never warns.
 type slowStart struct {
 	tuner   *congestion.Tuner
 	warning *session.Warning
 
-	trip time.Duration   // of a connection of the ring that could not be tuned, or 0
-	last timeline.Totals // after the previous step
+	// trip is the round-trip time of a ring connection that the operating system would not let the worker tune. It is 0
+	// if there is no such connection.
+	trip time.Duration
+	// last holds the timeline's totals after the previous step.
+	last timeline.Totals
 }
 
-// connecting is called before a ring connects, and its result afterwards. Earlier connections may lead elsewhere.
+// connecting must be called before the worker connects to a new ring, and the returned function afterwards. Together
+// they ensure that only this ring's connections are considered, because earlier connections may lead to other machines.
 func (s *slowStart) connecting(job string) (connected func()) {
 	if s == nil {
 		return func() {}
@@ -36,7 +40,8 @@ func (s *slowStart) connecting(job string) (connected func()) {
 	}
 }
 
-// stepped judges a step, or a round of local steps, unless it is the first of the generation.
+// stepped estimates how much time the last step (or round of local steps) lost to TCP slow start, and raises a warning
+// if the loss is significant. It ignores the first step on a new ring.
 func (s *slowStart) stepped(job string, times *timeline.Recorder) {
 	if s == nil || s.trip == 0 {
 		return

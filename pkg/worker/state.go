@@ -12,10 +12,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// metaReplica is the metadata key of a replica's record.
+// metaReplica is the key in a checkpoint's metadata under which the JSON part of the training state (see record) is
+// stored.
 const metaReplica = "replica"
 
-// view returns the replica as a state that shares its memory.
+// view returns the training state in the form of a checkpoint. The tensors are not copied, but share the trainer's
+// memory.
 func (r *replica) view(t *task) (*checkpoint.State, error) {
 	text, err := r.describe()
 	if err != nil {
@@ -37,8 +39,10 @@ func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// decoder returns a function that reads a checkpoint into the memory of the replica, for restore. A checkpoint
-// of another job changes nothing. Otherwise the replica holds no state from then on, until restore succeeds.
+// decoder returns a function that decodes a checkpoint directly into the trainer's memory. Pass its result to restore.
+//
+// A checkpoint of another job is rejected before anything is overwritten. Once decoding has begun, the replica has no
+// valid state until restore succeeds.
 func (r *replica) decoder(t *task) checkpoint.Decoder {
 	return func(from io.Reader) (*checkpoint.State, error) {
 		return checkpoint.DecodeInto(progressReader{from, r.progress}, func(head *checkpoint.State) ([]checkpoint.Tensor, error) {
@@ -51,7 +55,8 @@ func (r *replica) decoder(t *task) checkpoint.Decoder {
 	}
 }
 
-// progressReader reports each read, and keeps reads short enough for that to be frequent.
+// progressReader calls progress before each read. It limits the size of a read, so that progress is reported
+// frequently.
 type progressReader struct {
 	from     io.Reader
 	progress func() // may be nil
@@ -64,7 +69,7 @@ func (r progressReader) Read(p []byte) (int, error) {
 	return r.from.Read(p[:min(len(p), chunkBytes)])
 }
 
-// recordOf returns the record of a state of the task.
+// recordOf checks that checkpoint s belongs to the job t, and parses its JSON metadata.
 func recordOf(t *task, s *checkpoint.State) (rec record, err error) {
 	if s.Job != t.digest && !slices.Contains(t.earlier, s.Job) {
 		return rec, errors.New("the state belongs to another job, or to this job with other data")
@@ -78,7 +83,7 @@ func recordOf(t *task, s *checkpoint.State) (rec record, err error) {
 	return rec, nil
 }
 
-// restore replaces the replica's state by s. After an error the replica is unchanged.
+// restore replaces the replica's training state with s. If restore returns an error, it has not changed the replica.
 func (r *replica) restore(t *task, s *checkpoint.State) error {
 	rec, err := recordOf(t, s)
 	if err != nil {

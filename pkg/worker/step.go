@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 )
 
-// train trains from the agreed position to the end of the job, or to the next step boundary
-// after softStop has ended.
+// train runs training steps until the job is complete. If softStop is cancelled, train returns at the next step
+// boundary.
 func (g *generation) train(ctx, softStop context.Context) error {
 	for !g.task.span.over(g.replica.at) {
 		if g.replica.refitDue() {
@@ -24,7 +24,8 @@ func (g *generation) train(ctx, softStop context.Context) error {
 	return nil
 }
 
-// trainPhase trains the rest of the epochs, or of the refit.
+// trainPhase runs either the remaining regular epochs or the remaining steps of the final retraining (data.refit),
+// whichever is current.
 func (g *generation) trainPhase(ctx, softStop context.Context) error {
 	s, err := g.newStepper(ctx)
 	if err != nil {
@@ -35,6 +36,7 @@ func (g *generation) trainPhase(ctx, softStop context.Context) error {
 		return g.advance(ctx, softStop, s.step)
 	}
 
+	// The client streams the batches, so wait before each step until its batch has been uploaded.
 	gate := &feedGate{generation: g, loader: s.fed}
 	return g.advance(ctx, softStop, func() error {
 		if err := gate.await(ctx, softStop); err != nil {
@@ -49,7 +51,8 @@ func (g *generation) trainPhase(ctx, softStop context.Context) error {
 	})
 }
 
-// advance takes steps and ends epochs until the job is over, its refit is due, or softStop has ended.
+// advance alternates between training steps and end-of-epoch evaluations. It returns when the job is complete, when the
+// final retraining (data.refit) is due to begin, or when softStop is cancelled.
 func (g *generation) advance(ctx, softStop context.Context, step func() error) (err error) {
 	g.epochBegan, g.poller = time.Time{}, newPoller(len(g.members))
 	for !g.task.span.over(g.replica.at) && !g.replica.refitDue() {
@@ -69,7 +72,8 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 	return nil
 }
 
-// stepUnlessStopped takes a step, after the callback that is due before it.
+// stepUnlessStopped runs the client's callback if one is due, and then takes a training step unless the callback has
+// stopped the job.
 func (g *generation) stepUnlessStopped(ctx, softStop context.Context, step func() error) error {
 	if g.callbackDue() {
 		if ended, err := g.callBack(ctx, softStop); ended || err != nil {
@@ -82,14 +86,17 @@ func (g *generation) stepUnlessStopped(ctx, softStop context.Context, step func(
 	return err
 }
 
-// afterStep compares the replicas and saves a checkpoint if that became due in the last
-// steps. The comparison comes first, so that no corrupt state is saved.
+// afterStep does the periodic work that has become due within the given number of most recent steps: checking that all
+// ranks have the same state, and saving a checkpoint. A checkpoint always includes that check, so that a corrupt state
+// is never saved.
 func (g *generation) afterStep(ctx context.Context, steps int) error {
 	done := g.span().globalStep(g.replica.at)
 	due := func(every int) bool { return every > 0 && done/every > (done-steps)/every }
 	save := due(g.task.checkpointEvery)
 	if save && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch) {
-		save = done%g.task.checkpointEvery != 0 // otherwise endEpoch saves
+		// If the checkpoint is due exactly at the end of the epoch, leave it to endEpoch, which saves after the
+		// evaluation.
+		save = done%g.task.checkpointEvery != 0
 	}
 	switch {
 	case save:

@@ -15,20 +15,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// stepper connects the training loop with a generation: its data, its ring, verification and the position.
-// With local steps the position moves by all steps of a round at once. A round that is interrupted is
-// repeated, so the replica is always that of a round's start.
+// stepper drives a [trainloop.Loop] on this worker. It supplies the loop with batches, the all-reduce ring and the
+// verifier, and advances the replica's position after each update.
+//
+// With local steps, the position advances by a whole round at a time. An interrupted round is repeated from its
+// beginning, so the replica always holds the state from the start of a round.
 type stepper struct {
 	*generation
-	ctx      context.Context
-	loop     *trainloop.Loop
-	rounds   bool              // the job has local steps
-	sources  []batches         // one for all lanes of this rank; in rounds one for each
-	fed      *fedLoader        // the only source of a fed job; otherwise nil
+	ctx    context.Context
+	loop   *trainloop.Loop
+	rounds bool // true if the job uses local steps
+	// sources holds the data loaders. There is normally just one, but with local steps each lane (slice of the global
+	// batch) has its own.
+	sources []batches
+	// fed is the data loader if the client streams the batches, and nil otherwise.
+	fed      *fedLoader
 	pipeline *overlap.Pipeline // nil on a worker that trains alone
 
-	// Of the current update:
-	batch   *nn.Batch // kept for further attempts; nil in rounds
+	// These fields describe the update in progress.
+	// batch is kept so that the step can be repeated. It is nil if the job uses local steps.
+	batch   *nn.Batch
 	records int
 }
 
@@ -37,7 +43,8 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	var lanes replicas
 	afterBackward := timeline.Forward
 	if s.rounds {
-		lanes, afterBackward = g.task.replicas(g.replica.learner), timeline.Update // of one lane
+		// With local steps, each backward pass is followed by a local parameter update.
+		lanes, afterBackward = g.task.replicas(g.replica.learner), timeline.Update
 	}
 	s.loop = trainloop.New(g.replica.learner, lanes, trainloop.Source{Lanes: g.lanes(), Read: s.read})
 	s.loop.Neighbors = [2]trainloop.Source{s.neighbor(1), s.neighbor(2)}
@@ -65,7 +72,7 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	return s, nil
 }
 
-// open opens the sources at the position of the replica.
+// open opens the data loaders at the replica's current step.
 func (s *stepper) open() error {
 	add := func(source batches, err error) error {
 		if err == nil {
@@ -96,7 +103,8 @@ func (s *stepper) close() {
 	}
 }
 
-// step trains one step or one round, and then compares replicas or saves a checkpoint if that is due.
+// step trains one step, or one round of local steps. It then compares the ranks' states or saves a checkpoint if either
+// is due.
 func (s *stepper) step() (err error) {
 	r := s.replica
 	if r.at.Step == 0 && r.at.Attempt == 0 {
@@ -115,6 +123,7 @@ func (s *stepper) step() (err error) {
 	s.times.Stepped(steps, s.records)
 	s.tcp.stepped(s.task.job, s.times)
 	s.tuning.stepped(s.times, len(s.members), s.pipeline.Settled())
+	// The parameters have been updated, so advance the position by all steps of this update.
 	done := r.at
 	r.commit()
 	if s.fed != nil {
@@ -130,7 +139,8 @@ func (s *stepper) step() (err error) {
 	return s.afterStep(s.ctx, steps)
 }
 
-// update runs the loop. A step that is not finite is verified before it ends the job, which may be innocent.
+// update computes and applies one parameter update. A result that is not finite ends the job, but a faulty machine may
+// have caused it. update therefore first repeats such a step with verification.
 func (s *stepper) update(steps int) (nn.Outcome, error) {
 	verified := s.verifies(steps)
 	outcome, err := s.attempts(steps, verified)
@@ -138,14 +148,15 @@ func (s *stepper) update(steps int) (nn.Outcome, error) {
 		return outcome, err
 	}
 	if _, err = s.attempts(steps, true); err == nil {
-		s.replica.held = false // the first result may have left traces
+		s.replica.held = false // Discard the training state, because the faulty first attempt may have corrupted it.
 		err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of %s computes wrongly at times; "+
 			"resume the job from its checkpoint, or submit it with %s to find the machine", s.replica.at, names(s.members), remedy.Set("workers.verify", 1))
 	}
 	return outcome, err
 }
 
-// attempts repeats an update until it is committed. The position counts the attempts, because they change the exponents.
+// attempts repeats an update until the trainer commits it. Each repetition changes the scale of the integer gradients,
+// which is part of the training state, so the replica's position counts the repetitions.
 func (s *stepper) attempts(steps int, verified bool) (nn.Outcome, error) {
 	passes := steps * len(s.sources)
 	if verified {
@@ -168,7 +179,7 @@ func (s *stepper) attempts(steps int, verified bool) (nn.Outcome, error) {
 	}
 }
 
-// next returns the batch of a source, which must be that of a position.
+// next returns the next batch from source, and checks that it belongs to position at.
 func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 	if s.ctx.Err() != nil {
 		return nil, context.Cause(s.ctx)
@@ -190,12 +201,12 @@ func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 	return batch, s.checkUnderflow(batch, at)
 }
 
-// ahead returns the position of a step of the current round.
+// ahead returns the position of the given step within the current round of local steps.
 func (s *stepper) ahead(step int) position {
 	return position{Epoch: s.replica.at.Epoch, Step: s.replica.at.Step + step}
 }
 
-// read is Source.Read for the lanes of this rank.
+// read returns this rank's own training batch. It implements the Read function of [trainloop.Source].
 func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	if batch = s.batch; s.rounds {
 		if batch, err = s.next(s.sources[slices.Index(s.loop.Lanes, lanes[0])], s.ahead(step)); err != nil {
@@ -207,7 +218,9 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	}
 	s.times.Enter(timeline.Forward)
 	s.records += batch.Len()
-	if !s.loop.Probing() { // most ranks compute nothing in a probe, and would seem very fast
+	// Exclude probes, which only estimate the gradient's scale, from the speed measurement. Most ranks compute nothing
+	// in a probe, and would appear to be very fast.
+	if !s.loop.Probing() {
 		work := s.task.work(batch)
 		s.worked += work
 		s.times.Work(work)
@@ -215,7 +228,8 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	return batch, nil
 }
 
-// neighbor returns the records of the rank that is some places further in the ring.
+// neighbor returns a source for the batches of the rank that is offset places further along the ring. It is used to
+// verify that rank's work.
 func (s *stepper) neighbor(offset int) trainloop.Source {
 	read := func(lanes []int, step int) (batch *nn.Batch, err error) {
 		switch {
@@ -236,7 +250,8 @@ func (s *stepper) neighbor(offset int) trainloop.Source {
 	return trainloop.Source{Lanes: s.lanesAt(offset), Read: read}
 }
 
-// dataError blames this worker for an error of the training data, unless the client has sent a bad batch.
+// dataError marks an error from reading the training data as local to this worker. The exception is an invalid batch
+// from the client, which fails the whole job.
 func dataError(err error) error {
 	if errors.Is(err, batchfile.ErrUnfit) {
 		return err

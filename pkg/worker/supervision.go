@@ -16,38 +16,45 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A supervised job waits after the evaluation of each epoch, and after some steps (callbacks.go), until its client
-// lets it go on, or stops it:
+// A supervised job pauses after each epoch's evaluation, and after selected steps (see callbacks.go), until its client
+// decides whether to continue or stop:
 //
 //	client --Poll, Weights--> leader --> rank 0 --all-gather, every second--> the other ranks
 //
-// The replica changes only afterwards, so a later generation simply arrives at the same point. Only the
-// client remembers its decisions, and repeats the last in every poll.
+// The training state changes only after the decision. If the ring breaks during the pause, the next ring simply pauses
+// at the same point. Only the client remembers its decisions, and it repeats the latest one in every poll.
 
-// maxClientSilence is how long a job waits without a poll while rank 0 has a leader. Leaders poll by themselves
-// since 0.8, and suspend a job whose client is away.
+// maxClientSilence is how long a paused job waits for a poll from its client before it fails. Time during which rank 0
+// has no leader does not count. Since release 0.8, the leader polls on the client's behalf, and suspends a job whose
+// client has gone away.
 const maxClientSilence = 10 * time.Minute
 
-// What a rank says while the job waits.
+// These are the values that the ranks all-gather while a job waits for its client's decision.
 const (
-	undecided   = iota
-	clientLives // undecided, but it has polled, or there is no leader to pass a poll on
+	undecided = iota
+	// clientLives means that there is no decision yet, but the client has polled, or no leader is available to forward
+	// its polls.
+	clientLives
 	goOn
 	halt
 	rankLeaves
 )
 
-// supervision connects the polls of a client with the generation that waits for it.
+// supervision passes results and decisions between a job's client and the training goroutine. The goroutine publishes a
+// result and waits, and the client's polls fetch the result and bring back the decision to continue or stop.
 type supervision struct {
 	pb.UnimplementedSupervisionServer
 	hasLeader func() bool
 
-	mu      sync.Mutex           // guards what follows
-	last    *pb.PollEpochRequest // may be nil
-	polled  bool                 // since the last call of decision
-	job     string
-	waiting *pb.EpochResult // of job; may be nil
-	changed chan struct{}   // closed and replaced by change
+	mu sync.Mutex // guards the fields below
+	// last is the poll with the client's latest decision, or nil.
+	last *pb.PollEpochRequest
+	// polled is true if a poll has arrived since decision last checked.
+	polled bool
+	job    string
+	// waiting is the result that awaits the client's decision, or nil.
+	waiting *pb.EpochResult
+	changed chan struct{} // closed and replaced whenever the fields above change
 }
 
 func newSupervision(hasLeader func() bool) *supervision {
@@ -62,14 +69,16 @@ func (s *supervision) change(do func()) {
 	s.changed = make(chan struct{})
 }
 
-// forget drops the last decision, because the job may return at an earlier epoch, with another client. s may be nil.
+// forget drops the client's last decision. The job may later return to this worker at an earlier epoch and with another
+// client, to which the decision does not apply. s may be nil.
 func (s *supervision) forget() {
 	if s != nil {
 		s.change(func() { s.last = nil })
 	}
 }
 
-// await calls done with the lock after each change, until it returns true or pollInterval has passed.
+// await blocks until done returns true, or for at most pollInterval. It calls done with s.mu held, once at the start
+// and again after every change.
 func (s *supervision) await(ctx context.Context, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, pollInterval)
 	defer cancel()
@@ -87,7 +96,8 @@ func (s *supervision) await(ctx context.Context, done func() bool) {
 	}
 }
 
-// Poll implements the service Supervision for the leader.
+// Poll implements the Supervision gRPC service, through which the leader forwards the client's polls. It records the
+// client's decision, and waits briefly for a result that the client has not decided on yet.
 func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
 	s.change(func() {
 		s.polled = true
@@ -106,9 +116,10 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	return answer, nil
 }
 
-// wordOf returns what a poll says about a result that waits.
+// wordOf returns the decision that poll r makes about the result e: undecided, goOn or halt.
 func wordOf(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
-	epochs, step := e.Epoch+1, int64(0) // as in the poll that answers it
+	// Compute the values of Decided and DecidedStep that a poll has if it decides on exactly this result.
+	epochs, step := e.Epoch+1, int64(0)
 	if e.Partial {
 		epochs, step = e.Epoch, e.GlobalStep
 	}
@@ -122,7 +133,8 @@ func wordOf(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
 	return goOn
 }
 
-// decision waits a moment for the decision on the result that waits.
+// decision waits up to pollInterval for the client to decide on the published result. It returns goOn or halt if the
+// client has decided, and otherwise clientLives or undecided.
 func (s *supervision) decision(ctx context.Context) (word uint64) {
 	s.await(ctx, func() bool {
 		if s.last.GetJobId() != s.job {
@@ -141,11 +153,13 @@ func (s *supervision) decision(ctx context.Context) (word uint64) {
 	return word
 }
 
-// awaitClient shows a result to the client of a supervised job, and returns whether that stops the job.
+// awaitClient offers a result to the job's client, and pauses all ranks until the client has decided whether to
+// continue. It returns true if the client stops the job.
 func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.EpochResult) (stop bool, err error) {
 	defer g.times.Enter(g.times.Enter(timeline.Idle))
 	began := time.Now()
-	defer func() { g.poller.ended = g.poller.ended.Add(time.Since(began)) }() // this was no training
+	// Exclude the wait from the training time that schedules checkpoints.
+	defer func() { g.poller.ended = g.poller.ended.Add(time.Since(began)) }()
 	if g.rank == 0 {
 		defer g.showEpoch(result)()
 	}
@@ -158,6 +172,7 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.Epoch
 			silence = 0
 		}
 	}
+	// The client has been silent for too long. Save a checkpoint before failing the job, so that it can be resumed.
 	if err := g.checkpoint(ctx); err != nil {
 		return false, err
 	}
@@ -169,7 +184,8 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.Epoch
 		result.GlobalStep, maxClientSilence, g.members[0].WorkerId)
 }
 
-// shareDecision tells all ranks what rank 0 hears within pollInterval. It returns an error if one of them leaves.
+// shareDecision has rank 0 wait up to pollInterval for the client's decision, and shares the outcome with all ranks. It
+// returns an error if any rank is leaving the ring.
 func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, err error) {
 	if g.reporter.work.advance(); g.rank == 0 {
 		g.reporter.work.pause()
@@ -190,7 +206,8 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 	return all[0][0], leaves
 }
 
-// showEpoch offers the results and the weights of an epoch, and the optimizer's state if the client wants that.
+// showEpoch offers the result and the current weights to the client until withdraw is called. If the client has asked
+// for them, it adds the optimizer state, the order of the remaining records and the losses of single steps.
 func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 	l := g.replica.learner
 	tensors := evaluatedTensors(l.ParamTensors(), l.Checkpoint())
@@ -209,7 +226,9 @@ func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 	return g.showTensors(result, tensors)
 }
 
-// showTensors offers results and tensors to the client. The leader fetches the tensors as the state of generation 0, which no ring has.
+// showTensors offers a result and tensors to the client until withdraw is called. The leader downloads the tensors with
+// the same RPC that ranks use to copy a training state. They are published under generation number 0, which no ring
+// uses.
 func (g *generation) showTensors(result *pb.EpochResult, tensors []nn.Tensor) (withdraw func()) {
 	at := &pb.Cursor{Epoch: result.Epoch}
 	if result.Partial {
@@ -226,8 +245,8 @@ func (g *generation) showTensors(result *pb.EpochResult, tensors []nn.Tensor) (w
 	}
 }
 
-// evaluatedTensors returns the tensors of a checkpoint that belong to the model. Moving averages replace their
-// parameters, because the evaluation has measured them.
+// evaluatedTensors selects the model's tensors from the tensors of a checkpoint. If the trainer keeps a moving average
+// of a parameter, the average is returned instead, because the evaluation used it.
 func evaluatedTensors(model, checkpoint []nn.Tensor) (all []nn.Tensor) {
 	state := map[string]nn.Tensor{}
 	for _, t := range checkpoint {
@@ -236,7 +255,9 @@ func evaluatedTensors(model, checkpoint []nn.Tensor) (all []nn.Tensor) {
 	for _, m := range model {
 		if t, ok := state[m.Name]; ok {
 			all = append(all, t)
-			delete(state, m.Name) // a layer may be named mean
+			// Remove the model's tensors from the map, so that a layer named "mean" is not mistaken for a moving
+			// average below.
+			delete(state, m.Name)
 		}
 	}
 	for i, t := range all {
@@ -248,7 +269,7 @@ func evaluatedTensors(model, checkpoint []nn.Tensor) (all []nn.Tensor) {
 	return all
 }
 
-// haltedAt returns the step after which the client has stopped the job before its end, or 0.
+// haltedAt returns the global step after which the client stopped the job early, or 0 if the client has not stopped it.
 func (r *replica) haltedAt() int {
 	if n := len(r.history); n > 0 && r.history[n-1].Halted {
 		return r.history[n-1].GlobalStep

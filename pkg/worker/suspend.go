@@ -13,19 +13,24 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// When a job is suspended, every member saves its state before it becomes free. The leader then has one of them upload
-// that checkpoint, while it trains its next job.
+// When a job is suspended, each of its workers saves a checkpoint before it becomes free. The leader then asks one of
+// the workers to upload that checkpoint, which the worker does while it trains its next job.
 
-// suspend ends the generation and saves the state. If the disk fails, rank 0 sends it to the coordinators instead.
+// suspend stops training and saves a checkpoint. If rank 0 cannot write the checkpoint to disk, it uploads the state to
+// the coordinators directly from memory.
 func (a *agent) suspend(ctx context.Context, j *assigned) {
 	j.stop()
-	a.stores.Forget(j.id) // the job drops its warnings, so the next failure must raise one again
+	// The coordinator drops a suspended job's warnings. Forget the upload warning here too, so that the next failure
+	// raises it again.
+	a.stores.Forget(j.id)
 	if !j.unsaved() {
 		return
 	}
 	ctx = a.reporter.work.watching(ctx)
-	defer a.reporter.work.allow(2 * blobstore.ReadTime(j.replica.bytes))() // the last checkpoint may still be syncing
-	first := j.first.Swap(false)                                           // nothing is uploaded unasked
+	// Extend the watchdog's timeout for two checkpoints, because the previous one may still be syncing.
+	defer a.reporter.work.allow(2 * blobstore.ReadTime(j.replica.bytes))()
+	// Disable the automatic upload on rank 0. The leader will choose which worker uploads this checkpoint.
+	first := j.first.Swap(false)
 	err := j.saveLast(ctx)
 	if err == nil && j.saveFailed && first && a.stores != nil {
 		var state *checkpoint.State
@@ -39,18 +44,20 @@ func (a *agent) suspend(ctx context.Context, j *assigned) {
 	}
 }
 
-// saveLast saves the state of a job that this worker leaves, and waits until it is on the disk.
+// saveLast saves a checkpoint of a job that this worker is leaving, and waits until it has been synced to disk.
 func (j *assigned) saveLast(ctx context.Context) error {
 	j.leaving = true
 	return errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.Wait(ctx))
 }
 
-// unsaved reports whether this worker has a state of j that would be lost with it.
+// unsaved reports whether this worker has a valid training state of job j in memory that it should save before leaving
+// the job.
 func (j *assigned) unsaved() bool {
 	return j.saver != nil && j.replica != nil && j.replica.held && !j.delivered && j.mismatch == nil
 }
 
-// vacated answers the release from a suspended job. It follows the report of the checkpoint.
+// vacated notifies the leader that this worker has left a suspended job. The message is queued after the report of the
+// job's last checkpoint.
 func (a *agent) vacated(r *pb.Release) {
 	a.outbox.Fact("", factVacated, &pb.ConnectRequest{Message: &pb.ConnectRequest_Vacated{Vacated: &pb.Vacated{JobId: r.JobId, Generation: r.Generation}}})
 }

@@ -10,19 +10,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// learner is the part of nn.Trainer that a generation drives.
+// learner lists the methods of [nn.Trainer] that the worker calls.
 type learner interface {
 	trainloop.Trainer
 	// Init sets the parameters from the job's seed.
 	Init()
 	// WatchBackward sets the function that Gradient calls when a backward pass begins and ends.
 	WatchBackward(watch func(running bool))
-	// WatchProgress sets the function that is called before each layer. Its error interrupts the computation.
+	// WatchProgress sets a function that is called before each layer is computed. If the function returns an error, the
+	// computation is aborted.
 	WatchProgress(watch func(done float64) error)
 	// EvalFinite reports whether the evaluation is free of NaN.
 	EvalFinite() bool
-	// EpochResult returns the loss and metrics of all steps since ResetEpoch. Their statistics are
-	// part of Checkpoint.
+	// EpochResult returns the loss and metrics over all steps since ResetEpoch. The underlying statistics are included
+	// in Checkpoint.
 	EpochResult() nn.Outcome
 	ResetEpoch()
 
@@ -32,36 +33,40 @@ type learner interface {
 	Evaluate(b *nn.Batch) error
 	EvalStats() []int32
 	EvalResult() (loss float64, metrics []float64, err error)
-	// Predict returns the model's first output for the records of one lane.
+	// Predict returns the model's first output for the records in b, which must all belong to one lane (slice of the
+	// global batch).
 	Predict(b *nn.Batch, rows int) ([]float32, error)
-	// Evaluated records the result in State, and returns whether to keep the parameters and
-	// whether to stop.
+	// Evaluated records an evaluation result in the training state. The verdict states whether the current parameters
+	// are kept as the best so far, and whether training should stop.
 	Evaluated(loss float64, metrics []float64) nn.Verdict
-	// OnModel calls do. During the call, evaluations measure the finished model.
+	// OnModel calls do. During the call, evaluations use the parameters of the final model, which with early stopping
+	// may be older than the current ones.
 	OnModel(do func() error) error
-	// AtTemperature is OnModel for the model with its logits divided, which ParamTensors then returns.
+	// AtTemperature is like OnModel, but also divides the model's logits by temperature. During the call, ParamTensors
+	// returns the scaled model.
 	AtTemperature(temperature float64, do func() error) error
 
-	// Checkpoint returns views of the training state, with a hash for the frozen parameters.
-	// SetState copies a state, or returns an error and changes nothing. ParamTensors returns the
-	// contents of the model file.
+	// Checkpoint returns the tensors of the training state without copying them. Frozen parameters are represented by a
+	// hash. SetState replaces the state with a copy of from, and changes nothing if it returns an error. ParamTensors
+	// returns the tensors for the model file.
 	Checkpoint() []nn.Tensor
 	SetState(from []nn.Tensor) error
 	ParamTensors() []nn.Tensor
-	// RestoreBuffers returns the memory into which to read a checkpoint for SetState.
+	// RestoreBuffers returns the buffers into which a checkpoint should be read before it is passed to SetState.
 	RestoreBuffers() []nn.Tensor
-	// ForgetStart frees initial weights, and reports whether there were any. Init is wrong afterwards.
+	// ForgetStart frees the initial weights and reports whether there were any. If there were, Init must not be called
+	// afterwards.
 	ForgetStart() bool
 }
 
-// replicas is the part of nn.Replicas that a generation drives.
+// replicas lists the methods of [nn.Replicas] that the worker calls in a job with local steps.
 type replicas = trainloop.Replicas
 
-// ring sums vectors over the ranks of one generation. *allreduce.Ring implements it.
+// ring all-reduces vectors among the workers of a job. [*allreduce.Ring] implements it.
 type ring interface{ overlap.Ring }
 
-// batches returns the merged micro-batches of some lanes, step by step. A batch is valid
-// until the next call.
+// batches is a data loader. Each call of Next returns this rank's batch for the next step. The batch is valid until the
+// following call.
 type batches interface {
 	Next(ctx context.Context) (*nn.Batch, error)
 	Close()
@@ -69,7 +74,8 @@ type batches interface {
 
 // measured is a dataset on which the model is evaluated.
 type measured struct {
-	validation, training bool // the kind of data; neither for test data
+	// validation and training identify the split. Both are false for test data.
+	validation, training bool
 	open                 func(ctx context.Context, lanes []int) (batches, error)
 	steps                int
 }
@@ -84,74 +90,86 @@ func (m *measured) String() string {
 	return "test"
 }
 
-// task is a job that is ready for training on this worker. It stays the same for every
-// generation.
+// task is a job that has been prepared for training on this worker. It is reused when the job's set of workers changes.
 type task struct {
-	job    string
-	digest string // a hash of job file and data; states with another digest are refused
-	// earlier has the digests of other jobs whose states are accepted; see Config.ContinueJobs.
+	job string
+	// digest is a hash of the job file and the data. Checkpoints with a different digest are rejected.
+	digest string
+	// earlier lists the digests of other jobs from whose checkpoints this job may resume. See Config.ContinueJobs.
 	earlier []string
 	edition int
 	span    span
-	// modelBytes is the size of all parameters as float32, the frozen ones included.
+	// modelBytes is the size of all parameters as float32, including frozen parameters.
 	modelBytes int64
 
 	metrics []string // the names of the metrics, in the order of their values
 
-	localSteps      int     // steps that a lane takes by itself in a round; 0 combines the lanes in every step
-	savesLast       bool    // see Config.SaveLast
-	checkpointEvery int     // steps between checkpoints; 0 means by time
+	// localSteps is the number of optimizer steps that each lane (slice of the global batch) takes on its own between
+	// two all-reduces. 0 means that gradients are all-reduced in every step.
+	localSteps int
+	// savesLast forces a checkpoint at the end of the job. See Config.SaveLast.
+	savesLast bool
+	// checkpointEvery is the number of steps between checkpoints. If it is 0, checkpoints are scheduled by time.
+	checkpointEvery int
 	checkpointKeep  int     // number of checkpoints to keep
 	verify          float64 // fraction of the steps that a second worker recomputes
-	digestEvery     int     // steps between comparisons of the replicas
+	// digestEvery is the number of steps between checks that all ranks have the same state.
+	digestEvery int
 
-	// newLearner returns a learner for a set of lanes. It takes over the memory and the state of old, which
-	// stays usable only after a localError. If old is nil, the state is undefined.
+	// newLearner returns a trainer that can compute the given lanes (slices of the global batch). The trainer takes
+	// over the memory and the training state of old. Afterwards old may be used only if newLearner failed with a
+	// localError. If old is nil, the new trainer's state is uninitialized.
 	newLearner func(lanes []int, old learner) (learner, error)
-	// replicas returns those of a learner; it is needed if there are localSteps.
+	// replicas returns the part of a trainer that runs local steps. It is required only if localSteps is positive.
 	replicas func(l learner) replicas
-	// models returns the weights of a learner for the study.
+	// models returns the trained and the initial weights, for the analysis of held-out records.
 	models func(l learner) heldout.Models
-	// underflow is nn.Trainer.Underflow; it may be nil.
+	// underflow returns a warning if much of the gradient on batch b is too small for the integers in which it is
+	// summed. It may be nil. See [nn.Trainer.Underflow].
 	underflow func(l learner, b *nn.Batch) (string, error)
-	// begin, unless it is nil, is called before each generation. ctx ends with that.
+	// begin, if not nil, is called whenever the worker is about to join a new ring. ctx is cancelled when training on
+	// that ring is stopped.
 	begin func(ctx context.Context, members []*pb.Member)
-	// train returns the training batches from a position on, across epochs.
+	// train returns a loader for the training batches that starts at position from and continues through all later
+	// epochs.
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.
 	batch func(lanes []int, at position) (*nn.Batch, error)
-	// remaining returns the training records of an epoch from a position on; it is nil in a fed job.
+	// remaining lists the training records that the epoch will use from the given position onward. It is nil if the
+	// client streams the batches.
 	remaining func(from position) []int32
-	// feed replaces train and batch if the client sends the batches; otherwise it is nil.
+	// feed is used instead of train and batch if the client streams the batches. Otherwise it is nil.
 	feed *fedData
-	// movable is nil unless the lanes may move in every step.
+	// movable is nil unless the job redistributes its work among the ranks in every step to balance the load.
 	movable *movable
-	// meanTokens is the mean length of a training record, or 0 if all records are the same work.
+	// meanTokens is the mean number of tokens in a training record, or 0 if all records cost the same to compute.
 	meanTokens float64
-	// recent is what this worker has computed lately; older steps count less.
+	// recent measures this worker's recent speed for load balancing. Older steps have exponentially less weight.
 	recent effort
 	// epochEnd is evaluated after each epoch: the validation data, or the test data if there
 	// is no validation data, or nil if there is neither.
 	epochEnd *measured
-	// evaluatesStart means that epochEnd is also evaluated before the first step. With
-	// judgesStart, that counts for early stopping and the schedule.
+	// evaluatesStart is true if the start weights are evaluated on epochEnd before the first step. If judgesStart is
+	// also true, early stopping and the learning rate schedule take that result into account.
 	evaluatesStart, judgesStart bool
-	// jobEnd is the test data if the job also has validation data, otherwise nil. It is
-	// evaluated only once, on the finished model, because a result on data that helped to
-	// choose the model would be too good.
+	// jobEnd is the test data if the job also has validation data, and nil otherwise. It is evaluated only once, on the
+	// finished model. Test results would be too optimistic if they had influenced the choice of the model.
 	jobEnd *measured
-	// sample opens the first epoch of the training data, for the study.
+	// sample opens the first epoch of the training data, for analyses of the finished model that need a sample of
+	// training records.
 	sample func(ctx context.Context, lanes []int) (batches, error)
-	// study, unless it is nil, returns what the job learns from its held-out records.
+	// study, if not nil, analyzes the finished model's predictions on the held-out records, for example to choose a
+	// threshold.
 	study func(heldout.Sum) (*heldout.Result, error)
-	// temperature is nil unless the job calibrates a classifier.
+	// temperature fits the temperature that calibrates a classifier. It is nil if the job does not calibrate its model.
 	temperature func(heldout.Sum) (*heldout.Temperature, error)
-	// refit is nil unless the job ends with one.
+	// refit supplies the data for the final retraining on all records. It is nil unless the job sets data.refit.
 	refit *refitData
-	// saveModel returns the model with the result of the study, and keeps a copy on the disk.
+	// saveModel writes the model file to this worker's disk and returns a handle for uploading it. learned is the
+	// result of study, and is stored in the file.
 	saveModel func(r *replica, learned *heldout.Result) (finished, error)
-	// saveOptimizer returns a function that makes the optimizer's state durable.
+	// saveOptimizer returns a function that uploads the given optimizer state to the coordinators.
 	saveOptimizer func(slots []nn.Tensor) func(context.Context) error
-	// close closes the data.
+	// close closes the job's datasets and input files.
 	close func() error
 }

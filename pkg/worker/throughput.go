@@ -10,7 +10,8 @@ import (
 // throughputInterval is the time between two reports of a worker's throughput.
 const throughputInterval = 5 * time.Second
 
-// effort is an amount of work, in records of mean length, and the time spent computing it.
+// effort is an amount of training data together with the time spent computing it. The data are measured in records of
+// mean length.
 type effort struct{ records, seconds float64 }
 
 func (e effort) plus(o effort) effort  { return effort{e.records + o.records, e.seconds + o.seconds} }
@@ -25,19 +26,21 @@ func (e effort) speed() float64 {
 	return e.records / e.seconds
 }
 
-// effort returns counters of this rank's training; only their differences have a meaning. Waiting
-// and verification do not count.
+// effort returns running totals of the records that this rank has trained on and of the time spent computing them. Only
+// the difference between two results is meaningful. Time spent on waiting and on verification is excluded.
 func (g *generation) effort() effort {
 	spent := g.times.Totals().Time
 	computing := spent[timeline.Forward] + spent[timeline.Backward]
-	if g.task.localSteps > 0 { // each lane has updates of its own
+	// With local steps, the parameter updates count as computing time too, because their cost grows with this rank's
+	// share of the batch.
+	if g.task.localSteps > 0 {
 		computing += spent[timeline.Update]
 	}
 	return effort{g.worked, computing.Seconds()}
 }
 
-// reportThroughput tells the coordinator how fast this rank has computed since the last report, if
-// the next one is due.
+// reportThroughput sends this rank's speed since the previous report to the coordinator, at most once per
+// throughputInterval.
 func (g *generation) reportThroughput() {
 	now := time.Now()
 	if now.Sub(g.reportedAt) < throughputInterval {

@@ -7,12 +7,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// underflowStep is the second step at which gradients are checked for underflow, counted from 0. The
-// first step shows badly scaled inputs, this one the gradients of a network that has begun to learn.
+// underflowStep is the global step at which gradients are checked for underflow a second time. The first check, at step
+// 0, reveals badly scaled inputs. The second examines the gradients of a network that has begun to learn.
 const underflowStep = 256
 
-// checkUnderflow warns if much of the gradient underflows. The worker with lane 0 checks two steps
-// of a job, at the cost of computing a few of their records once more.
+// checkUnderflow warns if much of the gradient is too small for the integers in which it is summed. The check
+// recomputes a few records. It runs only at two steps of a job, and only on the worker that has the first slice of the
+// batch (lane 0).
 func (g *generation) checkUnderflow(b *nn.Batch, at position) error {
 	step := g.span().globalStep(at)
 	if step != 0 && step != underflowStep || g.task.underflow == nil || !slices.Contains(b.Lanes, 0) {

@@ -9,14 +9,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/trainloop/verify"
 )
 
-// verifier chooses the work of a generation that a second rank recomputes. Package verify compares the results.
+// verifier selects the steps and evaluations that a second rank recomputes in order to detect faulty hardware. Package
+// verify compares the results.
 type verifier struct {
 	verify.Verifier
 	steps, evaluations sampler
-	started            bool // a step was verified
+	// started is true once verifies has been called for the first step on this ring.
+	started bool
 }
 
-// sampler selects an evenly spread fraction of events, the same on all ranks.
+// sampler selects a given fraction of events, evenly spaced. It is deterministic, so all ranks select the same events.
 type sampler struct{ credit float64 }
 
 func (s *sampler) due(fraction float64) bool {
@@ -27,8 +29,9 @@ func (s *sampler) due(fraction float64) bool {
 	return true
 }
 
-// verifies reports whether the next steps are verified. The first ones of a generation are, before
-// a faulty newcomer does harm, and so are the last ones of the job.
+// verifies reports whether the next update, which has the given number of steps, is recomputed by a second rank. In
+// addition to the regular sample, two updates are verified: the first on a new ring, to catch a faulty new worker
+// before it does harm, and the last of the job.
 func (g *generation) verifies(steps int) bool {
 	v := &g.verifier
 	first, last := !v.started, g.span().globalStep(g.replica.at)+steps >= g.span().Steps
@@ -36,7 +39,8 @@ func (g *generation) verifies(steps int) bool {
 	return v.steps.due(g.task.verify) || g.task.verify > 0 && len(g.members) > 1 && (first || last)
 }
 
-// widest returns the largest set of lanes that this rank may have to compute at once.
+// widest returns the largest set of lanes (slices of the global batch) that this rank may have to compute at once. With
+// verification, that may be the set of one of the next two ranks.
 func (g *generation) widest() []int {
 	if g.task.verify == 0 {
 		return g.lanes()
@@ -44,14 +48,15 @@ func (g *generation) widest() []int {
 	return slices.MaxFunc([][]int{g.lanes(), g.lanesAt(1), g.lanesAt(2)}, func(a, b []int) int { return len(a) - len(b) })
 }
 
-// enter records the phase of a step. Extra work does not count as training.
+// enter records the start of a phase of the step in the timeline. It does nothing while another rank's work is being
+// recomputed, so that verification is not counted as training time.
 func (g *generation) enter(phase timeline.Phase) {
 	if !g.verifier.Recomputing() {
 		g.times.Enter(phase)
 	}
 }
 
-// verifierIn returns the verifier of the generation, whose exchanges from now on end with ctx.
+// verifierIn returns the verifier, set up so that its communication with the other ranks is cancelled when ctx is done.
 func (g *generation) verifierIn(ctx context.Context) *verify.Verifier {
 	v := &g.verifier.Verifier
 	v.Times, v.Always = g.times, g.task.verify == 1

@@ -34,40 +34,42 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// welcomeTimeout bounds the wait for a coordinator's answer if Config.ConnectTimeout is
-// longer.
+// welcomeTimeout is the longest wait for a coordinator's reply, even if Config.ConnectTimeout is longer.
 const welcomeTimeout = 3 * time.Second
 
-// leaveTimeout is the default of Config.StopTimeout. It is short, because
-// the worker must save its state and hand it over before it is killed.
+// leaveTimeout is the default for Config.StopTimeout. It is short, because a worker that is shutting down must also
+// save and upload its training state before it is killed.
 const leaveTimeout = 15 * time.Second
 
 // worker holds the parts of a running worker.
 type worker struct {
 	config      Config
-	address     string // advertised
+	address     string // the address that the worker advertises to other machines
 	incarnation string
 	revoked     *secure.RevocationList
 	engine      *tensor.Engine // only the agent may use it
 	dataThreads int            // for decoding and encoding data
 	speed       cost.Worker
-	throttled   float64 // see pb.Hello
-	memory      budget
-	disk        *disk.Disk
-	diskWatch   machine.DiskWatch
-	dialer      *dialer
-	tuner       congestion.Tuner // of the connections that rings use
-	changed     heldout.ChangeLog
-	reporter    *reporter
-	times       *timeline.Recorder
-	outbox      *session.Outbox
+	// throttled is the fraction of the time in which a CPU quota stops the worker's threads.
+	throttled float64
+	memory    budget
+	disk      *disk.Disk
+	diskWatch machine.DiskWatch
+	dialer    *dialer
+	// tuner adjusts the TCP settings of the connections between workers.
+	tuner    congestion.Tuner
+	changed  heldout.ChangeLog
+	reporter *reporter
+	times    *timeline.Recorder
+	outbox   *session.Outbox
 
-	reachability atomic.Pointer[pb.Reachability] // nil until a leader has checked it
+	// reachability records whether the leader can connect to this worker. It is nil until a leader has tried.
+	reachability atomic.Pointer[pb.Reachability]
 }
 
-// Run runs a worker until ctx ends or one of its parts fails, and returns the reason. It owns
-// three goroutines: the peer service, the session with the coordinator, and the agent, which
-// carries out the coordinator's orders. It does not wait for a disk that hangs.
+// Run runs a worker until ctx is done or one of the worker's components fails, and returns the reason. The main
+// components are the gRPC server for other workers, the session with the leader, and the agent, which carries out the
+// leader's orders. Run waits for their goroutines to exit, unless they are blocked on a disk that hangs.
 func Run(ctx context.Context, c Config) error {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
@@ -80,7 +82,7 @@ func Run(ctx context.Context, c Config) error {
 	return w.diskWatch.Run(ctx, func() error { return w.run(ctx) })
 }
 
-// run opens the parts of the worker, serves, and closes them.
+// run opens the worker's data directory, tensor engine, audit log and listener, calls serve, and closes them again.
 func (w *worker) run(ctx context.Context) (err error) {
 	c := w.config
 	if err := w.openDisk(); err != nil {
@@ -121,7 +123,7 @@ func (w *worker) openDisk() (err error) {
 	return err
 }
 
-// serve runs the goroutines of the worker.
+// serve starts the worker's goroutines and waits until all of them have exited.
 func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit) error {
 	c := w.config
 	serverCreds, err := secure.ServerCredentials(c.Secure, c.Listen)
@@ -151,7 +153,8 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 
 	orders, finish := make(chan session.Order), make(chan struct{})
 	s := w.newSession(hub, watch, orders, finish)
-	// The session outlives ctx until the agent has left its ring and the last copies are reported.
+	// Keep the session with the leader open after ctx is done, until the agent has left its ring and the last
+	// checkpoint uploads have been reported.
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	a := w.newAgent(others, orders, audit)
@@ -182,7 +185,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	return g.Wait()
 }
 
-// serveUntilStopped is server.Serve, except that a server that was stopped earlier is no error.
+// serveUntilStopped calls server.Serve. It does not treat a server that has already been stopped as an error.
 func serveUntilStopped(server *grpc.Server, l net.Listener) error {
 	if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) {
 		return err
@@ -190,7 +193,7 @@ func serveUntilStopped(server *grpc.Server, l net.Listener) error {
 	return nil
 }
 
-// newAgent returns the agent, which carries out orders.
+// newAgent returns the agent, which carries out the leader's orders to join and leave jobs.
 func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
 	c := w.config
 	return &agent{
@@ -212,7 +215,8 @@ func (w *worker) register(server *grpc.Server, others *peers) {
 	reflection.Register(server)
 }
 
-// newSession returns the session with the coordinators. It ends after the last reports once finish is closed.
+// newSession returns the worker's session with the leader. Once finish is closed, the session sends its remaining
+// reports and ends.
 func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- session.Order, finish <-chan struct{}) *session.Session {
 	c := w.config
 	return &session.Session{
@@ -227,12 +231,13 @@ func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- s
 	}
 }
 
-// patience returns how long work or a transfer may stand still.
+// patience returns how long the worker's own work or a transfer may go without progress before it counts as hung.
 func (w *worker) patience() time.Duration {
 	return max(w.config.StepTimeout, time.Duration(w.dialer.ttl.Load()))
 }
 
-// finish ends the session after the last reports, or at once if there is none.
+// finish asks the session to send its remaining reports and then end. If the worker is not connected to a leader,
+// finish cancels the session immediately.
 func (w *worker) finish(session chan<- struct{}, hangUp func()) {
 	close(session)
 	if !w.dialer.connected.Load() {
@@ -240,10 +245,11 @@ func (w *worker) finish(session chan<- struct{}, hangUp func()) {
 	}
 }
 
-// hello returns the message that introduces this worker and lists the states that it has: first those
-// on its disk, then the one in memory, which counts as long as the worker has the job.
+// hello returns the message with which this worker introduces itself to a leader. The message lists the worker's
+// training states: first the checkpoints on its disk, and then the state in memory, which is valid as long as the
+// worker stays assigned to that job.
 func (w *worker) hello() *pb.Hello {
-	own, _ := labels.Parse(w.config.Labels...) // Validate has checked them
+	own, _ := labels.Parse(w.config.Labels...) // Ignore the error: Config.Validate has already checked the labels.
 	held := w.disk.Held()
 	if job, at, generation := w.reporter.held(); job != "" {
 		held = append(held, &pb.Held{JobId: job, Cursor: at.cursor(), Generation: generation})
@@ -257,7 +263,7 @@ func (w *worker) hello() *pb.Hello {
 	}
 }
 
-// heartbeat returns a function that returns the messages that show that this worker is alive.
+// heartbeat returns a function that builds the worker's next heartbeat message.
 func (w *worker) heartbeat() func() *pb.Heartbeat {
 	load := &load{times: w.times}
 	return func() *pb.Heartbeat {
@@ -280,11 +286,12 @@ func (w *worker) diskSpace() *pb.Disk {
 // the same worker.
 func newIncarnation() string {
 	b := make([]byte, 8)
-	rand.Read(b) // never fails
+	rand.Read(b) // crypto/rand.Read never returns an error.
 	return hex.EncodeToString(b)
 }
 
-// learn takes note of the coordinators that the leader has named, and returns those to call from now on.
+// learn stores the coordinator addresses that the leader has sent, after passing them through Config.Learn. It returns
+// the addresses to use from now on.
 func (w *worker) learn(members []string) []string {
 	if w.config.Learn != nil {
 		members = w.config.Learn(members)
