@@ -106,33 +106,33 @@ type watchdog struct {
 // a suspension of the whole process is not mistaken for a hang.
 func (w *watchdog) run(ctx context.Context) error {
 	var (
-		work  = &w.reporter.work
-		job   string
-		seen  uint64
-		quiet time.Duration // time since the work last made progress
-		// still is like quiet, but is also reset whenever the worker is idle or waiting.
-		still       time.Duration
-		falseAlarms int
+		work          = &w.reporter.work
+		job           string
+		seen          uint64
+		sinceProgress time.Duration // time since the work last made progress
+		// busySinceProgress is like sinceProgress, but is also reset whenever the worker is idle or waiting.
+		busySinceProgress time.Duration
+		falseAlarms       int
 	)
 	for {
 		timeout := w.timeout()
 		if ctxtime.Sleep(ctx, timeout/watchdogChecks) != nil {
 			return nil
 		}
-		if now := w.reporter.attended(); now != job {
+		if now := w.reporter.assignedJob(); now != job {
 			job, falseAlarms = now, 0
 		}
-		quiet, still = quiet+timeout/watchdogChecks, still+timeout/watchdogChecks
+		sinceProgress, busySinceProgress = sinceProgress+timeout/watchdogChecks, busySinceProgress+timeout/watchdogChecks
 		if count := work.count(); count != seen {
-			seen, quiet, still = count, 0, 0
+			seen, sinceProgress, busySinceProgress = count, 0, 0
 		} else if work.busy.Load() <= 0 {
-			still = 0
+			busySinceProgress = 0
 		}
 		switch err := w.disk(); {
-		case err != nil && (quiet >= timeout<<falseAlarms || w.hung.Load()):
+		case err != nil && (sinceProgress >= timeout<<falseAlarms || w.hung.Load()):
 			w.leave(job, fmt.Sprintf("it leaves the cluster until it can write again: %v", err))
-		case still >= timeout<<falseAlarms+time.Duration(work.slack.Load()):
-			w.leave(job, fmt.Sprintf("its work has not advanced for %s, so it leaves the cluster until it does; check the machine and its disks, or raise --step-timeout", still))
+		case busySinceProgress >= timeout<<falseAlarms+time.Duration(work.slack.Load()):
+			w.leave(job, fmt.Sprintf("its work has not advanced for %s, so it leaves the cluster until it does; check the machine and its disks, or raise --step-timeout", busySinceProgress))
 		case w.hung.Swap(false):
 			w.log.Info("the work advances again", zap.String("job", job))
 			falseAlarms = min(falseAlarms+1, 10)

@@ -36,7 +36,7 @@ func TestWatchdog(t *testing.T) {
 			}
 		}
 		after(time.Hour, false, "idle")
-		w.reporter.attend("j", 1)
+		w.reporter.setJob("j", 1)
 		work.resume()
 		for range 100 {
 			work.advance()
@@ -58,7 +58,7 @@ func TestWatchdog(t *testing.T) {
 
 		work.pause()
 		after(5*time.Second, false, "released")
-		w.reporter.attend("next", 1)
+		w.reporter.setJob("next", 1)
 		diskHangs.Store(true)
 		for range 3 {
 			work.advance()
@@ -78,11 +78,11 @@ func TestWatchdog(t *testing.T) {
 
 // Every rank reports that it works while a step lasts, and only then.
 func TestLongStepsAreReported(t *testing.T) {
-	for _, speaks := range []bool{false, true} {
+	for _, reportsProgress := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &reporter{}
-			p.attend("j", 7)
-			p.begin(&task{job: "j", span: span{Epochs: 1, StepsPerEpoch: 9, Steps: 9}}, 7, &replica{}, speaks)
+			p.setJob("j", 7)
+			p.begin(&task{job: "j", span: span{Epochs: 1, StepsPerEpoch: 9, Steps: 9}}, 7, &replica{}, reportsProgress)
 			p.take(false)
 			p.beginStep(2)
 			time.Sleep(time.Minute)
@@ -90,22 +90,22 @@ func TestLongStepsAreReported(t *testing.T) {
 				p.computed(done)
 			}
 			m := p.take(false)
-			if m.GetJobId() != "j" || speaks != (m.Cursor != nil) || speaks && m.StepFraction != 0.75 {
-				t.Errorf("speaks %t: within the second pass of a step: %v", speaks, m)
+			if m.GetJobId() != "j" || reportsProgress != (m.Cursor != nil) || reportsProgress && m.StepFraction != 0.75 {
+				t.Errorf("speaks %t: within the second pass of a step: %v", reportsProgress, m)
 			}
 			if m := p.take(false); m != nil {
-				t.Errorf("speaks %t: reports %v without progress", speaks, m)
+				t.Errorf("speaks %t: reports %v without progress", reportsProgress, m)
 			}
 			p.expect("next")
 			for _, want := range []string{"next", "j", "next"} {
 				if p.computed(0.6); p.take(false).GetJobId() != want {
-					t.Errorf("speaks %t: no report for %s", speaks, want)
+					t.Errorf("speaks %t: no report for %s", reportsProgress, want)
 				}
 			}
 			p.computed(1)
 			p.step(position{Step: 1}, &nn.Outcome{Records: 6})
-			if m := p.take(false); speaks != (m != nil) || m.GetStepFraction() != 0 || speaks && m.RecordsPerSecond != 0.1 {
-				t.Errorf("speaks %t: after the step: %v", speaks, m)
+			if m := p.take(false); reportsProgress != (m != nil) || m.GetStepFraction() != 0 || reportsProgress && m.RecordsPerSecond != 0.1 {
+				t.Errorf("speaks %t: after the step: %v", reportsProgress, m)
 			}
 		})
 	}

@@ -140,16 +140,16 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	// Reports about the previous generation are obsolete, so stop resending them.
 	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)
 	j := a.job
-	a.reporter.attend(j.id, want.Generation)
+	a.reporter.setJob(j.id, want.Generation)
 	// Cancelling hardStop interrupts training immediately, while cancelling softStop lets the current step finish. A
 	// shutdown of the worker cancels only softStop.
 	hardStop, cancel := context.WithCancelCause(a.reporter.work.watching(context.WithoutCancel(ctx)))
 	softStop, leave := context.WithCancelCause(hardStop)
-	heard := context.AfterFunc(ctx, func() { leave(errStopping) })
+	stopWatchingShutdown := context.AfterFunc(ctx, func() { leave(errStopping) })
 	j.generation, j.cancel, j.leave, j.ended = want.Generation, cancel, leave, make(chan struct{})
 	go func() {
 		defer close(j.ended)
-		defer heard()
+		defer stopWatchingShutdown()
 		a.reporter.work.resume()
 		defer a.reporter.work.pause()
 		a.attempt(hardStop, softStop, j, want, rank)
@@ -276,7 +276,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 		return err
 	}
 	err := g.run(hardStop, softStop)
-	j.delivered = g.finished && g.speaks && !g.skipsCheckpoint
+	j.delivered = g.finished && g.reportsProgress && !g.skipsCheckpoint
 	if g.finished {
 		a.stores.Cancel(j.id)
 	}
@@ -345,7 +345,7 @@ func (a *agent) release() {
 	j.abandon()
 	a.supervision.forget()
 	a.reporter.forget()
-	a.reporter.attend("", 0)
+	a.reporter.setJob("", 0)
 	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)
 	a.drop(j)
 	j.unpin()

@@ -115,22 +115,22 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 	}
 
 	// Every rank now has the same vector, so all ranks reach the same result.
-	speaker := 0
+	reportingRank := 0
 	for rank := range g.members {
 		w := words[agreeWords*rank:]
 		at := position{Epoch: int(w[1]), Step: int(w[2]), Attempt: int(w[3]), Edition: int(w[4])}
 		switch {
 		case w[0] == 1 && (len(holders) == 0 || at.compare(best) > 0):
-			best, speaker, behind, holders = at, rank, append(behind, holders...), []int{rank}
+			best, reportingRank, behind, holders = at, rank, append(behind, holders...), []int{rank}
 		case w[0] == 1 && at == best:
-			if holders = append(holders, rank); w[5] > words[agreeWords*speaker+5] {
-				speaker = rank
+			if holders = append(holders, rank); w[5] > words[agreeWords*reportingRank+5] {
+				reportingRank = rank
 			}
 		default:
 			behind = append(behind, rank)
 		}
 	}
-	g.speaks = g.rank == speaker
+	g.reportsProgress = g.rank == reportingRank
 	return best, holders, behind, nil
 }
 

@@ -69,23 +69,23 @@ func meanTokens(j *prepare.Job) (mean float64) {
 	return mean
 }
 
-// moves reports whether the job's lanes (slices of the global batch) are reassigned among the ranks in every step to
+// balancesLanes reports whether the job's lanes (slices of the global batch) are reassigned among the ranks in every step to
 // balance the load. That requires records of varying length, and is impossible in three cases. With local steps, each
 // lane has its own state. Without exact arithmetic, the result depends on which lanes a rank sums. And if the client
 // streams the batches, each rank reads only its own lanes.
-func moves(j *prepare.Job) bool {
+func balancesLanes(j *prepare.Job) bool {
 	return meanTokens(j) > 0 && j.Spec.Exact && j.Plan.LocalSteps() == 0 && j.Spec.FeedSteps == 0
 }
 
 // spare reports whether the job balances its load in every step, and a rank can compute additional lanes (slices of the
 // global batch) with negligible extra memory.
 func spare(j *prepare.Job) bool {
-	return moves(j) && j.Plan.WholeBatch() == "" && j.Plan.Memory(0, j.Spec.Lanes)-j.Plan.Memory(0, 0) <= maxSpareBytes
+	return balancesLanes(j) && j.Plan.WholeBatch() == "" && j.Plan.Memory(0, j.Spec.Lanes)-j.Plan.Memory(0, 0) <= maxSpareBytes
 }
 
-// laneRoom returns the number of lanes (slices of the global batch) for which a rank's trainer allocates buffers, given
+// laneCapacity returns the number of lanes (slices of the global batch) for which a rank's trainer allocates buffers, given
 // the number of lanes that the rank was assigned.
-func laneRoom(j *prepare.Job, own int) int {
+func laneCapacity(j *prepare.Job, own int) int {
 	if spare(j) {
 		return j.Spec.Lanes
 	}

@@ -97,8 +97,8 @@ func (g *generation) onModel(t *heldout.Temperature, do func() error) error {
 	return g.replica.learner.AtTemperature(t.Value, do)
 }
 
-// studied describes job j for package heldout, which analyzes a trained model's predictions on held-out records.
-func studied(j *prepare.Job) *heldout.Job {
+// heldOutJob describes job j for package heldout, which analyzes a trained model's predictions on held-out records.
+func heldOutJob(j *prepare.Job) *heldout.Job {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest, Sampler: j.Train.Dealer, Calibrates: j.Calibrates(), Refits: j.Refit != nil}
 	of.Steps, _ = j.Length()
 	for name, s := range j.Splits() {
@@ -112,11 +112,11 @@ func studied(j *prepare.Job) *heldout.Job {
 // temperatureOf returns the function that fits the calibration temperature of the job's classifier, or nil if the job
 // does not use temperature scaling.
 func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, error) {
-	if !j.Spec.Calibrate || !studied(j).CanScale() {
+	if !j.Spec.Calibrate || !heldOutJob(j).CanScale() {
 		return nil
 	}
 	return func(sum heldout.Sum) (*heldout.Temperature, error) {
-		of := studied(j)
+		of := heldOutJob(j)
 		if of.SeenValidation = j.Spec.Start.Weights != "" && !j.FairStart; of.RunsStart() {
 			start, err := startmodel.Read(j.Spec, j.Root)
 			if err != nil {
@@ -133,7 +133,7 @@ func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, erro
 // studyOf returns the function that analyzes the finished model's predictions on held-out records, for example to
 // choose a threshold. It returns nil if the job needs no such analysis.
 func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
-	of := studied(j)
+	of := heldOutJob(j)
 	study := tasks.Study(of)
 	if study == nil && !of.Refits {
 		return nil

@@ -100,8 +100,8 @@ func TestDigestInMixedRing(t *testing.T) {
 				_, _, _, err := g.furthest(t.Context())
 				check(err)
 				check(g.compareReplicas(t.Context()))
-				if g.withRelease08 != (old >= 0) || striped != (old < 0) || g.stages != (old < 0) || g.speaks != (old < 0 && rank == 0) {
-					t.Errorf("rank %d with old rank %d: serial digests %t, stripes %t, speaks %t", rank, old, g.withRelease08, striped, g.speaks)
+				if g.withRelease08 != (old >= 0) || striped != (old < 0) || g.stages != (old < 0) || g.reportsProgress != (old < 0 && rank == 0) {
+					t.Errorf("rank %d with old rank %d: serial digests %t, stripes %t, speaks %t", rank, old, g.withRelease08, striped, g.reportsProgress)
 				}
 			})
 		}

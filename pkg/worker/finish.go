@@ -66,13 +66,13 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	c, model, err := g.agreedModel(ctx)
 	// If the checkpoint was postponed, save it now after an error, or on the ranks that have no model to upload. Never
 	// save it after a mismatch, because the state may be corrupt.
-	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks && !g.skipsCheckpoint) {
+	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.reportsProgress && !g.skipsCheckpoint) {
 		err = cmp.Or(err, g.savePostponed(ctx))
 	}
 	if err != nil {
 		return err
 	}
-	if g.speaks {
+	if g.reportsProgress {
 		if err := g.deliver(ctx, softStop, model.then(storeOptimizer)); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := g.synced(ctx); err != nil {
 		return err
 	}
-	if g.speaks {
+	if g.reportsProgress {
 		g.outbox.Fact(g.task.job, factDone, &pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{
 			JobId: g.task.job, Generation: g.assignment.Generation, WeightsSha256: model.sha256,
 			History: g.results(c), Stopped: g.replica.stopped,
@@ -153,7 +153,7 @@ func (g *generation) saveModel(c *conclusion) (model finished, err error) {
 func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
 	defer g.reporter.work.allow(forever)() // Disable the watchdog's timeout, because uploads have their own deadlines.
 	problem := session.NewWarning("storing the model", g.outbox)
-	first, told := time.Now(), time.Now()
+	first, lastWarned := time.Now(), time.Now()
 	save := sync.OnceValue(func() error { return g.savePostponed(ctx) })
 	for pause := time.Second; ; pause = min(2*pause, storeRetryMax) {
 		began := time.Now()
@@ -167,8 +167,8 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 			text := fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err)
 			// Update the warning from time to time, because the cause may change, and with it the advice on what to
 			// delete. The interval doubles, so that the updates do not flood the job's log.
-			if problem.Raise(g.task.job, text); time.Since(told) > min(told.Sub(first)+time.Second, time.Hour) {
-				told = time.Now()
+			if problem.Raise(g.task.job, text); time.Since(lastWarned) > min(lastWarned.Sub(first)+time.Second, time.Hour) {
+				lastWarned = time.Now()
 				problem.Tell(g.task.job, text)
 			}
 		}

@@ -47,8 +47,8 @@ type generation struct {
 	rank       int
 	members    []*pb.Member
 	assignment *pb.Assignment
-	// speaks is true on the one rank that reports the job's progress to the coordinator and uploads the model.
-	speaks bool
+	// reportsProgress is true on the one rank that reports the job's progress to the coordinator and uploads the model.
+	reportsProgress bool
 	// withRelease08 is true if any worker in the ring runs release 0.8. That release supports neither the parallel
 	// state digest (replica.digest) nor the striped all-reduce of quantized gradients.
 	withRelease08 bool
@@ -150,7 +150,7 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 		g.reporter.computed(done)
 		return context.Cause(hardStop)
 	})
-	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.speaks)
+	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.reportsProgress)
 	if err := g.evaluateStart(hardStop); err != nil {
 		return err
 	}

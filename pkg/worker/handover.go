@@ -24,7 +24,7 @@ const maxOptimizerWait = 10 * time.Minute
 // optimizerStore returns a function that uploads the final optimizer state to the coordinators. It returns nil if the
 // job does not store that state, or if another rank uploads it.
 func (g *generation) optimizerStore() func(context.Context) error {
-	if !g.assignment.StoreOptimizer || !g.speaks {
+	if !g.assignment.StoreOptimizer || !g.reportsProgress {
 		return nil
 	}
 

@@ -75,9 +75,9 @@ func modelPaths(spec *job.Spec) (paths []string) {
 	return paths
 }
 
-// absent wraps an error from opening a job's data. If the files are missing or off limits on this worker, it suggests
+// openDataError wraps an error from opening a job's data. If the files are missing or off limits on this worker, it suggests
 // uploading them. The client skipped the upload in that case, because a coordinator had files at the same path.
-func absent(root string, err error) error {
+func openDataError(root string, err error) error {
 	if !blobstore.IsID(root) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
 		return local("data: %w; `lockstep submit --upload always` sends files that are not on every worker", err)
 	}

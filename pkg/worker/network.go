@@ -27,9 +27,9 @@ const (
 	// saturatedRest is the pause between probes when they time out on every link. Such probes cannot show which link is
 	// slow. They also cost more than their duration suggests, because their data are still sent after the timeout.
 	saturatedRest = 5 * time.Minute
-	// probed is the maximum number of other workers that one worker probes. It chooses the workers that follow it in
+	// maxProbeTargets is the maximum number of other workers that one worker probes. It chooses the workers that follow it in
 	// the ring.
-	probed = 16
+	maxProbeTargets = 16
 	// A link is rated by the second shortest of its last keptProbes probes, once there are at least minProbes. This
 	// filters out noise: a busy machine delays only some probes, whereas a bad link delays nearly all of them.
 	keptProbes, minProbes = 5, 3
@@ -97,7 +97,7 @@ func remoteMembers(members []*pb.Member, rank int) (out []*pb.Member) {
 		h, _, _ := net.SplitHostPort(m.Address)
 		return h
 	}
-	for d := 1; d < len(members) && len(out) < probed; d++ {
+	for d := 1; d < len(members) && len(out) < maxProbeTargets; d++ {
 		if m := members[(rank+d)%len(members)]; host(m) != host(members[rank]) || m.Origin != members[rank].Origin {
 			out = append(out, m)
 		}

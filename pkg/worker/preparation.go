@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// quietFetch extends the watchdog's timeout while the worker fetches data or a checkpoint. A fetch may show no
+	// fetchGrace extends the watchdog's timeout while the worker fetches data or a checkpoint. A fetch may show no
 	// progress for a long time, because it tries unresponsive machines one after the other.
-	quietFetch = 5 * disk.FetchTimeout
+	fetchGrace = 5 * disk.FetchTimeout
 	// readyTimeout is how long a fetch of data or of a checkpoint may make no progress before it is cancelled.
 	readyTimeout = time.Hour
 )
@@ -37,7 +37,7 @@ func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*t
 		j.deleted = a.watch()
 		j.preparing = a.begin(ctx, want)
 	}
-	defer a.reporter.work.allow(quietFetch)()
+	defer a.reporter.work.allow(fetchGrace)()
 	p := j.preparing
 	select {
 	case <-p.done:

@@ -55,7 +55,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	}
 	j, data, err := w.openData(ctx, a, j)
 	if err != nil {
-		return nil, absent(a.DataRoot, err)
+		return nil, openDataError(a.DataRoot, err)
 	}
 	saveModel, err := w.modelSaver(a, j)
 	if err != nil {
@@ -145,7 +145,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 	cache := w.memory.train(id, need, j.FeatureCache())
 	l, resize := old.(*nn.Trainer)
 	if resize {
-		if err := l.Resize(rows, laneRoom(j, lanes)); err != nil {
+		if err := l.Resize(rows, laneCapacity(j, lanes)); err != nil {
 			return nil, err
 		}
 	} else {
@@ -157,7 +157,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 		if loaded.Plan != j.Plan {
 			machine.Reclaim(float64(4 * j.Plan.Parameters()))
 		}
-		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, laneRoom(j, lanes)); err != nil {
+		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, laneCapacity(j, lanes)); err != nil {
 			return nil, err
 		}
 		if j.Plan.Trained() < j.Plan.Parameters() {
@@ -288,7 +288,7 @@ func (s *split) supply(t *task, j *prepare.Job) {
 	if s.Dealer.Records() <= math.MaxInt32 {
 		t.remaining = func(from position) []int32 { return recordsFrom(s.Dealer, s.Manifest, from) }
 	}
-	if t.meanTokens = meanTokens(j); !moves(j) {
+	if t.meanTokens = meanTokens(j); !balancesLanes(j) {
 		return
 	}
 	t.movable = &movable{

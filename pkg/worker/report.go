@@ -13,10 +13,10 @@ const (
 	// reporterPoints is the maximum number of steps whose metrics are buffered, for example while no coordinator is
 	// reachable. When the buffer is full, its older half is dropped.
 	reporterPoints = 4096
-	// resent is how long the metrics of a step are kept after they have been sent. A report can get lost when a
+	// resendWindow is how long the metrics of a step are kept after they have been sent. A report can get lost when a
 	// coordinator or a worker fails, or when the ring changes. The kept metrics are therefore sent again after every
 	// reconnection and every change of the ring. The coordinators ignore duplicates.
-	resent = 10 * time.Second
+	resendWindow = 10 * time.Second
 )
 
 const (
@@ -61,8 +61,8 @@ type reporter struct {
 	rate    float64
 	last    time.Time
 	changed bool
-	// told is the first epoch whose result has not been sent yet.
-	told int
+	// nextEpoch is the first epoch whose result has not been sent yet.
+	nextEpoch int
 	// timed is the number of steps that have been timed since the ring was formed.
 	timed int
 	// untimed counts the records of steps that were too short for the clock to measure. They are added to the next
@@ -79,9 +79,9 @@ type reporter struct {
 
 	// These fields record the situation at the previous call of take: the position, the progress counter, and whether
 	// that call reported on the job in next.
-	takenAt    position
-	takenCount uint64
-	toldNext   bool
+	takenAt      position
+	takenCount   uint64
+	reportedNext bool
 }
 
 type point struct {
@@ -109,7 +109,7 @@ func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 	}
 	p.job, p.generation, p.span, p.names = t.job, generation, r.span(t.span), t.metrics
 	p.at, p.history = r.at, r.history
-	p.rate, p.last, p.changed, p.told, p.timed, p.untimed, p.passes = 0, time.Now(), true, 0, 0, 0, 0
+	p.rate, p.last, p.changed, p.nextEpoch, p.timed, p.untimed, p.passes = 0, time.Now(), true, 0, 0, 0, 0
 }
 
 // measured returns the number of steps immediately before position at for which this worker still has metrics.
@@ -126,9 +126,9 @@ func (p *reporter) measuredLocked(t *task, at position) int {
 	return len(p.points)
 }
 
-// attend records the job and the generation (ring membership) to which this worker is assigned. An empty job means that
+// setJob records the job and the generation (ring membership) to which this worker is assigned. An empty job means that
 // the worker is free.
-func (p *reporter) attend(job string, generation uint64) {
+func (p *reporter) setJob(job string, generation uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.current, p.next = job, ""
@@ -137,8 +137,8 @@ func (p *reporter) attend(job string, generation uint64) {
 	}
 }
 
-// attended returns the job to which this worker is assigned, or "" if the worker is free.
-func (p *reporter) attended() string {
+// assignedJob returns the job to which this worker is assigned, or "" if the worker is free.
+func (p *reporter) assignedJob() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.current
@@ -289,11 +289,11 @@ func (p *reporter) take(all bool) *pb.Progress {
 	p.takenAt, p.takenCount = p.at, count
 	// If an assignment is waiting for this step to end, send every other report for that job, so that the leader sees
 	// progress on it too.
-	if p.toldNext = lingers && !all && p.next != "" && !p.toldNext; p.toldNext {
+	if p.reportedNext = lingers && !all && p.next != "" && !p.reportedNext; p.reportedNext {
 		return &pb.Progress{JobId: p.next}
 	}
 	if all {
-		p.sent, p.told = 0, 0
+		p.sent, p.nextEpoch = 0, 0
 	}
 	defer p.sentLocked()
 	if p.ended {
@@ -312,9 +312,9 @@ func (p *reporter) take(all bool) *pb.Progress {
 	if p.passes > 0 && time.Since(p.last) >= longStep {
 		m.StepFraction = min((float64(p.pass)+p.done)/float64(p.passes), 0.99)
 	}
-	if n := len(p.history); n > 0 && p.history[n-1].Epoch >= p.told {
-		recent := slices.DeleteFunc(slices.Clone(shorten(p.history)), func(r epochResult) bool { return r.Epoch < p.told })
-		m.History, p.told = historyMessage(p.names, recent), p.history[n-1].Epoch+1
+	if n := len(p.history); n > 0 && p.history[n-1].Epoch >= p.nextEpoch {
+		recent := slices.DeleteFunc(slices.Clone(shorten(p.history)), func(r epochResult) bool { return r.Epoch < p.nextEpoch })
+		m.History, p.nextEpoch = historyMessage(p.names, recent), p.history[n-1].Epoch+1
 	}
 	p.changed = false
 	return m
@@ -334,12 +334,12 @@ func (p *reporter) pointsLocked(first int) []*pb.StepPoint {
 	return out
 }
 
-// sentLocked marks all buffered step metrics as sent, and drops those that are too old to be sent again (see resent).
+// sentLocked marks all buffered step metrics as sent, and drops those that are too old to be sent again (see resendWindow).
 func (p *reporter) sentLocked() {
 	p.sent = len(p.points)
 	if p.sent == 0 {
 		return
 	}
-	since := p.points[p.sent-1].when.Add(-resent)
+	since := p.points[p.sent-1].when.Add(-resendWindow)
 	p.dropLocked(slices.IndexFunc(p.points, func(q point) bool { return !q.when.Before(since) }))
 }

@@ -73,7 +73,7 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	if !want.GetRestore() || !j.first.Load() || !k.GetStored() && !k.GetCopied() || j.replica.held && j.replica.at.compare(floor) >= 0 {
 		return nil
 	}
-	defer a.reporter.work.allow(quietFetch)()
+	defer a.reporter.work.allow(fetchGrace)()
 	ctx, cancel := progress.WithStallTimeout(ctx, readyTimeout)
 	defer cancel()
 	state, err := a.restore(ctx, j.id, k, j.replica.decoder(j.task))

@@ -62,14 +62,14 @@ func (s *jobShards) begin(ctx context.Context, members []*pb.Member) {
 	s.Forget()
 }
 
-// Open implements [datacache.Source]. It suspends the watchdog for up to quietFetch, because the download may have to
+// Open implements [datacache.Source]. It suspends the watchdog for up to fetchGrace, because the download may have to
 // try several unresponsive machines in turn.
 func (s *jobShards) Open(ctx context.Context, name string) (datacache.File, error) {
 	ctx, cancel := context.WithCancel(s.work.watching(ctx))
 	defer cancel()
 	defer context.AfterFunc(*s.generation.Load(), cancel)()
 	s.work.pause()
-	late := time.AfterFunc(quietFetch, s.work.resume)
+	late := time.AfterFunc(fetchGrace, s.work.resume)
 	defer func() {
 		if late.Stop() {
 			s.work.resume()
@@ -108,7 +108,7 @@ func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error
 		}
 		set, err := dataset.Open(ctx, j.Spec.Data, j.Root, s.Manifest, cache)
 		if err != nil {
-			return absent(a.DataRoot, err)
+			return openDataError(a.DataRoot, err)
 		}
 		if err := set.Close(); err != nil {
 			return err

@@ -108,7 +108,7 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	})
 	answer := &pb.PollEpochResponse{}
 	s.await(ctx, func() bool {
-		if s.job == r.JobId && s.waiting != nil && wordOf(r, s.waiting) == undecided {
+		if s.job == r.JobId && s.waiting != nil && decisionOn(r, s.waiting) == undecided {
 			answer.Epoch = s.waiting
 		}
 		return answer.Epoch != nil
@@ -116,8 +116,8 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	return answer, nil
 }
 
-// wordOf returns the decision that poll r makes about the result e: undecided, goOn or halt.
-func wordOf(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
+// decisionOn returns the decision that poll r makes about the result e: undecided, goOn or halt.
+func decisionOn(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
 	// Compute the values of Decided and DecidedStep that a poll has if it decides on exactly this result.
 	epochs, step := e.Epoch+1, int64(0)
 	if e.Partial {
@@ -140,7 +140,7 @@ func (s *supervision) decision(ctx context.Context) (word uint64) {
 		if s.last.GetJobId() != s.job {
 			return false
 		}
-		if decided := wordOf(s.last, s.waiting); decided != undecided {
+		if decided := decisionOn(s.last, s.waiting); decided != undecided {
 			word = decided
 		} else if s.polled {
 			word, s.polled = clientLives, false

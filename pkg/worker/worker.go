@@ -145,9 +145,9 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	w.dialer.options = dial
 	w.dialer.endpoint = w.newEndpoint(c.Secure.DialWith(clientCreds))
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever})
-	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.dialer.endpoint, disk: w.disk, timeout: w.patience}
+	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.dialer.endpoint, disk: w.disk, timeout: w.stallTimeout}
 	w.reporter.work.counters = []func() uint64{w.engine.Progress(), hub.Segments}
-	watch := &watchdog{reporter: w.reporter, timeout: w.patience, disk: w.diskWatch.Err, outbox: w.outbox, log: c.Log}
+	watch := &watchdog{reporter: w.reporter, timeout: w.stallTimeout, disk: w.diskWatch.Err, outbox: w.outbox, log: c.Log}
 	server := newServer(hub, serverCreds)
 	w.register(server, others)
 
@@ -155,18 +155,18 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	s := w.newSession(hub, watch, orders, finish)
 	// Keep the session with the leader open after ctx is done, until the agent has left its ring and the last
 	// checkpoint uploads have been reported.
-	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
+	sessionCtx, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	a := w.newAgent(others, orders, audit)
 	pb.RegisterSupervisionServer(server, a.supervision)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return serveUntilStopped(server, listener) })
 	g.Go(func() error { return serveUntilStopped(server, w.dialer.endpoint.Listener()) })
-	g.Go(func() error { return s.Run(talking) })
+	g.Go(func() error { return s.Run(sessionCtx) })
 	g.Go(func() error { return serveMetrics(ctx) })
 	g.Go(func() error { return w.disk.Evict(ctx) })
 	g.Go(func() error { return w.disk.Memos.Save(ctx) })
-	watching, stopWatching := context.WithCancel(talking)
+	watching, stopWatching := context.WithCancel(sessionCtx)
 	g.Go(func() error { return watch.run(watching) })
 	g.Go(func() error {
 		// Stop the server only after the agent has left its ring in an orderly way.
@@ -231,8 +231,8 @@ func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- s
 	}
 }
 
-// patience returns how long the worker's own work or a transfer may go without progress before it counts as hung.
-func (w *worker) patience() time.Duration {
+// stallTimeout returns how long the worker's own work or a transfer may go without progress before it counts as hung.
+func (w *worker) stallTimeout() time.Duration {
 	return max(w.config.StepTimeout, time.Duration(w.dialer.ttl.Load()))
 }
 

@@ -129,12 +129,12 @@ func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Re
 	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
 }
 
-// have asks the coordinators whether they still depend on this worker's copy of a file, by committing the file without
+// checkStored asks the coordinators whether they still depend on this worker's copy of a file, by committing the file without
 // uploading it. It returns nil if a quorum has the file or if the job no longer needs it.
 //
-// For the model of an unknown job, have returns an error, so that the model is kept. The job may be in a backup that
+// For the model of an unknown job, checkStored returns an error, so that the model is kept. The job may be in a backup that
 // has not been restored yet.
-func (c coordinators) have(ctx context.Context, d doubtful) (err error) {
+func (c coordinators) checkStored(ctx context.Context, d unconfirmedFile) (err error) {
 	f := blobstore.File{SHA256: d.file.SHA256, Size: d.file.Bytes}
 	if f.SHA256 == "" {
 		hashed, err := digest.OfPath(ctx, atomicfile.Open, d.file.Path, nil)

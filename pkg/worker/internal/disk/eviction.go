@@ -75,16 +75,16 @@ func (d *Disk) Evict(ctx context.Context) error {
 	return nil
 }
 
-// doubtful is a model or checkpoint of which this worker may have the only copy.
-type doubtful struct {
+// unconfirmedFile is a model or checkpoint of which this worker may have the only copy.
+type unconfirmedFile struct {
 	job   string
 	file  checkpoint.Entry
 	model bool
 }
 
-// doubts returns the files for which it is time to ask the coordinators whether they depend on this worker's copy. It
+// unconfirmedFiles returns the files for which it is time to ask the coordinators whether they depend on this worker's copy. It
 // returns at most maxJobs files, and schedules the next question for each job.
-func (d *outputs) doubts() (files []doubtful) {
+func (d *outputs) unconfirmedFiles() (files []unconfirmedFile) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for job, j := range d.jobs {
@@ -92,9 +92,9 @@ func (d *outputs) doubts() (files []doubtful) {
 			continue
 		}
 		if path, size, sole := d.model(job); sole {
-			files = append(files, doubtful{job, checkpoint.Entry{Path: path, Bytes: size}, true})
+			files = append(files, unconfirmedFile{job, checkpoint.Entry{Path: path, Bytes: size}, true})
 		} else if j.newest.Path != "" && !j.durable && !j.succeeded && d.conf.CheckpointDir == "" {
-			files = append(files, doubtful{job, j.newest, false})
+			files = append(files, unconfirmedFile{job, j.newest, false})
 		}
 		j.pause = min(max(2*j.pause, askAfter), maxAskPause)
 		j.askAt = time.Now().Add(j.pause)
@@ -103,7 +103,7 @@ func (d *outputs) doubts() (files []doubtful) {
 }
 
 // confirmed records that the coordinators do not depend on this worker's copy of f, so that it may be evicted.
-func (d *outputs) confirmed(f doubtful) error {
+func (d *outputs) confirmed(f unconfirmedFile) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch j := d.jobs[f.job]; {
@@ -118,9 +118,9 @@ func (d *outputs) confirmed(f doubtful) error {
 // confirm asks the coordinators about the files of which this worker may have the only copy, and marks those that may
 // be evicted. It reports whether there were any files to ask about.
 func (d *Disk) confirm(ctx context.Context) bool {
-	files := d.doubts()
+	files := d.unconfirmedFiles()
 	for _, f := range files {
-		err := d.coordinators.have(ctx, f)
+		err := d.coordinators.checkStored(ctx, f)
 		if err == nil {
 			err = d.confirmed(f)
 		}

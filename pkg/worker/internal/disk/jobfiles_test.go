@@ -95,7 +95,7 @@ func TestOrderOfEviction(t *testing.T) {
 		trained(t, d, "waiting", "waiting", false)
 		trained(t, d, "failed", "failed", false)
 		trained(t, d, "replicated", "waiting", false)
-		if err := d.confirmed(doubtful{job: "replicated", file: d.jobs["replicated"].newest}); err != nil {
+		if err := d.confirmed(unconfirmedFile{job: "replicated", file: d.jobs["replicated"].newest}); err != nil {
 			t.Fatal(err)
 		}
 		for _, step := range []struct {

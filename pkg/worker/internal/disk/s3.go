@@ -80,13 +80,13 @@ func (b *bucket) fetch(ctx context.Context, job, dir string) (path string, err e
 	if b == nil {
 		return "", errors.New("this worker has no --copy-checkpoints, from which the job must continue")
 	}
-	for pause, told := retryMin, false; ; pause = min(2*pause, retryMax) {
+	for pause, reported := retryMin, false; ; pause = min(2*pause, retryMax) {
 		path, err = b.to.Newest(ctx, job, dir)
 		if err == nil || errors.Is(err, remote.ErrAbsent) {
 			return path, err
 		}
-		if !told && ctx.Err() == nil {
-			told = true
+		if !reported && ctx.Err() == nil {
+			reported = true
 			b.outbox.Note(session.Note(job, fmt.Sprintf("could not read the copy of the checkpoint in %s; the worker tries again: %v", b.address, err)))
 		}
 		if ctxtime.Sleep(ctx, pause) != nil {
