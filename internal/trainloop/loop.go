@@ -87,13 +87,15 @@ func Of(t *nn.Trainer, from Source) *Loop {
 // Join connects the loop to an all-reduce ring. The pipeline must have been created for l.Learner. It is nil if this
 // rank is the only one.
 func (l *Loop) Join(ring *overlap.Pipeline, v *verify.Verifier, times *timeline.Recorder) {
-	if l.ring, l.verifier, l.times = ring, v, times; ring == nil {
+	l.ring, l.verifier, l.times = ring, v, times
+	if ring == nil {
 		l.Learner.ShareWith(nil)
 		l.trainer.WatchDirections(nil)
 		return
 	}
 	l.trainer.WatchDirections(ring.Computed)
-	if l.Learner.ShareWith(v.Sharing(ring.Share)); l.replicas != nil {
+	l.Learner.ShareWith(v.Sharing(ring.Share))
+	if l.replicas != nil {
 		ring.SumAtOnce()
 	}
 }

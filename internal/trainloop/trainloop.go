@@ -124,7 +124,8 @@ func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
 	if err := l.verifier.Compare(l.work, lanesOf); err != nil {
 		return o, err
 	}
-	if l.times.Enter(timeline.Update); l.replicas != nil {
+	l.times.Enter(timeline.Update)
+	if l.replicas != nil {
 		// The outer step that ends a round of local steps cannot overflow and does not use Muon, so it can be committed
 		// right away.
 		return l.replicas.Commit()
@@ -199,7 +200,8 @@ func (l *Loop) gradient(b *nn.Batch) error {
 // bucketReady starts the all-reduce of gradient bucket i. While the rank recomputes a neighbor's gradient for
 // verification, the bucket is only hashed and is not sent.
 func (l *Loop) bucketReady(i int) {
-	if l.verifier.Bucket(&l.buckets[i]); !l.verifier.Recomputing() {
+	l.verifier.Bucket(&l.buckets[i])
+	if !l.verifier.Recomputing() {
 		l.ring.Ready(i)
 	}
 }
@@ -246,7 +248,8 @@ func (l *Loop) orthogonalizeAndGather(d nn.Directions, own int, verified bool) e
 // discard cleans up after an attempt. It abandons an unfinished verification and rolls back local steps that were not
 // committed.
 func (l *Loop) discard() {
-	if l.verifier.Close(); l.replicas != nil {
+	l.verifier.Close()
+	if l.replicas != nil {
 		l.replicas.Rewind()
 	}
 }

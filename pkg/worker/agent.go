@@ -203,7 +203,8 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 			}
 			// Cached files were deleted, so the job must be prepared again. An invited worker retries right away. A
 			// ring member reports a broken ring, and prepares the job when it gets its next assignment.
-			if j.reload = true; !want.Invited {
+			j.reload = true
+			if !want.Invited {
 				return &brokenError{err: fmt.Errorf("cached files were deleted, and will be fetched again: %w", err)}
 			}
 		}
@@ -241,7 +242,8 @@ func (a *agent) drop(j *assigned) {
 // ends.
 func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.Assignment, rank int) error {
 	log := a.log.With(zap.String("job", j.id), zap.Uint64("generation", j.generation))
-	if j.delivered = false; j.mismatch != nil {
+	j.delivered = false
+	if j.mismatch != nil {
 		return j.mismatch
 	}
 	// Prepare the job again after a local failure, because the disk or the data may have been repaired since.
@@ -258,7 +260,8 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 			return a.keepQuickly(j, t, s, written)
 		}, a.outbox, log)}
 	}
-	if j.first.Store(rank == 0); want.Invited {
+	j.first.Store(rank == 0)
+	if want.Invited {
 		return a.standBy(softStop, j, log)
 	}
 	if j.task.begin != nil {

@@ -123,7 +123,8 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 		case w[0] == 1 && (len(holders) == 0 || at.compare(best) > 0):
 			best, reportingRank, behind, holders = at, rank, append(behind, holders...), []int{rank}
 		case w[0] == 1 && at == best:
-			if holders = append(holders, rank); w[5] > words[agreeWords*reportingRank+5] {
+			holders = append(holders, rank)
+			if w[5] > words[agreeWords*reportingRank+5] {
 				reportingRank = rank
 			}
 		default:
@@ -164,7 +165,8 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 		state, err = g.replica.decoder(g.task)(from)
 		return err
 	})
-	if g.reporter.work.resume(); err != nil {
+	g.reporter.work.resume()
+	if err != nil {
 		failure := &brokenError{err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
 		// Blame the source unless it replied with FailedPrecondition. That reply means that the source is alive, but
 		// has left the ring or could not get the state itself.

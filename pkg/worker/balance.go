@@ -128,7 +128,8 @@ type balancer struct {
 // the loader with a new division of the work. The interval between exchanges starts at one step and at most doubles
 // each time, because the speed of a newly joined worker is unknown at first.
 func (b *balancer) before(ctx context.Context) error {
-	if b.left--; b.left > 0 {
+	b.left--
+	if b.left > 0 {
 		return nil
 	}
 	g, now, wanted := b.g, time.Now(), 1
@@ -180,7 +181,8 @@ func (b *balancer) ranks(speeds []uint64) []balance.Rank {
 		}
 	}
 	median := 1.0
-	if slices.Sort(known); len(known) > 0 {
+	slices.Sort(known)
+	if len(known) > 0 {
 		median = known[len(known)/2]
 	}
 	for r := range ranks {
@@ -201,7 +203,8 @@ func (b *balancer) Close() {
 // openTraining returns a loader for this rank's training batches, starting at the current step. The loader balances the
 // load among the ranks if the job allows that.
 func (g *generation) openTraining(ctx context.Context) (batches, error) {
-	if g.balancer = nil; g.task.movable == nil || len(g.members) == 1 || g.replica.refitSteps() > 0 {
+	g.balancer = nil
+	if g.task.movable == nil || len(g.members) == 1 || g.replica.refitSteps() > 0 {
 		return g.openBatches(ctx, g.lanes())
 	}
 	g.balancer = &balancer{g: g, exchanged: g.effort()}

@@ -61,7 +61,8 @@ func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 			return err
 		}
 		c.HeldOut = cmp.Or(c.HeldOut, &heldout.Result{})
-		if c.HeldOut.Temperature = temperature; g.task.epochEnd != nil {
+		c.HeldOut.Temperature = temperature
+		if g.task.epochEnd != nil {
 			c.Calibrated = &evaluation{}
 			c.Calibrated.Loss, c.Calibrated.Metrics, err = exactResult(g.evaluate(ctx, g.task.epochEnd))
 		}
@@ -117,7 +118,8 @@ func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, erro
 	}
 	return func(sum heldout.Sum) (*heldout.Temperature, error) {
 		of := heldOutJob(j)
-		if of.SeenValidation = j.Spec.Start.Weights != "" && !j.FairStart; of.RunsStart() {
+		of.SeenValidation = j.Spec.Start.Weights != "" && !j.FairStart
+		if of.RunsStart() {
 			start, err := startmodel.Read(j.Spec, j.Root)
 			if err != nil {
 				return nil, local("start weights: %w", err)
@@ -184,7 +186,8 @@ func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) err
 		// Predict one lane (slice of the batch) at a time, because the trainer's buffers may not hold more.
 		for i := range lanes {
 			err := g.eachBatch(ctx, on, lanes[i:i+1], func(b *nn.Batch) error {
-				if g.reporter.work.advance(); b.Len() == 0 {
+				g.reporter.work.advance()
+				if b.Len() == 0 {
 					return nil
 				}
 				return t.Add(b, g.replica.learner.Predict)

@@ -26,7 +26,8 @@ func (w *worker) startEngine(cores, cpus int) (err error) {
 	}
 	w.dataThreads = cmp.Or(machine.Running(c.Threads), cpus)
 	w.memory.engine, c.ISA, c.Threads = w.engine, w.engine.ISA(), machine.Running(w.engine.Threads())
-	if w.speed.Speed = c.Faults.Speed; w.speed.Speed == 0 {
+	w.speed.Speed = c.Faults.Speed
+	if w.speed.Speed == 0 {
 		w.speed = speed.Measure(w.engine)
 		w.throttled = 1 - machine.QuotaFraction(c.Threads)
 		// Correct the speed for the CPU quota. The benchmark's matrix products are too short for the quota to slow them

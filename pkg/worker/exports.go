@@ -113,7 +113,8 @@ func (w *chunkWriter) Write(p []byte) (n int, err error) {
 		// Each chunk needs its own buffer: gRPC may use a message after Send has returned.
 		chunk := &pb.StateChunk{Data: slices.Clone(data), TotalBytes: w.total}
 		w.total = 0
-		if w.exports.unlocked(func() { err = w.send(chunk) }); err != nil {
+		w.exports.unlocked(func() { err = w.send(chunk) })
+		if err != nil {
 			return n, err
 		}
 		if w.exports.changed != w.offer {

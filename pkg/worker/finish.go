@@ -167,7 +167,8 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 			text := fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err)
 			// Update the warning from time to time, because the cause may change, and with it the advice on what to
 			// delete. The interval doubles, so that the updates do not flood the job's log.
-			if problem.Raise(g.task.job, text); time.Since(lastWarned) > min(lastWarned.Sub(first)+time.Second, time.Hour) {
+			problem.Raise(g.task.job, text)
+			if time.Since(lastWarned) > min(lastWarned.Sub(first)+time.Second, time.Hour) {
 				lastWarned = time.Now()
 				problem.Tell(g.task.job, text)
 			}

@@ -103,7 +103,8 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	r, leave, err := g.connect(softStop, g.assignment, g.rank)
 	connected()
 	stopReading()
-	if g.reporter.work.resume(); err != nil {
+	g.reporter.work.resume()
+	if err != nil {
 		return broken(g.members, err)
 	}
 	defer leave()

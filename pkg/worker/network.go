@@ -60,7 +60,8 @@ const selectorUpdates = 7
 // stepped must be called after every parameter update. grouped is true once the ranks have chosen how to group their
 // gradient buckets.
 func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
-	if t.updates++; t.endedAt.Load() == 0 && grouped && (ranks == 1 || t.updates >= selectorUpdates) {
+	t.updates++
+	if t.endedAt.Load() == 0 && grouped && (ranks == 1 || t.updates >= selectorUpdates) {
 		t.endedAt.Store(times.LastStep().Steps)
 	}
 }
@@ -182,8 +183,11 @@ func (n *network) report() {
 	if now.Steps > last.Steps {
 		n.past = append(n.past, now)
 		n.past = n.past[max(0, len(n.past)-networkCovers):]
-	} else if from, now = last, n.times.Totals(); !n.waits() {
-		return
+	} else {
+		from, now = last, n.times.Totals()
+		if !n.waits() {
+			return
+		}
 	}
 	all, waiting := spent(from, now)
 	if all < networkEvery*3/2 {

@@ -17,7 +17,8 @@ func (a *agent) run(ctx context.Context) error {
 		// Carry out the queued orders in sequence, until one has to wait for the current step to finish.
 		var stepEnded <-chan struct{}
 		for ; len(queue) > 0; queue = queue[1:] {
-			if stepEnded = a.finishStep(queue); stepEnded != nil {
+			stepEnded = a.finishStep(queue)
+			if stepEnded != nil {
 				break
 			}
 			a.obey(ctx, queue[0])

@@ -115,7 +115,8 @@ func sendFile(f io.Reader, total int64, stream pb.Peer_FetchModelServer) error {
 		if err := stream.Send(m); err != nil {
 			return err
 		}
-		if sent += int64(len(chunk)); total == 0 {
+		sent += int64(len(chunk))
+		if total == 0 {
 			return nil
 		}
 	}

@@ -96,7 +96,8 @@ func (g *generation) poll(ctx context.Context, leaves bool) error {
 	if err := g.ring.SumInt32(ctx, p.words); err != nil {
 		return broken(g.members, fmt.Errorf("poll at %s: %w", g.replica.at, err))
 	}
-	if p.latency = time.Since(began); p.steps > 0 {
+	p.latency = time.Since(began)
+	if p.steps > 0 {
 		p.step = p.longest(pollWindow) / time.Duration(p.steps)
 		// Use the shortest duration that any rank measured for a poll. The longer ones include the wait for the slowest
 		// rank.

@@ -288,7 +288,8 @@ func (s *split) supply(t *task, j *prepare.Job) {
 	if s.Dealer.Records() <= math.MaxInt32 {
 		t.remaining = func(from position) []int32 { return recordsFrom(s.Dealer, s.Manifest, from) }
 	}
-	if t.meanTokens = meanTokens(j); !balancesLanes(j) {
+	t.meanTokens = meanTokens(j)
+	if !balancesLanes(j) {
 		return
 	}
 	t.movable = &movable{

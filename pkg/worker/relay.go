@@ -20,7 +20,8 @@ import (
 func chain(holders, behind []int, rank int) (source int, copied bool) {
 	all := slices.Concat(holders, behind)
 	i := slices.Index(all, rank)
-	if source = -1; i >= len(holders) {
+	source = -1
+	if i >= len(holders) {
 		source = all[i-len(holders)]
 	}
 	return source, i+len(holders) < len(all)

@@ -199,7 +199,8 @@ func (r *replica) start() {
 // startEvaluated stores the evaluation of the start weights, which completes the initial training state. If counts is
 // true, early stopping and the learning rate schedule take the result into account.
 func (r *replica) startEvaluated(result epochResult, counts bool) {
-	if result.Seen = !counts; counts {
+	result.Seen = !counts
+	if counts {
 		r.judge(&result)
 	}
 	r.held, r.initial = true, &result
@@ -263,7 +264,8 @@ func (r *replica) endEpoch(result epochResult, s span) {
 	if result.Epoch == 0 {
 		result.Start = r.initial
 	}
-	if r.history = append(r.history, result); len(r.history) > 2*downsample.MaxEpochs {
+	r.history = append(r.history, result)
+	if len(r.history) > 2*downsample.MaxEpochs {
 		r.history = shorten(r.history)
 	}
 	r.learner.ResetEpoch()

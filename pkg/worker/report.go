@@ -219,7 +219,8 @@ func (p *reporter) step(at position, o *nn.Outcome) {
 	if took := now.Sub(p.last); took > 0 {
 		weight := min(max(took.Seconds()/smoothingTime.Seconds(), smoothing), 1)
 		// Restart the moving average at the second step, because the first step is slower than the rest.
-		if p.timed++; p.timed <= 2 {
+		p.timed++
+		if p.timed <= 2 {
 			weight = 1
 		}
 		p.rate += float64(weight * (float64(p.untimed)/took.Seconds() - p.rate))
@@ -289,7 +290,8 @@ func (p *reporter) take(all bool) *pb.Progress {
 	p.takenAt, p.takenCount = p.at, count
 	// If an assignment is waiting for this step to end, send every other report for that job, so that the leader sees
 	// progress on it too.
-	if p.reportedNext = lingers && !all && p.next != "" && !p.reportedNext; p.reportedNext {
+	p.reportedNext = lingers && !all && p.next != "" && !p.reportedNext
+	if p.reportedNext {
 		return &pb.Progress{JobId: p.next}
 	}
 	if all {

@@ -45,7 +45,8 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 		}
 		r.lanes, r.width, r.learner = lanes, len(widest), l
 	}
-	if j.replica = r; r.held {
+	j.replica = r
+	if r.held {
 		return nil
 	}
 	state, err := a.newest(j.id, r.decoder(j.task))
@@ -101,7 +102,8 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 	// sync.
 	released := false
 	entry, err := a.save(j.id, t.checkpointKeep, s, func() {
-		if released = !j.saveFailed; released {
+		released = !j.saveFailed
+		if released {
 			written()
 		}
 	})
@@ -132,7 +134,8 @@ func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry chec
 	case !j.saveFailed:
 		a.stores.Add(j.id, u)
 	case a.stores.Idle():
-		if u.State = inMemory(); u.State != nil {
+		u.State = inMemory()
+		if u.State != nil {
 			a.stores.Add(j.id, u)
 		}
 	}

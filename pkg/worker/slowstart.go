@@ -34,7 +34,8 @@ func (s *slowStart) connecting(job string) (connected func()) {
 	}
 	s.tuner.Refused()
 	return func() {
-		if s.trip, s.last = s.tuner.Refused(), (timeline.Totals{}); s.trip == 0 {
+		s.trip, s.last = s.tuner.Refused(), timeline.Totals{}
+		if s.trip == 0 {
 			s.warning.Withdraw(job)
 		}
 	}

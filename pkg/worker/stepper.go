@@ -208,7 +208,8 @@ func (s *stepper) ahead(step int) position {
 
 // read returns this rank's own training batch. It implements the Read function of [trainloop.Source].
 func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
-	if batch = s.batch; s.rounds {
+	batch = s.batch
+	if s.rounds {
 		if batch, err = s.next(s.sources[slices.Index(s.loop.Lanes, lanes[0])], s.ahead(step)); err != nil {
 			return nil, err
 		}

@@ -85,7 +85,8 @@ func (s *supervision) await(ctx context.Context, done func() bool) {
 	for {
 		s.mu.Lock()
 		ok, changed := done(), s.changed
-		if s.mu.Unlock(); ok {
+		s.mu.Unlock()
+		if ok {
 			return
 		}
 		select {
@@ -187,7 +188,8 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.Epoch
 // shareDecision has rank 0 wait up to pollInterval for the client's decision, and shares the outcome with all ranks. It
 // returns an error if any rank is leaving the ring.
 func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, err error) {
-	if g.reporter.work.advance(); g.rank == 0 {
+	g.reporter.work.advance()
+	if g.rank == 0 {
 		g.reporter.work.pause()
 		word = g.supervision.decision(softStop)
 		g.reporter.work.resume()

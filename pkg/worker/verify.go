@@ -22,7 +22,8 @@ type verifier struct {
 type sampler struct{ credit float64 }
 
 func (s *sampler) due(fraction float64) bool {
-	if s.credit += fraction; s.credit < 1 {
+	s.credit += fraction
+	if s.credit < 1 {
 		return false
 	}
 	s.credit--

@@ -76,7 +76,8 @@ func (v *Verifier) Bucket(b *nn.Bucket) {
 // If the results are not finite, the digest is set to a constant, because even healthy machines produce NaNs with
 // different bit patterns.
 func (v *Verifier) Stats(words []int32, finite bool) {
-	if v.contribute(words, words); !finite {
+	v.contribute(words, words)
+	if !finite {
 		v.pass.digest = 0
 	}
 }

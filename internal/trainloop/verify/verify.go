@@ -64,7 +64,8 @@ func (m *Mismatch) Error() string { return fmt.Sprintf("ranks %v disagree on %s"
 // Begin starts a verification if due is true, by doing the work of the next rank in the ring. The caller then does its
 // own work and calls Compare, or Close after an error. If due is false, the other methods have no effect.
 func (v *Verifier) Begin(due bool, work Work) (err error) {
-	if v.open = due; due {
+	v.open = due
+	if due {
 		v.pass, v.exchanges = pass{}, exchanges{recorded: v.exchanges.recorded[:0]}
 		v.neighbor, err = v.recompute(work, 1)
 	}

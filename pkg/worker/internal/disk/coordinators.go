@@ -151,7 +151,8 @@ func (c coordinators) checkStored(ctx context.Context, d unconfirmedFile) (err e
 	err = c.inTurn(func(to blobstore.Source) error {
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(f.Size))
 		defer cancel()
-		if _, answer = pb.NewStorageClient(to.Conn).Commit(ctx, request); status.Code(answer) == codes.Unavailable {
+		_, answer = pb.NewStorageClient(to.Conn).Commit(ctx, request)
+		if status.Code(answer) == codes.Unavailable {
 			return answer
 		}
 		return nil

@@ -35,7 +35,8 @@ func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, te
 	}
 	s := &splitModel{sources: sources}
 	var err error
-	if s.Parts, err = sources.Split(model, tensors, metadata); s.Parts != nil {
+	s.Parts, err = sources.Split(model, tensors, metadata)
+	if s.Parts != nil {
 		h := digest.New()
 		err = s.Write(h)
 		s.sum = h.Sum()

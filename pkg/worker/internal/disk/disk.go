@@ -178,7 +178,8 @@ func (d *outputs) findJobs() error {
 	jobs, err := checkpoint.Jobs(d.checkpoints())
 	for _, job := range jobs {
 		_, entry, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, checkpoint.Verify)
-		if d.warn(job, skipped); err != nil {
+		d.warn(job, skipped)
+		if err != nil {
 			return err
 		}
 		found(job, filepath.Join(d.checkpoints(), job)).newest = entry

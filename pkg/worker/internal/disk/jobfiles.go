@@ -83,13 +83,15 @@ func (d *outputs) Use(job string) (done func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobLocked(job)
-	if j.users++; j.users == 1 {
+	j.users++
+	if j.users == 1 {
 		j.used = time.Now()
 	}
 	return sync.OnceFunc(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if j.users--; j.users == 0 {
+		j.users--
+		if j.users == 0 {
 			j.used, j.askAt, j.pause = time.Now(), time.Now().Add(askAfter), askAfter
 		}
 	})
@@ -209,7 +211,8 @@ func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	if j == nil || j.users > was.users || !j.used.Equal(was.used) || os.Remove(path) != nil {
 		return false
 	}
-	if d.warnUndeleted(job, os.RemoveAll(receiptOf(path))); path == j.newest.Path {
+	d.warnUndeleted(job, os.RemoveAll(receiptOf(path)))
+	if path == j.newest.Path {
 		d.conf.Log.Info("evicted the newest checkpoint of a job", zap.String("job", job), zap.Stringer("at", j.newest.Cursor))
 		j.newest = checkpoint.Entry{}
 		d.forget(job)

@@ -43,7 +43,8 @@ func (m *machines) SetMembers(members []*pb.Member) {
 	present := map[machineKey]bool{}
 	for _, i := range rand.Perm(len(members)) {
 		p := members[i]
-		switch present[machineKey{p.WorkerId, p.Address}] = true; {
+		present[machineKey{p.WorkerId, p.Address}] = true
+		switch {
 		case p.WorkerId == m.self:
 		case p.Origin == "":
 			reachable = append(reachable, p)

@@ -83,7 +83,8 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	// Store the local copy as a delta against the pretrained weights if possible. Do not do so if the file will be
 	// copied to S3, where models must be self-contained.
 	if len(sources.Files) > 0 && d.bucket == nil {
-		if hashing.Wait(); split != nil {
+		hashing.Wait()
+		if split != nil {
 			size, writeCopy, written = split.delta.Size, split.Write, split
 		}
 	}
@@ -96,7 +97,8 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	}
 	toS3 := sync.OnceFunc(func() { d.Copies.Add(modelSeries(id), Upload{Entry: entry, modelOf: id, Keep: 1}) })
 	return f.SHA256, func(ctx context.Context) error {
-		if toS3(); split != nil && !split.baseChanged {
+		toS3()
+		if split != nil && !split.baseChanged {
 			return d.coordinators.storeSplit(ctx, id, f, split)
 		}
 		return d.coordinators.store(ctx, id, nil, f, blobstore.Generated(write))
@@ -171,7 +173,8 @@ func (d *Disk) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path str
 		return "", release, status.Error(codes.NotFound, "this worker has no --copy-checkpoints")
 	}
 	dir := filepath.Join(d.path("copied"), rand.Text())
-	if path, err = d.bucket.to.Newest(ctx, modelSeries(r.GetJobId()), dir); errors.Is(err, remote.ErrAbsent) {
+	path, err = d.bucket.to.Newest(ctx, modelSeries(r.GetJobId()), dir)
+	if errors.Is(err, remote.ErrAbsent) {
 		err = status.Error(codes.NotFound, err.Error())
 	}
 	return path, func() { _ = os.RemoveAll(dir) }, err

@@ -139,7 +139,8 @@ func (r *Replicator) next() (job string, u Upload, wait time.Duration) {
 			job, u = key, other
 		}
 	}
-	if wait = time.Until(u.due); wait > 0 {
+	wait = time.Until(u.due)
+	if wait > 0 {
 		return "", Upload{}, wait
 	}
 	delete(r.left, job)
@@ -153,7 +154,8 @@ func (r *Replicator) finished(job string, u Upload, took time.Duration, failed b
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := min(max(throttleFactor*took, minUploadGap), maxUploadGap)
-	if r.busy, r.failed = "", failed; failed {
+	r.busy, r.failed = "", failed
+	if failed {
 		// Limit the delay after a failure. The failed upload probably spent most of its time waiting rather than
 		// sending.
 		rest = min(rest, time.Minute)
