@@ -27,8 +27,8 @@ const (
 	// saturatedRest is the pause between probes when they time out on every link. Such probes cannot show which link is
 	// slow. They also cost more than their duration suggests, because their data are still sent after the timeout.
 	saturatedRest = 5 * time.Minute
-	// maxProbeTargets is the maximum number of other workers that one worker probes. It chooses the workers that follow it in
-	// the ring.
+	// maxProbeTargets is the maximum number of other workers that one worker probes. It chooses the workers that follow
+	// it in the ring.
 	maxProbeTargets = 16
 	// A link is rated by the second shortest of its last keptProbes probes, once there are at least minProbes. This
 	// filters out noise: a busy machine delays only some probes, whereas a bad link delays nearly all of them.

@@ -129,8 +129,8 @@ func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Re
 	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
 }
 
-// checkStored asks the coordinators whether they still depend on this worker's copy of a file, by committing the file without
-// uploading it. It returns nil if a quorum has the file or if the job no longer needs it.
+// checkStored asks the coordinators whether they still depend on this worker's copy of a file, by committing the file
+// without uploading it. It returns nil if a quorum has the file or if the job no longer needs it.
 //
 // For the model of an unknown job, checkStored returns an error, so that the model is kept. The job may be in a backup that
 // has not been restored yet.

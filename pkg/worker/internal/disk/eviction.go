@@ -82,8 +82,8 @@ type unconfirmedFile struct {
 	model bool
 }
 
-// unconfirmedFiles returns the files for which it is time to ask the coordinators whether they depend on this worker's copy. It
-// returns at most maxJobs files, and schedules the next question for each job.
+// unconfirmedFiles returns the files for which it is time to ask the coordinators whether they depend on this worker's
+// copy. It returns at most maxJobs files, and schedules the next question for each job.
 func (d *outputs) unconfirmedFiles() (files []unconfirmedFile) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
