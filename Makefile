@@ -182,8 +182,8 @@ bench-scaling: # simulate fine-tuning on eight machines, with its measured start
 	for command in ends simulate report check; do go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),large) $$command || exit; done
 
 .PHONY: test-slurm
-test-slurm: # train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)
-	.ci/slurm
+test-slurm: # train on Slurm, through cancellations, requeues and failed nodes (root; installs Slurm and PyTorch)
+	.ci/run all slurm
 
 .PHONY: bench-cluster bench-recovery
 bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS
