@@ -85,7 +85,7 @@ func update(ctx context.Context, trainer *nn.Trainer, ring *allreduce.Ring, b *n
 }
 
 // batch returns the micro-batches of some lanes. A record is a point of a grid, and its class says whether it lies in a circle.
-func batch(sampler *shard.Dealer, epoch, step int, own []int) *nn.Batch {
+func batch(sampler *shard.Sampler, epoch, step int, own []int) *nn.Batch {
 	var points, classes nn.Column
 	rows := []int{0}
 	for _, lane := range own {

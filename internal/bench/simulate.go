@@ -125,7 +125,7 @@ func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
 
 // typicalStep returns the batches of the ranks, the busiest first, in the step in which that one is nearest to its mean.
 // The ranks swap lanes by their tokens.
-func typicalStep(set *dataset.Set, sampler *shard.Dealer, j *prepare.Job, workers int) (batches []*nn.Batch, err error) {
+func typicalStep(set *dataset.Set, sampler *shard.Sampler, j *prepare.Job, workers int) (batches []*nn.Batch, err error) {
 	const maxSteps = 100
 	var ranks []balance.Rank
 	for _, lanes := range shard.AssignLanes(j.Spec.Lanes, workers, nil) {

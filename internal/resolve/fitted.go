@@ -17,7 +17,7 @@ type Fitted struct {
 	Spec    *job.Spec
 	Plan    *nn.Plan
 	Data    dataset.Manifests
-	Sampler *shard.Dealer // of the training records
+	Sampler *shard.Sampler // of the training records
 	Estimates
 	// FeatureBytes is the size of the frozen layers' output for all records that are read in every epoch.
 	FeatureBytes int64

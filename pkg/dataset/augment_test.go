@@ -59,7 +59,7 @@ func augmented(tb testing.TB, set *Set, nodes ...nn.Node) *Set {
 }
 
 // batchOf returns one step of some lanes.
-func batchOf(tb testing.TB, set *Set, d *shard.Dealer, epoch, step int, lanes ...int) nn.Batch {
+func batchOf(tb testing.TB, set *Set, d *shard.Sampler, epoch, step int, lanes ...int) nn.Batch {
 	tb.Helper()
 	l := set.Loader(tb.Context(), d, lanes, epoch, step, 1)
 	defer l.Close()

@@ -27,7 +27,7 @@ func BenchmarkReadPixels(b *testing.B) {
 
 func BenchmarkLoader(b *testing.B) {
 	set := memorySet(b, 10000, 784)
-	d, err := shard.NewDealer(set.m, 1, 8, 256)
+	d, err := shard.NewSampler(set.m, 1, 8, 256)
 	if err != nil {
 		b.Fatal(err)
 	}

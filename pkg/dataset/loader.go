@@ -29,7 +29,7 @@ type Loader struct {
 type feed struct {
 	loader   *Loader
 	reader   *reader
-	sampler  *shard.Dealer
+	sampler  *shard.Sampler
 	lanes    []int
 	choose   func(tokens []float64) []int // sets lanes in every step; may be nil
 	tokens   []float64                    // by lane
@@ -47,14 +47,14 @@ type feed struct {
 // are read ahead. The loader must be closed; the end of ctx stops it too.
 //
 // The sampler must be made from the manifest of the set.
-func (s *Set) Loader(ctx context.Context, sampler *shard.Dealer, lanes []int, epoch, step, depth int) *Loader {
+func (s *Set) Loader(ctx context.Context, sampler *shard.Sampler, lanes []int, epoch, step, depth int) *Loader {
 	return s.start(ctx, &feed{sampler: sampler, lanes: slices.Clone(lanes), epoch: epoch, step: step}, len(lanes), depth)
 }
 
 // LoaderFunc is Loader for lanes that change from step to step. The loader's goroutine calls choose
 // with the tokens of each lane, as BatchReader.Tokens counts them, and reads the lanes that it
 // returns: at most room, ascending.
-func (s *Set) LoaderFunc(ctx context.Context, sampler *shard.Dealer, choose func(tokens []float64) []int, room, epoch, step, depth int) *Loader {
+func (s *Set) LoaderFunc(ctx context.Context, sampler *shard.Sampler, choose func(tokens []float64) []int, room, epoch, step, depth int) *Loader {
 	return s.start(ctx, &feed{sampler: sampler, choose: choose, epoch: epoch, step: step}, room, depth)
 }
 
@@ -202,7 +202,7 @@ type BatchReader struct {
 }
 
 // BatchReader returns a reader of the batches that a Loader with this sampler gives.
-func (s *Set) BatchReader(sampler *shard.Dealer) *BatchReader {
+func (s *Set) BatchReader(sampler *shard.Sampler) *BatchReader {
 	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: sampler}}
 	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
 	return r

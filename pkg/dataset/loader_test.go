@@ -28,9 +28,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func dealer(tb testing.TB, m *shard.Manifest, lanes, batch int) *shard.Dealer {
+func dealer(tb testing.TB, m *shard.Manifest, lanes, batch int) *shard.Sampler {
 	tb.Helper()
-	d, err := shard.NewDealer(m, 5, lanes, batch)
+	d, err := shard.NewSampler(m, 5, lanes, batch)
 	if err != nil {
 		tb.Fatal(err)
 	}

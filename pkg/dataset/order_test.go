@@ -53,7 +53,7 @@ func TestAMillionSortedRecordsAreMixedAsByATrueShuffle(t *testing.T) {
 		}
 
 		m.Window = shard.WindowFor(3 * 224 * 224) // that of photos: 445
-		sampler, _ := shard.NewDealer(m, 1, 4, batch)
+		sampler, _ := shard.NewSampler(m, 1, 4, batch)
 		batches := open(t, spec, root, m, "").BatchReader(sampler)
 		for step := range sampler.StepsPerEpoch() {
 			b, err := batches.Read([]int{0, 1, 2, 3}, 0, step)

@@ -14,7 +14,7 @@ func TestAugmentationIgnoresTheNameOfAnImage(t *testing.T) {
 	named.m.Input.Shape, named.m.Planes[0].Name = nil, "photo"
 	var pixels [2][]float32
 	for i, set := range []*Set{imageSet(t, 20, 3, 8, 6), named} {
-		dealer, err := shard.NewDealer(set.m, 1, 1, 8)
+		dealer, err := shard.NewSampler(set.m, 1, 1, 8)
 		if err != nil {
 			t.Fatal(err)
 		}

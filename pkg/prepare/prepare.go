@@ -88,7 +88,7 @@ type resolution = resolve.Resolution
 // Split is one part of a job's data.
 type Split struct {
 	Manifest *shard.Manifest
-	Dealer   *shard.Dealer
+	Dealer   *shard.Sampler
 }
 
 // New reads the data of a job, and fits the job to them. An automatic job, or one with pretrained
@@ -197,17 +197,17 @@ func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job)
 // fit is Fit without reading any file.
 func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	j := &Job{Spec: spec, Root: root}
-	dealer, err := trainingSampler(spec, data.Train)
+	sampler, err := trainingSampler(spec, data.Train)
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
 	if spec.ShuffleInLane {
-		dealer.KeepLanes()
+		sampler.KeepLanes()
 	}
-	if err := moveToStart(spec, dealer); err != nil {
+	if err := moveToStart(spec, sampler); err != nil {
 		return nil, spec.Explain(err)
 	}
-	j.Train = &Split{data.Train, dealer}
+	j.Train = &Split{data.Train, sampler}
 	if err := j.addRefit(); err != nil {
 		return nil, err
 	}
@@ -218,10 +218,10 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 		if s.m == nil {
 			continue
 		}
-		if dealer, err = shard.Sequential(s.m, spec.Lanes, spec.GlobalBatch); err != nil {
+		if sampler, err = shard.Sequential(s.m, spec.Lanes, spec.GlobalBatch); err != nil {
 			return nil, spec.Explain(err)
 		}
-		*s.to = &Split{s.m, dealer}
+		*s.to = &Split{s.m, sampler}
 	}
 	if j.Inference, err = spec.CheckInput(dataset.InputOf(data.Train), j.StepsPerEpoch()); err != nil {
 		return nil, err

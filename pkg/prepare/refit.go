@@ -14,8 +14,8 @@ func (j *Job) addRefit() error {
 	if !draft.CanRefit(spec.Net) {
 		return spec.Explain(nn.Error{Path: "data.refit", Msg: "leaves no held-out records for the plateau schedule to follow; use another schedule, or remove refit"})
 	}
-	dealer, err := trainingSampler(spec, all)
-	j.Refit = &Split{all, dealer}
+	sampler, err := trainingSampler(spec, all)
+	j.Refit = &Split{all, sampler}
 	return spec.Explain(err)
 }
 

@@ -14,8 +14,8 @@ import (
 )
 
 // trainingSampler returns the sampler of the records that a job trains or refits on.
-func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Dealer, error) {
-	d, err := shard.NewDealer(m, spec.Seed, spec.Lanes, spec.GlobalBatch)
+func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Sampler, error) {
+	d, err := shard.NewSampler(m, spec.Seed, spec.Lanes, spec.GlobalBatch)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Dealer, error) {
 }
 
 // moveToStart applies start.epoch and start.step to the sampler of the training records.
-func moveToStart(spec *job.Spec, d *shard.Dealer) error {
+func moveToStart(spec *job.Spec, d *shard.Sampler) error {
 	start := &spec.Start
 	if spec.FeedSteps == 0 && start.Epoch+start.Step > 0 { // a client sends only the further batches
 		if err := d.StartAt(start.Epoch, start.Step); err != nil {

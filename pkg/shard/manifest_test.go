@@ -63,7 +63,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if d, err := NewDealer(m, 1, 2, 8); err == nil {
+		if d, err := NewSampler(m, 1, 2, 8); err == nil {
 			d.MicroBatch(nil, 0, 0, 1)
 		}
 	})

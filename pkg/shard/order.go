@@ -6,16 +6,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// This file has the options of a training set's sampler. Call them before the dealer is used.
+// This file has the options of a training set's sampler. Call them before the sampler is used.
 
 // KeepLanes makes each record stay in the lane that it has in the first epoch; each epoch
 // shuffles the lane's windows and the records in them.
-func (d *Dealer) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
+func (d *Sampler) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
 
 // SetEpochs divides the records into consecutive draws of equal size, of which epoch e uses only number e mod draws.
 // inOrder turns shuffling off: step s has the records from s times the global batch on. dropLast leaves out the
 // last step of every epoch if its batch is short.
-func (d *Dealer) SetEpochs(draws int, inOrder, dropLast bool) error {
+func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
 	if draws < 1 || all%int64(draws) != 0 {
 		return fmt.Errorf("%d draws of equal size cannot have %d training records together; correct the number", draws, all)
@@ -30,16 +30,16 @@ func (d *Dealer) SetEpochs(draws int, inOrder, dropLast bool) error {
 	return nil
 }
 
-// SetFed gives every epoch a number of full steps, for a job whose batches are not in the manifest. The dealer then
+// SetFed gives every epoch a number of full steps, for a job whose batches are not in the manifest. The sampler then
 // knows only sizes, and no shards.
-func (d *Dealer) SetFed(steps int) {
+func (d *Sampler) SetFed(steps int) {
 	d.records = int64(steps) * int64(d.batch)
 	d.shuffle, d.ordered = false, true
 }
 
 // StartAt makes step 0 of epoch 0 the given step of the given epoch, for a job that continues another. Every epoch
 // then lacks the steps before that one. Call it after the other options.
-func (d *Dealer) StartAt(epoch, step int) error {
+func (d *Sampler) StartAt(epoch, step int) error {
 	if steps := d.StepsPerEpoch(); epoch < 0 || step < 0 || step >= steps {
 		return fmt.Errorf("there is no step %d of epoch %d, because an epoch has the steps 0 to %d", step, epoch, steps-1)
 	}
@@ -48,10 +48,10 @@ func (d *Dealer) StartAt(epoch, step int) error {
 }
 
 // Start returns the arguments of StartAt.
-func (d *Dealer) Start() (epoch, step int) { return d.firstEpoch, d.firstStep }
+func (d *Sampler) Start() (epoch, step int) { return d.firstEpoch, d.firstStep }
 
 // EpochRecords returns the number of records that an epoch uses.
-func (d *Dealer) EpochRecords() int64 {
+func (d *Sampler) EpochRecords() int64 {
 	records := d.records - int64(d.firstStep)*int64(d.batch)
 	if d.dropLast {
 		return records - records%int64(d.batch)
@@ -60,10 +60,10 @@ func (d *Dealer) EpochRecords() int64 {
 }
 
 // drawStart returns the first record of an epoch's draw.
-func (d *Dealer) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.records }
+func (d *Sampler) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.records }
 
 // orderedShardsLocked is WindowShards for records in order, where all lanes share the windows of the stream.
-func (d *Dealer) orderedShardsLocked(epoch, step int) (shards []int, until int) {
+func (d *Sampler) orderedShardsLocked(epoch, step int) (shards []int, until int) {
 	lo, hi := d.positions(step)
 	window := d.unshuffledWindow
 	s, end := d.streamLocked(epoch), min((hi+window-1)/window*window, d.records)

@@ -6,7 +6,7 @@ import (
 )
 
 // usedRecords returns the records of an epoch, sorted within each step. Their shards must have been announced.
-func usedRecords(t *testing.T, d *Dealer, epoch int, perShard int64) (all []int64) {
+func usedRecords(t *testing.T, d *Sampler, epoch int, perShard int64) (all []int64) {
 	t.Helper()
 	shards, until := make([][]int, d.Lanes()), make([]int, d.Lanes())
 	for step := range d.StepsPerEpoch() {
@@ -30,7 +30,7 @@ func usedRecords(t *testing.T, d *Dealer, epoch int, perShard int64) (all []int6
 func TestOrderDrawsAndDropLast(t *testing.T) {
 	for _, shuffle := range []string{"global", "lane", "none"} {
 		for _, want := range []int{47, 40} {
-			d := dealer(t, manifest(3*47, 5, 7), 3, 10)
+			d := sampler(t, manifest(3*47, 5, 7), 3, 10)
 			if shuffle == "lane" {
 				d.KeepLanes()
 			}
@@ -46,7 +46,7 @@ func TestOrderDrawsAndDropLast(t *testing.T) {
 			}
 		}
 	}
-	if d := dealer(t, manifest(9, 5, 7), 3, 10); d.SetEpochs(2, false, false) == nil || d.SetEpochs(1, false, true) == nil {
+	if d := sampler(t, manifest(9, 5, 7), 3, 10); d.SetEpochs(2, false, false) == nil || d.SetEpochs(1, false, true) == nil {
 		t.Error("9 records make 2 draws, or a whole batch of 10")
 	}
 }

@@ -36,12 +36,12 @@ func TestRecordsInOrderNeedOnlyABoundedWindow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ordered, _ := NewDealer(m, 0, 1, 8)
+	ordered, _ := NewSampler(m, 0, 1, 8)
 	if err := ordered.SetEpochs(1, true, false); err != nil {
 		t.Fatal(err)
 	}
 
-	for _, d := range []*Dealer{evaluation, ordered} {
+	for _, d := range []*Sampler{evaluation, ordered} {
 		if shards, _ := d.WindowShards(0, 1000, 0); len(shards) > 3 {
 			t.Errorf("a step holds %d of %d shards", len(shards), len(m.Shards))
 		}

@@ -8,9 +8,9 @@ import (
 // maxRuns bounds the memory of a sampler without a manifest, at about 50 bytes for each run.
 const maxRuns = 1 << 20
 
-// ForRecords is NewDealer for the records 0 to n-1 that a program reads by itself, without a manifest. Each epoch is
+// ForRecords is NewSampler for the records 0 to n-1 that a program reads by itself, without a manifest. Each epoch is
 // a random permutation of all of them. Above 2^20 records it permutes short runs, and shuffles those within windows.
-func ForRecords(n int64, seed uint64, lanes, globalBatch int) (*Dealer, error) {
+func ForRecords(n int64, seed uint64, lanes, globalBatch int) (*Sampler, error) {
 	if n < 1 || n > math.MaxInt32 {
 		return nil, fmt.Errorf("%d records: must be 1 to %d", n, math.MaxInt32)
 	}
@@ -20,7 +20,7 @@ func ForRecords(n int64, seed uint64, lanes, globalBatch int) (*Dealer, error) {
 		runs = append(runs, Shard{First: first, Records: min(length, n-first)})
 	}
 
-	d, err := newDealer(runs, n, maxWindow, lanes, globalBatch)
+	d, err := newSampler(runs, n, maxWindow, lanes, globalBatch)
 	if err != nil {
 		return nil, err
 	}

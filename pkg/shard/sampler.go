@@ -9,10 +9,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// Dealer answers which records lane v uses in step s of epoch e. The answers depend only
-// on the arguments of NewDealer, Sequential or ForRecords; the Dealer just caches the latest
+// Sampler answers which records lane v uses in step s of epoch e. The answers depend only
+// on the arguments of NewSampler, Sequential or ForRecords; the Sampler just caches the latest
 // permutations. It is safe for concurrent use.
-type Dealer struct {
+type Sampler struct {
 	shards           []Shard
 	records          int64 // of one draw
 	draws            int
@@ -56,10 +56,10 @@ type laneOrder struct {
 	last    int64 // the index in windows of the last window, which may be short
 }
 
-// NewDealer returns the sampler of a training set, whose records are shuffled anew in each
+// NewSampler returns the sampler of a training set, whose records are shuffled anew in each
 // epoch, depending on seed. globalBatch is the number of records per step, at least one
 // per lane.
-func NewDealer(m *Manifest, seed uint64, lanes, globalBatch int) (*Dealer, error) {
+func NewSampler(m *Manifest, seed uint64, lanes, globalBatch int) (*Sampler, error) {
 	d, err := Sequential(m, lanes, globalBatch)
 	if err != nil {
 		return nil, err
@@ -71,18 +71,18 @@ func NewDealer(m *Manifest, seed uint64, lanes, globalBatch int) (*Dealer, error
 
 // Sequential returns the sampler of an evaluation: one pass without shuffling, in which
 // lane v uses the v-th piece of the records in order. All epochs are the same.
-func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
+func Sequential(m *Manifest, lanes, globalBatch int) (*Sampler, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
-	return newDealer(m.Shards, m.Records, min(m.Window, WindowFor(m.RecordBytes())), lanes, globalBatch)
+	return newSampler(m.Shards, m.Records, min(m.Window, WindowFor(m.RecordBytes())), lanes, globalBatch)
 }
 
-func newDealer(shards []Shard, records, window int64, lanes, globalBatch int) (*Dealer, error) {
+func newSampler(shards []Shard, records, window int64, lanes, globalBatch int) (*Sampler, error) {
 	if lanes < 1 || globalBatch < lanes {
 		return nil, fmt.Errorf("global batch %d with %d lanes: a step needs at least one record per lane", globalBatch, lanes)
 	}
-	d := &Dealer{shards: shards, records: records, draws: 1, window: window, unshuffledWindow: window, lanes: lanes, batch: globalBatch}
+	d := &Sampler{shards: shards, records: records, draws: 1, window: window, unshuffledWindow: window, lanes: lanes, batch: globalBatch}
 	d.perm = make([]laneWindow, lanes)
 	for i := range d.perm {
 		d.perm[i].number = -1
@@ -91,41 +91,41 @@ func newDealer(shards []Shard, records, window int64, lanes, globalBatch int) (*
 }
 
 // Lanes returns the number of lanes.
-func (d *Dealer) Lanes() int { return d.lanes }
+func (d *Sampler) Lanes() int { return d.lanes }
 
 // Records returns the number of records in the manifest.
-func (d *Dealer) Records() int64 { return d.records * int64(d.draws) }
+func (d *Sampler) Records() int64 { return d.records * int64(d.draws) }
 
 // Endless reports whether there is more than one epoch. An evaluation has only one.
-func (d *Dealer) Endless() bool { return d.shuffle || d.ordered }
+func (d *Sampler) Endless() bool { return d.shuffle || d.ordered }
 
 // StepsPerEpoch returns the number of steps per epoch. The last may be short.
-func (d *Dealer) StepsPerEpoch() int {
+func (d *Sampler) StepsPerEpoch() int {
 	b := int64(d.batch)
 	return int((d.EpochRecords() + b - 1) / b)
 }
 
 // StepRecords returns the number of records in a step over all lanes.
-func (d *Dealer) StepRecords(step int) int {
+func (d *Sampler) StepRecords(step int) int {
 	lo, hi := d.positions(step)
 	return int(hi - lo)
 }
 
 // LaneCount returns the number of records of a lane in a step.
-func (d *Dealer) LaneCount(step, lane int) int {
+func (d *Sampler) LaneCount(step, lane int) int {
 	lo, hi := d.uses(step, lane)
 	return int(hi - lo)
 }
 
 // MaxLaneCount returns the largest possible LaneCount.
-func (d *Dealer) MaxLaneCount() int {
+func (d *Sampler) MaxLaneCount() int {
 	most := int(min(d.records, int64(d.batch)))
 	return (most + d.lanes - 1) / d.lanes
 }
 
 // positions returns the range of stream positions that a step covers. It is empty outside
 // the epoch.
-func (d *Dealer) positions(step int) (lo, hi int64) {
+func (d *Sampler) positions(step int) (lo, hi int64) {
 	if step < 0 || step >= d.StepsPerEpoch() {
 		return 0, 0
 	}
@@ -134,7 +134,7 @@ func (d *Dealer) positions(step int) (lo, hi int64) {
 }
 
 // uses returns the range of a lane's uses that a step covers.
-func (d *Dealer) uses(step, lane int) (lo, hi int64) {
+func (d *Sampler) uses(step, lane int) (lo, hi int64) {
 	if lane < 0 || lane >= d.lanes {
 		return 0, 0
 	}
@@ -143,13 +143,13 @@ func (d *Dealer) uses(step, lane int) (lo, hi int64) {
 }
 
 // upTo returns how many positions below p belong to lane.
-func (d *Dealer) upTo(p int64, lane int) int64 {
+func (d *Sampler) upTo(p int64, lane int) int64 {
 	v := int64(d.lanes)
 	return (p + v - 1 - int64(lane)) / v
 }
 
 // piece returns the start and length of the lane's piece of the stream.
-func (d *Dealer) piece(lane int) (lo, n int64) {
+func (d *Sampler) piece(lane int) (lo, n int64) {
 	v := int64(d.lanes)
 	l := int64(lane)
 	// The lanes below this one have records/v records, the first records%v one more.
@@ -159,7 +159,7 @@ func (d *Dealer) piece(lane int) (lo, n int64) {
 
 // MicroBatch returns the records of a lane in (epoch, step), in the order of their use,
 // and reuses the memory of dst. A step or lane that does not exist has no records.
-func (d *Dealer) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
+func (d *Sampler) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	dst = dst[:0]
 	epoch += d.firstEpoch
 	lo, hi := d.uses(step, lane)
@@ -191,7 +191,7 @@ func (d *Dealer) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 
 // locateLocked returns the window that serves use i of a lane with n records, and the use at which
 // that window begins. Windows are in the order of the stream, unless the stream repeats.
-func (d *Dealer) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
+func (d *Sampler) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
 	slot := i / d.window
 	if !d.sticky || !d.shuffle || epoch == 0 {
 		return slot, slot * d.window
@@ -217,7 +217,7 @@ func (d *Dealer) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
 
 // LaneShards returns the numbers of the shards that a lane reads in an epoch, in the
 // order of the stream.
-func (d *Dealer) LaneShards(epoch, lane int) []int {
+func (d *Sampler) LaneShards(epoch, lane int) []int {
 	if lane < 0 || lane >= d.lanes {
 		return nil
 	}
@@ -238,7 +238,7 @@ func (d *Dealer) LaneShards(epoch, lane int) []int {
 // WindowShards returns the shards of the windows from which a lane takes its records in a step, in
 // the order of the stream. until is the first later step that takes records from another window, or
 // StepsPerEpoch.
-func (d *Dealer) WindowShards(epoch, step, lane int) (shards []int, until int) {
+func (d *Sampler) WindowShards(epoch, step, lane int) (shards []int, until int) {
 	epoch += d.firstEpoch
 	lo, hi := d.uses(step, lane)
 	if lo == hi { // only in the last step
@@ -265,7 +265,7 @@ func (d *Dealer) WindowShards(epoch, step, lane int) (shards []int, until int) {
 }
 
 // streamLocked returns the stream of epoch.
-func (d *Dealer) streamLocked(epoch int) *stream {
+func (d *Sampler) streamLocked(epoch int) *stream {
 	if !d.shuffle || d.sticky {
 		epoch %= d.draws
 	}
@@ -296,7 +296,7 @@ func (d *Dealer) streamLocked(epoch int) *stream {
 
 // windowLocked returns the permutation of the n records in window w of a lane, or nil if
 // records keep their order.
-func (d *Dealer) windowLocked(epoch, lane int, w, n int64) []int32 {
+func (d *Sampler) windowLocked(epoch, lane int, w, n int64) []int32 {
 	if !d.shuffle {
 		return nil
 	}

@@ -19,9 +19,9 @@ func manifest(n, per, window int64) *Manifest {
 	return m
 }
 
-func dealer(t *testing.T, m *Manifest, lanes, batch int) *Dealer {
+func sampler(t *testing.T, m *Manifest, lanes, batch int) *Sampler {
 	t.Helper()
-	d, err := NewDealer(m, 7, lanes, batch)
+	d, err := NewSampler(m, 7, lanes, batch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestExactlyOnce(t *testing.T) {
 		{4096, 64, 64, 4, 64},
 	} {
 		t.Run(fmt.Sprintf("N=%d B=%d V=%d", c.n, c.batch, c.lanes), func(t *testing.T) {
-			d := dealer(t, manifest(c.n, c.per, c.window), c.lanes, c.batch)
+			d := sampler(t, manifest(c.n, c.per, c.window), c.lanes, c.batch)
 			for epoch := range 2 {
 				checkEpoch(t, d, c.n, c.lanes, c.batch, epoch)
 			}
@@ -55,7 +55,7 @@ func TestExactlyOnce(t *testing.T) {
 	}
 }
 
-func checkEpoch(t *testing.T, d *Dealer, n int64, lanes, batch, epoch int) {
+func checkEpoch(t *testing.T, d *Sampler, n int64, lanes, batch, epoch int) {
 	t.Helper()
 	seen := make([]int, n)
 	var buf []int64
@@ -96,7 +96,7 @@ func checkEpoch(t *testing.T, d *Dealer, n int64, lanes, batch, epoch int) {
 // most one.
 func TestLaneReadsOnlyItsShards(t *testing.T) {
 	const n, per, lanes = 5000, 37, 7
-	d := dealer(t, manifest(n, per, 64), lanes, 50)
+	d := sampler(t, manifest(n, per, 64), lanes, 50)
 	for epoch := range 3 {
 		var named int
 		for lane := range lanes {
@@ -126,10 +126,10 @@ func TestLaneReadsOnlyItsShards(t *testing.T) {
 // The answer does not depend on earlier calls.
 func TestPure(t *testing.T) {
 	m := manifest(3000, 11, 100)
-	warm := dealer(t, m, 5, 64)
+	warm := sampler(t, m, 5, 64)
 	for _, q := range [][3]int{{0, 0, 0}, {2, 46, 3}, {0, 1, 0}, {1, 20, 4}, {2, 3, 3}, {0, 0, 0}} {
 		got := warm.MicroBatch(nil, q[0], q[1], q[2])
-		fresh := dealer(t, m, 5, 64).MicroBatch(nil, q[0], q[1], q[2])
+		fresh := sampler(t, m, 5, 64).MicroBatch(nil, q[0], q[1], q[2])
 		if diff := cmp.Diff(fresh, got); diff != "" {
 			t.Errorf("%v: asked late (-fresh +late):\n%s", q, diff)
 		}
@@ -138,8 +138,8 @@ func TestPure(t *testing.T) {
 
 func TestSeedAndEpochMatter(t *testing.T) {
 	m := manifest(3000, 11, 100)
-	a, _ := NewDealer(m, 1, 2, 64)
-	b, _ := NewDealer(m, 2, 2, 64)
+	a, _ := NewSampler(m, 1, 2, 64)
+	b, _ := NewSampler(m, 2, 2, 64)
 	first := a.MicroBatch(nil, 0, 0, 0)
 	if slices.Equal(first, b.MicroBatch(nil, 0, 0, 0)) {
 		t.Error("two seeds deal the same records")
@@ -151,7 +151,7 @@ func TestSeedAndEpochMatter(t *testing.T) {
 
 // Every result depends on the order, so it must not change between versions.
 func TestOrderIsFixed(t *testing.T) {
-	d := dealer(t, manifest(20, 4, 5), 3, 7)
+	d := sampler(t, manifest(20, 4, 5), 3, 7)
 	var got strings.Builder
 	for step := range d.StepsPerEpoch() {
 		for lane := range 3 {
@@ -186,15 +186,15 @@ func TestSequential(t *testing.T) {
 	}
 }
 
-func TestDealerRefuses(t *testing.T) {
+func TestSamplerRefuses(t *testing.T) {
 	m := manifest(10, 4, 3)
 	for _, c := range []struct{ lanes, batch int }{{0, 5}, {-1, 5}, {8, 7}} {
-		if _, err := NewDealer(m, 0, c.lanes, c.batch); err == nil {
+		if _, err := NewSampler(m, 0, c.lanes, c.batch); err == nil {
 			t.Errorf("lanes %d, batch %d: accepted", c.lanes, c.batch)
 		}
 	}
 	m.Shards[1].First++
-	if _, err := NewDealer(m, 0, 2, 5); err == nil {
+	if _, err := NewSampler(m, 0, 2, 5); err == nil {
 		t.Error("a manifest with a gap was accepted")
 	}
 }
@@ -205,12 +205,12 @@ func FuzzExactlyOnce(f *testing.F) {
 		records := int64(n%2000) + 1
 		v := int(lanes%17) + 1
 		m := manifest(records, int64(per)+1, int64(window)+1)
-		checkEpoch(t, dealer(t, m, v, v+int(batch)), records, v, v+int(batch), 1)
+		checkEpoch(t, sampler(t, m, v, v+int(batch)), records, v, v+int(batch), 1)
 	})
 }
 
 func BenchmarkMicroBatch(b *testing.B) {
-	d, err := NewDealer(manifest(60000, 469, 1<<20), 1, 8, 256)
+	d, err := NewSampler(manifest(60000, 469, 1<<20), 1, 8, 256)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -223,7 +223,7 @@ func BenchmarkMicroBatch(b *testing.B) {
 // With KeepLanes a lane has the same records in every epoch, but does not begin with the same ones.
 func TestKeepLanesShufflesWindows(t *testing.T) {
 	for _, records := range []int64{120, 131, 9} {
-		d := dealer(t, manifest(records, 7, 10), 2, 6)
+		d := sampler(t, manifest(records, 7, 10), 2, 6)
 		d.KeepLanes()
 		var want []int64
 		beginnings := map[int64]bool{}
@@ -250,7 +250,7 @@ func TestKeepLanesShufflesWindows(t *testing.T) {
 func TestWindowShards(t *testing.T) {
 	const per = 7
 	for _, keep := range []bool{false, true} {
-		d := dealer(t, manifest(1001, per, 45), 3, 20)
+		d := sampler(t, manifest(1001, per, 45), 3, 20)
 		if keep {
 			d.KeepLanes()
 		}

@@ -6,10 +6,10 @@ import (
 )
 
 func TestStartAtContinuesTheOrder(t *testing.T) {
-	for name, set := range map[string]func(*Dealer){
-		"shuffled": func(*Dealer) {},
-		"in lanes": (*Dealer).KeepLanes,
-		"draws":    func(d *Dealer) { _ = d.SetEpochs(2, true, true) },
+	for name, set := range map[string]func(*Sampler){
+		"shuffled": func(*Sampler) {},
+		"in lanes": (*Sampler).KeepLanes,
+		"draws":    func(d *Sampler) { _ = d.SetEpochs(2, true, true) },
 	} {
 		whole, _ := ForRecords(106, 7, 3, 10)
 		rest, _ := ForRecords(106, 7, 3, 10)

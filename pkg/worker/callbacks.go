@@ -57,7 +57,7 @@ func (g *generation) callBack(ctx, softStop context.Context) (ended bool, err er
 
 // recordsFrom lists the training records that the epoch will use from position at onward. Each record is identified by
 // its index in the original data files.
-func recordsFrom(sampler *shard.Dealer, m *shard.Manifest, at position) []int32 {
+func recordsFrom(sampler *shard.Sampler, m *shard.Manifest, at position) []int32 {
 	var all []int32
 	var own []int64
 	for step := at.Step; step < sampler.StepsPerEpoch(); step++ {

@@ -373,15 +373,15 @@ func simManifest(n int64) *shard.Manifest {
 	return m
 }
 
-func simDealer(records int64) *shard.Dealer {
-	d, err := shard.NewDealer(simManifest(records), 7, simLanes, simBatch)
+func simDealer(records int64) *shard.Sampler {
+	d, err := shard.NewSampler(simManifest(records), 7, simLanes, simBatch)
 	if err != nil {
 		panic(err)
 	}
 	return d
 }
 
-func simDealers() (train, test *shard.Dealer) {
+func simDealers() (train, test *shard.Sampler) {
 	test, err := shard.Sequential(simManifest(simTest), simLanes, simBatch)
 	if err != nil {
 		panic(err)

@@ -262,7 +262,7 @@ func (t *toy) weights() string {
 
 // toyBatches returns batches of record ids without any data.
 type toyBatches struct {
-	dealer *shard.Dealer
+	dealer *shard.Sampler
 	lanes  []int
 	at     position
 	batch  nn.Batch

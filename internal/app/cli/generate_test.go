@@ -81,7 +81,7 @@ func trained(t *testing.T, c *jobfile.Checked, epochs int) *model.Model {
 		t.Fatal(err)
 	}
 	defer set.Close()
-	dealer, err := shard.NewDealer(c.Train, c.Spec.Seed, len(lanes), c.Spec.GlobalBatch)
+	dealer, err := shard.NewSampler(c.Train, c.Spec.Seed, len(lanes), c.Spec.GlobalBatch)
 	if err != nil {
 		t.Fatal(err)
 	}

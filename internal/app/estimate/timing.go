@@ -107,7 +107,7 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 }
 
 // OpenSample opens the training records, or the first ones if reading all would take long.
-func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Dealer, err error) {
+func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Sampler, err error) {
 	m, data, take := j.Train.Manifest, j.Spec.Data, max(sampleRecords, 2*int64(j.Spec.GlobalBatch))
 	cache := datacache.Dir(data.Decoding.Cache)
 	if !slices.ContainsFunc(m.Shards, func(s shard.Shard) bool { return !cache.HasShards([]string{s.SHA256}) }) {
@@ -120,7 +120,7 @@ func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 	if err != nil {
 		return nil, nil, err
 	}
-	if sampler, err = shard.NewDealer(set.Manifest(), j.Spec.Seed, j.Spec.Lanes, j.Spec.GlobalBatch); err == nil {
+	if sampler, err = shard.NewSampler(set.Manifest(), j.Spec.Seed, j.Spec.Lanes, j.Spec.GlobalBatch); err == nil {
 		err = set.Augment(j.Spec.Augment, j.Spec.Seed)
 	}
 	if err != nil {

@@ -29,7 +29,7 @@ type Job struct {
 	Plan *nn.Plan
 	// Train are the training records, of which Sampler makes the batches of Steps steps.
 	Train   *shard.Manifest
-	Sampler *shard.Dealer
+	Sampler *shard.Sampler
 	Steps   int
 	// HeldOut has the validation and then the test records, as far as the job has them.
 	HeldOut []*shard.Manifest
