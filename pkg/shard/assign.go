@@ -2,11 +2,14 @@ package shard
 
 import "math"
 
-// AssignLanes divides lanes 0 to lanes-1 among size ranks; rank r gets the r-th entry, a
-// run of adjacent lanes. speeds holds the records per second of each rank, or is nil if
-// they are unknown. The shares minimize the time of the slowest rank. Every rank gets at
-// least one lane if there are enough; otherwise the last ranks get none. A speed that is
-// not a positive number counts as the mean of the others.
+// AssignLanes divides the lanes 0 to lanes-1 among size workers. A lane is a fixed slice of every global batch. Entry r
+// of the result lists the consecutive lanes of the worker with rank r.
+//
+// speeds holds the throughput of each rank in records per second, or is nil if the throughputs are unknown. A speed
+// that is not a positive number counts as the mean of the other speeds.
+//
+// The assignment minimizes the time of the slowest rank. Every rank gets at least one lane if there are enough lanes.
+// Otherwise the last ranks get none.
 func AssignLanes(lanes, size int, speeds []float64) [][]int {
 	if lanes < 0 || size < 1 {
 		return nil
@@ -24,7 +27,8 @@ func AssignLanes(lanes, size int, speeds []float64) [][]int {
 	return out
 }
 
-// weights returns a positive share of work for each rank.
+// weights returns a positive relative speed for each of size ranks. A missing or invalid entry of speeds is replaced by
+// the mean of the valid entries.
 func weights(size int, speeds []float64) []float64 {
 	w := make([]float64, size)
 	var sum float64
@@ -48,8 +52,8 @@ func weights(size int, speeds []float64) []float64 {
 	return w
 }
 
-// shares divides lanes by weight. Each rank gets one lane first. Each further lane goes
-// to the rank that would finish it earliest, which minimizes the time of the slowest
+// shares returns how many lanes each rank gets, given the relative speeds w of the ranks. Each rank gets one lane
+// first. Each further lane goes to the rank that would finish it earliest, which minimizes the time of the slowest
 // rank. Ties go to the lower rank.
 func shares(lanes int, w []float64) []int {
 	n := make([]int, len(w))

@@ -7,14 +7,14 @@ import (
 	"slices"
 )
 
-// The metadata of a model file that say how its training data were encoded.
+// These keys in a model file's metadata record how the model's training data were encoded.
 const (
 	MetaInput = "lockstep.input" // the shape of records and targets, as JSON
-	MetaFit   = "lockstep.fit"   // how values of the data become numbers, as JSON
+	MetaFit   = "lockstep.fit"   // how raw values are converted to numbers, as JSON
 )
 
-// CodingOf returns how the training data of a model file were encoded: a manifest with only
-// Input and Fit, or nil if the metadata do not contain them.
+// CodingOf reads from a model file's metadata how the model's training data were encoded. It returns a manifest in
+// which only Input and Fit are set, or nil if the metadata lack either of them.
 func CodingOf(metadata map[string]string) (*Manifest, error) {
 	input, fit := metadata[MetaInput], metadata[MetaFit]
 	if input == "" || fit == "" {
@@ -49,7 +49,7 @@ func (m *Manifest) InputNames() []string {
 	}
 	var names []string
 	if m.Input.Tokens > 0 {
-		names = append(names, "") // unknown ids
+		names = append(names, "") // Token 0 stands for unknown ids.
 	}
 	for _, c := range m.Fit.Columns {
 		names = append(names, c.featureNames()...)
@@ -57,7 +57,8 @@ func (m *Manifest) InputNames() []string {
 	return names
 }
 
-// ColumnsOf returns the columns of a named input, in the order of a record. It returns all columns if the only input has no name.
+// ColumnsOf returns the table columns that make up the network input with the given name, in the order in which a
+// record stores them. If the network has a single unnamed input, ColumnsOf returns all columns.
 func (m *Manifest) ColumnsOf(input string) []Column {
 	if len(m.Input.Features) == 0 {
 		return m.Fit.Columns
@@ -72,11 +73,10 @@ func (m *Manifest) ColumnsOf(input string) []Column {
 	return slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(c Column) bool { return !has[c.Name] })
 }
 
-// ClassNames returns the names of the classes that the network distinguishes, or nil if
-// they have none.
+// ClassNames returns the names of the classes that the network distinguishes, or nil if the classes have no names.
 func (m *Manifest) ClassNames() []string {
 	if len(m.Input.Target.Shape) > 0 {
-		return m.Fit.Vocabulary // the target of each token is the next one
+		return m.Fit.Vocabulary // A language model predicts the next token, so its classes are the vocabulary.
 	}
 	return m.Fit.Classes
 }

@@ -5,58 +5,62 @@ import (
 	"strconv"
 )
 
-// Column describes how a column of a table, or a channel of an image, is encoded. A number v of the
-// file enters the network as (v - Shift) / Scale, unless Clip or Quantiles say otherwise.
+// Column describes how a column of a table, or a channel of an image, is encoded as features. By default, a number v in
+// the file enters the network as (v - Shift) / Scale. Clip and Quantiles change that formula.
 type Column struct {
 	Name  string  `json:"name"`
 	Type  string  `json:"type"` // "number", "category", "text", "id", "date", "list", "vector" or "image"
 	Shift float64 `json:"shift,omitempty"`
 	Scale float64 `json:"scale,omitempty"`
-	// Clip, unless it is 0, bounds a scaled number x smoothly: x / sqrt(1 + (x/Clip)²).
+	// Clip is a soft limit for the scaled number x, which becomes x / sqrt(1 + (x/Clip)²). Zero means no limit.
 	Clip float64 `json:"clip,omitempty"`
-	// Quantiles are those of the training set at equal steps from 0 to 1. If there are any, a number
-	// is encoded by its interpolated rank among them, from -√3 to √3.
+	// Quantiles holds evenly spaced quantiles of the training set, from the minimum to the maximum. If it is not empty,
+	// a number is encoded as its interpolated rank among the quantiles, scaled to the range from -√3 to √3.
 	Quantiles []float64 `json:"quantiles,omitempty"`
-	// Extensions has the quantiles of each later training whose numbers or dates lay elsewhere. Each adds a feature: the rank among them.
+	// Extensions holds one more list of quantiles for each time that the model was trained further on numbers or dates
+	// with a different range. Each list adds a feature, which is the value's rank among those quantiles.
 	Extensions [][]float64 `json:"extensions,omitempty"`
-	// Tails makes the feature a quarter of that rank plus 1.5 asinh((v - Shift) / Scale / 2), less its value at Shift.
+	// Tails selects an unbounded encoding, which keeps outliers apart. The feature is a quarter of the value's rank
+	// among Quantiles plus 1.5 asinh((v - Shift) / Scale / 2), offset so that v = Shift is encoded as 0.
 	Tails bool `json:"tails,omitempty"`
 	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
 	// number is an error.
 	Fill *float64 `json:"fill,omitempty"`
-	// Decimal is the decimal separator of the numbers in the file: ".", "," or "none" if
-	// all are whole, or "" if it is unknown. Unit is the text beside them, such as "%" or
-	// "€".
+	// Decimal is the decimal separator of the numbers in the file: "." or ",". It is "none" if all numbers are
+	// integers, and "" if the separator is unknown. Unit is the text that accompanies the numbers, such as "%" or "€".
 	Decimal string `json:"decimal,omitempty"`
 	Unit    string `json:"unit,omitempty"`
-	// Low and High are the smallest and the largest number in the training set; dates count seconds
-	// since 1970. Both are 0 if they are unknown.
+	// Low and High are the smallest and the largest value in the training set. Dates are given in seconds since 1970.
+	// Both fields are 0 if the range is unknown.
 	Low  float64 `json:"low,omitempty"`
 	High float64 `json:"high,omitempty"`
-	// Categories lists the words of a category column or the tags of a list, which has a feature for
-	// each: word i sets feature i to 1.
+	// Categories lists the values of a category column, or the tags of a list column. The column has one feature for
+	// each entry, and the value Categories[i] sets feature i to 1.
 	Categories []string `json:"categories,omitempty"`
-	// Other adds a feature that all words outside Categories share.
+	// Other adds one more feature, which stands for all values that are not in Categories.
 	Other bool `json:"other,omitempty"`
 	// Indicator adds a last feature that is 1 if the value is missing.
 	Indicator bool `json:"indicator,omitempty"`
-	// Optional means that some row of the training files, held out or not, has no value. A new record may then lack the key.
-	// Fits have it from rules 6 on.
+	// Optional means that the column is empty in at least one row of the training files, including the held-out rows. A
+	// record that is passed for prediction may then omit the column. The field is recorded from version 6 of the data
+	// rules on.
 	Optional bool `json:"optional,omitempty"`
-	// Token means that a number or category is one token of the vocabulary, beside those of a text.
+	// Token means that the column's number or category is encoded as one token, in the same vocabulary as the tokens of
+	// a text column.
 	Token bool `json:"token,omitempty"`
-	// Separator is between the tags of a list, or "" if the training set has none.
+	// Separator is the string between the tags in a list column. It is "" if the training set contains no separator.
 	Separator string `json:"separator,omitempty"`
-	// Calendar names the features of a date, in order. Order is that of day and month in the
-	// training file, "dmy" or "mdy", or "" if it does not matter.
+	// Calendar lists the names of the features that encode a date, in order. Order is the order of day and month in the
+	// training file: "dmy", "mdy", or "" if the order does not matter.
 	Calendar []string `json:"calendar,omitempty"`
 	Order    string   `json:"order,omitempty"`
-	// Shape is (channels, height, width) of an image, and Channels scale its bytes. A vector has one of them for each element.
+	// Shape is the (channels, height, width) of an image column, and Channels holds the scaling of each channel's
+	// bytes. For a vector column, Channels has one entry per element.
 	Shape    []int    `json:"shape,omitempty"`
 	Channels []Column `json:"channels,omitempty"`
 }
 
-// Width returns the number of features or tokens that encode a column other than a text.
+// Width returns the number of features or tokens that encode the column. It does not apply to text columns.
 func (c *Column) Width() int {
 	switch {
 	case c.Token || c.Type == "id":
@@ -67,7 +71,7 @@ func (c *Column) Width() int {
 	return len(c.featureNames())
 }
 
-// featureNames names the features of a column, or the tokens of an id.
+// featureNames returns the names of the column's features. For an id column it returns the names of the tokens.
 func (c *Column) featureNames() (names []string) {
 	if c.Type == "vector" {
 		for i := range c.Channels {

@@ -6,90 +6,98 @@ import (
 	"slices"
 )
 
-// Fit holds what was learned from the training files before training. It is applied
-// unchanged to test files and to later predictions.
+// Fit holds the preprocessing parameters, such as scales and vocabularies, that were fitted to the training files
+// before training. The same parameters are applied unchanged to test files and to later predictions.
 type Fit struct {
 	// Columns describes the inputs in the order of the record: the columns of a
 	// table, or the channels of an image.
 	Columns []Column `json:"columns,omitempty"`
-	// Target describes a target of numbers: an output p of the network means p*Scale +
-	// Shift in the units of the file. If the targets are named, it has a column for each, also for classes.
+	// Target describes the scaling of numeric targets: a network output p stands for p*Scale + Shift in the units of
+	// the file. If the job has named targets, Target has one column for each target, including class targets.
 	Target []Column `json:"target,omitempty"`
 	// Classes names the classes; class i is Classes[i].
 	Classes []string `json:"classes,omitempty"`
 	// Vocabulary lists the tokens; token i is Vocabulary[i].
 	Vocabulary []string `json:"vocabulary,omitempty"`
-	// Tokenizer is the version of the rules that cut text into tokens. 0 means 1: older
-	// fits have no version.
+	// Tokenizer is the version of the rules that split text into tokens. Older releases recorded no version, so 0 means
+	// version 1.
 	Tokenizer int `json:"tokenizer,omitempty"`
-	// Tokenizers are those of pretrained models, which encode some named inputs instead of Vocabulary.
+	// Tokenizers holds the tokenizers of pretrained models. A named input that has an entry here is encoded with that
+	// tokenizer instead of Vocabulary.
 	Tokenizers []Tokenizer `json:"tokenizers,omitempty"`
-	// Padded means that networks leave the padding of texts out. Older fits lack it, and their
-	// models keep counting the padding.
+	// Padded means that the network ignores the padding tokens of texts. Older releases did not set this field, so
+	// their models continue to treat padding as part of the text.
 	Padded bool `json:"padded,omitempty"`
-	// Decoder is the version of the rules that turn files into images; 0 is 1, of a fit that
-	// was made before there was another.
+	// Decoder is the version of the rules that decode image files. Releases that had only version 1 did not record it,
+	// so 0 means version 1.
 	Decoder int `json:"decoder,omitempty"`
-	// Splitter is the version of the rules that held records out of the training file at random. It is
-	// 0 for the first version, and if none were.
+	// Splitter is the version of the rules that chose random held-out records from the training file. It is 0 for the
+	// first version, and also if no records were held out at random.
 	Splitter int `json:"splitter,omitempty"`
-	// Separator is the field separator of the training table if the job sets data.decimal,
-	// which describes files of that dialect. Otherwise it is "".
+	// Separator is the field separator of the training table. It is recorded only if the job sets data.decimal, because
+	// that setting applies to files with this separator. Otherwise it is "".
 	Separator string `json:"separator,omitempty"`
-	// Chat means that a language model's training data has conversations in a chat template. System
-	// is the system message if all of them have the same.
+	// Chat means that a language model was trained on conversations in a chat template. System is the system message of
+	// those conversations, if they all have the same one.
 	Chat   bool   `json:"chat,omitempty"`
 	System string `json:"system,omitempty"`
-	// TemplateArguments is the JSON object chat_template_kwargs if all conversations have the same.
+	// TemplateArguments is the JSON object chat_template_kwargs of the training conversations, if they all have the
+	// same one.
 	TemplateArguments string `json:"template_arguments,omitempty"`
-	// Formatted means that some of these conversations were in the template already.
+	// Formatted means that some training conversations were already formatted with the chat template in the data files.
 	Formatted bool `json:"formatted,omitempty"`
-	// Omitted is the template's default system turn if such conversations lack it. Prompts then lack it too.
+	// Omitted is the chat template's default system turn, if the preformatted training conversations lack that turn.
+	// Prompts then leave the turn out as well.
 	Omitted string `json:"omitted,omitempty"`
-	// Time describes the times of a series; nil if none are read.
+	// Time describes the time column of a time series. It is nil if the job reads no times.
 	Time *Time `json:"time,omitempty"`
-	// Forecast says how the windows of a series are made. Fits of older versions lack it: their
-	// test windows stay within the test rows, and a change of daylight saving time is a gap.
+	// Forecast describes how a time series is cut into input windows. Older releases did not record it. For their
+	// models, test windows stay within the test rows, and a change of daylight saving time counts as a gap in the
+	// series.
 	Forecast *Forecast `json:"forecast,omitempty"`
-	// Interactions is nil unless the data is for recommendations. Classes then names the items.
+	// Interactions is set only for the data of a recommender. Classes then holds the names of the items.
 	Interactions *Interactions `json:"interactions,omitempty"`
 }
 
-// HoldsRecords reports whether the fit, and so a model file, has records of the data: the items of every user.
+// HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That
+// is the case for a recommender, which stores the items of every user.
 func (f *Fit) HoldsRecords() bool { return f.Interactions != nil }
 
-// Interactions holds what a recommender knows of its users and items.
+// Interactions holds the data that a recommender keeps about its users and items.
 type Interactions struct {
-	// MinRating is the lowest rating of an item that its user likes.
+	// MinRating is the lowest rating that counts as a user liking an item.
 	MinRating float64 `json:"min_rating,omitempty"`
-	// Likes has, for each item, the number of users who like it, or with data.repeats of their rows.
+	// Likes holds, for each item, the number of users who like the item. If the job sets data.repeats, it counts the
+	// rows of those users instead.
 	Likes []int64 `json:"likes"`
-	// Histories has the items of all users, held-out ones included, as package dataset encodes them.
-	// Manifests of held-out sets lack it.
+	// Histories holds the items of every user, including held-out items, in the encoding of package dataset. It is
+	// empty in the manifests of held-out splits.
 	Histories []byte `json:"histories,omitempty"`
-	// Extensible means that the items in new records extend the histories. Fits of release 0.4 lack it, and
-	// their models read only the user.
+	// Extensible means that items in the records passed for prediction are added to the user's history. Release 0.4 did
+	// not set this field, so its models read only the user from a record.
 	Extensible bool `json:"extensible,omitempty"`
 }
 
-// Forecast holds what was learned about the series of a table.
+// Forecast holds the preprocessing parameters for forecasting the time series in a table.
 type Forecast struct {
-	// Season is the number of rows after which the target repeats; 1 if it does not.
+	// Season is the length of the target's seasonal cycle, in rows. It is 1 if the target is not seasonal.
 	Season int `json:"season"`
-	// Ahead lists the features that follow Fit.Columns in each row of a window, and describe the
-	// row that is the horizon later: columns that are known in advance, then the calendar.
+	// Ahead lists the features that are known in advance: first the known table columns, then the calendar features.
+	// They follow Fit.Columns in each row of an input window, and describe the row that lies one forecast horizon
+	// later.
 	Ahead []Column `json:"ahead,omitempty"`
-	// WindowScaling means that each window's targets are standardized by its own statistics.
-	// Deviations then holds, by series, the usual standard deviation of each target within a window.
+	// WindowScaling means that the targets of each input window are standardized with that window's own statistics.
+	// Deviations then maps each series to the typical standard deviation of each target within a window.
 	WindowScaling bool                 `json:"window_scaling,omitempty"`
 	Deviations    map[string][]float64 `json:"deviations,omitempty"`
-	// SmoothedSeason is the season of the forecasts that data.smoothing appends; 0 without them.
+	// SmoothedSeason is the season length of the forecasts that the job setting data.smoothing appends to the input. It
+	// is 0 if no such forecasts are appended.
 	SmoothedSeason int `json:"smoothed_season,omitempty"`
-	// NonNegative names the targets without a negative value in the training rows.
+	// NonNegative lists the targets that have no negative value in the training rows.
 	NonNegative []string `json:"non_negative,omitempty"`
 }
 
-// RowColumns returns the columns of one row of the input: Columns, and those ahead in a series.
+// RowColumns returns the columns of one input row: Columns, followed by Forecast.Ahead for a time series.
 func (f Fit) RowColumns() []Column {
 	if f.Forecast == nil {
 		return f.Columns
@@ -97,25 +105,27 @@ func (f Fit) RowColumns() []Column {
 	return slices.Concat(f.Columns, f.Forecast.Ahead)
 }
 
-// Time says how the rows of a series follow each other.
+// Time describes how the times of a time series are written, and how far apart its rows are.
 type Time struct {
 	// Order is the order of day and month in the file, "dmy" or "mdy", or "" if it does
 	// not matter.
 	Order string `json:"order,omitempty"`
-	// Part is "quarter" or "week" if the time has two columns, the year and the number of such a part of it.
-	// For other equal parts than these and months it is their number, such as "13".
+	// Part is set if the time consists of two columns: the year, and the number of a period within the year. It is
+	// "quarter" or "week" for those periods. For equal periods other than quarters, weeks and months, it is the number
+	// of periods per year, such as "13".
 	Part string `json:"part,omitempty"`
-	// Numbers means that the times are plain numbers, even if those of a later file could be serial dates or Unix times.
+	// Numbers means that the times are plain numbers. The times in later files are then read as plain numbers too, even
+	// if they look like serial dates or Unix times.
 	Numbers bool `json:"numbers,omitempty"`
-	// Step is the distance between neighbouring rows, in seconds or in the unit of a
-	// column of numbers. 0 means that all rows are neighbours, whatever their times.
+	// Step is the interval between consecutive rows, in seconds or, for a numeric time column, in that column's unit.
+	// Zero means that all rows count as consecutive, whatever their times are.
 	Step float64 `json:"step,omitempty"`
-	// Workdays means that Saturdays and Sundays do not count.
+	// Workdays means that the series skips Saturdays and Sundays.
 	Workdays bool `json:"workdays,omitempty"`
 }
 
-// Same reports whether records encoded by f and by g mean the same to a network. How the
-// files write numbers does not matter.
+// Same reports whether f and g encode records in the same way, so that a network can take either encoding. Differences
+// in how the files format their numbers are ignored.
 func (f Fit) Same(g Fit) bool {
 	a, err := json.Marshal(f.coded())
 	b, err2 := json.Marshal(g.coded())

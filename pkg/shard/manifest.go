@@ -13,8 +13,8 @@ import (
 // Version is the version of the manifest's format.
 const Version = 1
 
-// Manifest holds everything that a worker needs to deal, read, verify and decode the
-// records of one split of a dataset. It does not change once it is built.
+// Manifest holds everything that a worker needs to sample, read, verify and decode the records of one split of a
+// dataset. A Manifest does not change once it is built.
 type Manifest struct {
 	Version int    `json:"version"`
 	Format  string `json:"format"`
@@ -22,27 +22,30 @@ type Manifest struct {
 	// Records is the number of records. Shards covers them without gaps or overlaps.
 	Records int64   `json:"records"`
 	Shards  []Shard `json:"shards"`
-	// Refit, in the manifest of the training split, describes the split All of a job with data.refit.
+	// Refit describes the split [All], on which a job with data.refit trains again at the end. It is set only in the
+	// manifest of the training split.
 	Refit *Part `json:"refit,omitempty"`
 	// Window is the number of records that are shuffled together.
 	Window int64 `json:"window"`
-	// Preshuffled means that the shards have the records in a fixed random order: see FileIndex.
+	// Preshuffled means that the shards store the records in a fixed random order instead of the order of the input
+	// files. [Manifest.FileIndex] maps between the two orders.
 	Preshuffled bool `json:"preshuffled,omitempty"`
-	// Planes says how records are stored, in the order that the checksums use.
+	// Planes lists the stored columns of the records, in the order in which the shard checksums cover them.
 	Planes []Plane `json:"planes"`
 	Input  Input   `json:"input"`
 	Fit    Fit     `json:"fit"`
-	// Borders holds, for classes whose share in the test set differs from
-	// data.test.fraction, the random draw, from 0 to 1, below which a record is in the
-	// test set.
+	// Borders holds a threshold for each class whose fraction in the test set differs from data.test.fraction. Each
+	// record draws a random number from 0 to 1, and belongs to the test set if that number is below the threshold of
+	// its class.
 	Borders map[string]float32 `json:"borders,omitempty"`
-	// HeldBorders does the same for the validation set.
+	// HeldBorders holds the per-class thresholds for the validation set, as Borders does for the test set.
 	HeldBorders map[string]float32 `json:"held_borders,omitempty"`
-	// Naive holds the metrics of the naive forecast for a series, which predicts the last
-	// known value of the target. They are in the units of the file. Those of the seasonal naive
-	// forecast begin with SeasonalPrefix.
+	// Naive holds, for a time series, the metrics of the naive forecast, which repeats the last known value of the
+	// target. The metrics are in the units of the file. The keys for the seasonal naive forecast begin with
+	// [SeasonalPrefix].
 	Naive map[string]float64 `json:"naive,omitempty"`
-	// Series lists the series in the order of their records, for a held-out split of a job with data.refit.
+	// Series lists the time series in the order of their records. It is set for the held-out splits of a job with
+	// data.refit.
 	Series []Series `json:"series,omitempty"`
 }
 
@@ -53,13 +56,14 @@ type Part struct {
 	Planes  []Plane `json:"planes"`
 }
 
-// Series is a run of records from one time series.
+// Series describes consecutive records that come from the same time series.
 type Series struct {
 	Name    string `json:"name"`
 	Records int64  `json:"records"`
 }
 
-// All returns the manifest of the split All, or nil if m has no Refit.
+// All returns the manifest of the split [All], which has the training and the held-out records together. It returns nil
+// if m.Refit is not set.
 func (m *Manifest) All() *Manifest {
 	if m == nil || m.Refit == nil {
 		return nil
@@ -69,13 +73,13 @@ func (m *Manifest) All() *Manifest {
 	return &all
 }
 
-// SeasonalPrefix begins the names of the seasonal naive forecast's metrics in Manifest.Naive.
+// SeasonalPrefix is the prefix of those keys in Manifest.Naive that hold metrics of the seasonal naive forecast.
 const SeasonalPrefix = "seasonal_"
 
-// Split names a part of a job's records.
+// Split identifies a subset of a job's records, such as the training set or the test set.
 type Split string
 
-// These are the splits.
+// These are the splits that a job's data can have.
 const (
 	Train      Split = "train"
 	Test       Split = "test"
@@ -84,52 +88,56 @@ const (
 	All Split = "all"
 )
 
-// Shard is a run of records.
+// Shard is a range of consecutive records that are stored, fetched and checksummed together.
 type Shard struct {
 	First   int64 `json:"first"`
 	Records int64 `json:"records"`
-	// SHA256 (hex) covers the bytes of the shard's records: all of the first plane, then
-	// all of the second, and so on.
+	// SHA256 is the hex checksum of the shard's records. It covers the shard's bytes of the first stored column (see
+	// [Plane]), then those of the second column, and so on.
 	SHA256 string `json:"sha256"`
 }
 
-// Plane is a stored column: a part that every record has. Numbers are little-endian.
+// Plane describes one stored column of a dataset, such as the inputs or the class labels. Every record has a value in
+// every plane. Numbers are stored little-endian.
 type Plane struct {
 	Role  Role `json:"role"`
 	Type  Type `json:"type"`
 	Count int  `json:"count"` // numbers per record; the maximum if the length is variable
-	// Name is that of one of Input.Features or Input.Targets, or "" for an unnamed input or target.
+	// Name is the name of the entry in Input.Features or Input.Targets that this plane stores. It is "" for an unnamed
+	// input or target.
 	Name string `json:"name,omitempty"`
-	// Variable columns are stored without padding, behind an index of IndexBytes per record. Total
-	// counts the numbers of all records, Longest those of the longest.
+	// Variable means that the records differ in length. The column is then stored without padding, after an index that
+	// has IndexBytes bytes per record. Total is the sum of the records' lengths and Longest is the greatest length,
+	// both counted in numbers.
 	Variable bool  `json:"variable,omitempty"`
 	Total    int64 `json:"total,omitempty"`
 	Longest  int   `json:"longest,omitempty"`
 }
 
-// IndexBytes is the size of an entry in the index of a variable column: the offsets, in bytes,
-// at which the record begins and ends, each a uint64.
+// IndexBytes is the size of one entry in the index of a variable-length column. An entry consists of two uint64 values:
+// the byte offsets at which the record begins and ends.
 const IndexBytes = 16
 
-// Role says what a plane becomes in a batch.
+// Role specifies what a stored column is used for in a batch, such as the input or the target.
 type Role string
 
-// These are the roles. A dataset has at most one column of each role and name.
+// These are the roles of stored columns. A dataset has at most one column for each combination of role and name.
 const (
-	RoleX      Role = "x"      // the input, numbers
-	RoleTokens Role = "tokens" // the input, integers for an embedding
-	RoleClass  Role = "class"  // the target, one or more classes
-	RoleY      Role = "y"      // the target, numbers
+	RoleX      Role = "x"      // a numeric input
+	RoleTokens Role = "tokens" // an input of token ids for an embedding
+	RoleClass  Role = "class"  // a target of one or more class labels
+	RoleY      Role = "y"      // a numeric target
 	RoleWeight Role = "weight" // the weight of the record in the loss
-	RoleMask   Role = "mask"   // the weight of a named target in its loss; 0 if it is missing
-	// RoleScaling holds a scale and a shift for each column of the target: see Target.Scaled.
+	RoleMask   Role = "mask"   // the loss weight of a named target; 0 if the target is missing
+	// RoleScaling holds the record's own scale and shift for each column of the target. They convert the target back to
+	// the units of the file; see Target.Scaled.
 	RoleScaling Role = "scaling"
 )
 
-// Type says how a number is stored.
+// Type is the data type in which the numbers of a column are stored.
 type Type string
 
-// These are the types.
+// These are the data types of stored numbers.
 const (
 	U8  Type = "u8"
 	U16 Type = "u16"
@@ -150,31 +158,33 @@ func (t Type) Size() int {
 	return 0
 }
 
-// Bytes returns the size of the column in one record; the maximum if it is variable.
+// Bytes returns how many bytes one record takes in this column. For a variable-length column it returns the maximum.
 func (p Plane) Bytes() int { return p.Count * p.Type.Size() }
 
-// Input describes one record as a network sees it.
+// Input describes the shapes of one record's inputs and targets, as a network receives them.
 type Input struct {
 	// Shape is the shape of one record: (channels, height, width), (features) or (time).
 	Shape []int `json:"shape"`
 	// Tokens is the size of the vocabulary; 0 means that the input consists of numbers.
 	Tokens int    `json:"tokens,omitempty"`
 	Target Target `json:"target"`
-	// Features replace Shape and Tokens if the inputs are named, and Targets replace Target.
+	// Features and Targets are used if the job gives names to its inputs or targets. Features then replaces Shape and
+	// Tokens, and Targets replaces Target.
 	Features []Feature `json:"features,omitempty"`
 	Targets  []Target  `json:"targets,omitempty"`
 }
 
-// Feature is a named input.
+// Feature describes one named input of a network.
 type Feature struct {
 	Name string `json:"name"`
-	// Columns names the columns of Fit.Columns that it encodes, in order.
+	// Columns lists, in order, the names of the entries in Fit.Columns that make up this input.
 	Columns []string `json:"columns"`
-	// Shape and Tokens are as in Input. If Variable is set, Shape[0] is the maximum length.
+	// Shape is the shape of this input in one record. Tokens is the size of the vocabulary, or 0 for a numeric input.
+	// If Variable is set, the length differs between records and Shape[0] is the maximum length.
 	Shape    []int `json:"shape"`
 	Tokens   int   `json:"tokens,omitempty"`
 	Variable bool  `json:"variable,omitempty"`
-	// Unpooled is the number of first positions that pooling leaves out.
+	// Unpooled is the number of leading positions, such as the tokens of a prompt, that pooling layers skip.
 	Unpooled int `json:"unpooled,omitempty"`
 }
 
@@ -185,15 +195,16 @@ type Target struct {
 	Classes int    `json:"classes,omitempty"`
 	// Shape is the shape of one record's target; it is empty for a single class.
 	Shape []int `json:"shape,omitempty"`
-	// Name identifies one of Input.Targets. It is the name of its column in Fit.Target.
+	// Name identifies the target within Input.Targets. The target's column in Fit.Target has the same name.
 	Name string `json:"name,omitempty"`
-	// Along names a feature of variable length if the target has a value for each of its positions.
+	// Along is set if the target has one value for each position of a variable-length input. It is the name of that
+	// input.
 	Along string `json:"along,omitempty"`
-	// Scaled, unless it is 0, is the number of columns of a target that each record scales in its own
-	// way: y*scale + shift has the units of the file. The columns are the last axis.
+	// Scaled is the number of target columns if each record has its own scale and shift for them, and 0 otherwise. The
+	// columns form the last axis of the target. A value y stands for y*scale + shift in the units of the file.
 	Scaled int `json:"scaled,omitempty"`
-	// Incomplete means that some numbers of a record's target may be missing, and are then NaN. Missing
-	// classes are marked by a plane of RoleMask, which has a 0 for each.
+	// Incomplete means that a record may lack some of its target values. A missing number is stored as NaN. A missing
+	// class is marked by a 0 in the stored column that has [RoleMask].
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 
@@ -203,7 +214,7 @@ const (
 	Value = "value"
 )
 
-// RecordBytes returns the stored size of one record; the mean if it is variable.
+// RecordBytes returns the stored size of one record. If records vary in length, it returns the mean size.
 func (m *Manifest) RecordBytes() int64 {
 	var n int64
 	for _, p := range m.Planes {
@@ -219,7 +230,7 @@ func (m *Manifest) RecordBytes() int64 {
 // Encode returns the manifest as JSON. Equal manifests have equal bytes.
 func (m *Manifest) Encode() []byte {
 	b, err := json.Marshal(m)
-	if err != nil { // Fit contains NaN or infinity, which Validate refuses
+	if err != nil { // Marshal fails only if Fit contains NaN or infinity, which Validate rejects.
 		panic(fmt.Sprintf("shard: manifest does not encode: %v", err))
 	}
 	return b
@@ -258,6 +269,7 @@ func (m *Manifest) Validate() error {
 	if m.Window <= 0 {
 		bad("window %d: must be at least 1", m.Window)
 	}
+	// The shards must cover the records in order, without gaps or overlaps.
 	var next int64
 	for i, s := range m.Shards {
 		if s.First != next || s.Records <= 0 {
@@ -272,6 +284,7 @@ func (m *Manifest) Validate() error {
 	if next != m.Records && len(errs) == 0 {
 		bad("shards hold %d records of %d", next, m.Records)
 	}
+	// Each stored column needs a valid type and size, and a unique role and name. At least one column must be an input.
 	seen, input := map[Plane]bool{}, false
 	for i, p := range m.Planes {
 		key := Plane{Role: p.Role, Name: p.Name}
@@ -286,6 +299,7 @@ func (m *Manifest) Validate() error {
 	if !input {
 		bad("no plane %q or %q: records have no input", RoleX, RoleTokens)
 	}
+	// JSON cannot represent NaN or infinity, so Encode would fail on such values.
 	for _, c := range append(append([]Column(nil), m.Fit.Columns...), m.Fit.Target...) {
 		if !finite(c.Shift) || !finite(c.Scale) || c.Fill != nil && !finite(*c.Fill) {
 			bad("column %q: shift, scale and fill must be finite", c.Name)
@@ -296,9 +310,8 @@ func (m *Manifest) Validate() error {
 
 func finite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }
 
-// These constants bound the results of Cut and WindowFor. Small datasets still get
-// enough shards to be mixed between lanes, and large ones few enough to keep the manifest
-// small.
+// These constants bound the results of Cut and WindowFor. They give a small dataset enough shards to shuffle well, and
+// a large dataset few enough shards to keep its manifest small.
 const (
 	minShardBytes = 16 << 10
 	maxShardBytes = 64 << 20
@@ -308,9 +321,9 @@ const (
 	maxWindow     = 1 << 20
 )
 
-// Cut divides records of recordBytes each into about 128 shards, each from 16 KiB to 64
-// MiB, but with at least one record. Their sizes differ by at most one record. The
-// checksums are left empty.
+// Cut divides a dataset into shards, given the number of records and the size of one record. It aims for about 128
+// shards of 16 KiB to 64 MiB each, but a shard has at least one record. The shard sizes differ by at most one record.
+// The checksums are left empty.
 func Cut(records, recordBytes int64) []Shard {
 	if records <= 0 {
 		return nil
@@ -332,8 +345,8 @@ func Cut(records, recordBytes int64) []Shard {
 	return shards
 }
 
-// WindowFor returns the window for records of recordBytes each: 64 MiB of them, but at
-// least 256 and at most 2^20 records.
+// WindowFor returns how many records of recordBytes bytes each are shuffled together. That is as many as fit into 64
+// MiB, but at least 256 and at most 2^20 records.
 func WindowFor(recordBytes int64) int64 {
 	return min(max(windowBytes/max(recordBytes, 1), minWindow), maxWindow)
 }

@@ -6,15 +6,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// This file has the options of a training set's sampler. Call them before the sampler is used.
+// This file holds the methods that configure the sampler of a training set. Call them before the sampler is first used.
 
-// KeepLanes makes each record stay in the lane that it has in the first epoch; each epoch
-// shuffles the lane's windows and the records in them.
+// KeepLanes keeps each record in the lane (the fixed slice of the global batch) that it has in the first epoch. Later
+// epochs shuffle only within each lane: they permute the lane's windows of records, and the records within each window.
 func (d *Sampler) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
 
-// SetEpochs divides the records into consecutive draws of equal size, of which epoch e uses only number e mod draws.
-// inOrder turns shuffling off: step s has the records from s times the global batch on. dropLast leaves out the
-// last step of every epoch if its batch is short.
+// SetEpochs configures which records make up an epoch.
+//
+// The records are divided into draws consecutive parts of equal size, and epoch e uses only part e mod draws. If
+// inOrder is set, nothing is shuffled, so step s begins at record s times the global batch size. If dropLast is set,
+// each epoch omits its last step when that step's batch is not full.
 func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
 	if draws < 1 || all%int64(draws) != 0 {
@@ -30,15 +32,16 @@ func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	return nil
 }
 
-// SetFed gives every epoch a number of full steps, for a job whose batches are not in the manifest. The sampler then
-// knows only sizes, and no shards.
+// SetFed configures the sampler for a job whose client sends the batches during training, so that they are not in the
+// manifest. Every epoch gets the given number of full steps. The sampler can then report only sizes, not shards.
 func (d *Sampler) SetFed(steps int) {
 	d.records = int64(steps) * int64(d.batch)
 	d.shuffle, d.ordered = false, true
 }
 
-// StartAt makes step 0 of epoch 0 the given step of the given epoch, for a job that continues another. Every epoch
-// then lacks the steps before that one. Call it after the other options.
+// StartAt shifts the sampler for a job that continues another job. Step 0 of epoch 0 then returns the records of the
+// given step and epoch. The steps before the given step are omitted from every epoch. Call StartAt after the other
+// configuration methods.
 func (d *Sampler) StartAt(epoch, step int) error {
 	if steps := d.StepsPerEpoch(); epoch < 0 || step < 0 || step >= steps {
 		return fmt.Errorf("there is no step %d of epoch %d, because an epoch has the steps 0 to %d", step, epoch, steps-1)
@@ -47,7 +50,7 @@ func (d *Sampler) StartAt(epoch, step int) error {
 	return nil
 }
 
-// Start returns the arguments of StartAt.
+// Start returns the epoch and step that were passed to StartAt, or zeros if StartAt was not called.
 func (d *Sampler) Start() (epoch, step int) { return d.firstEpoch, d.firstStep }
 
 // EpochRecords returns the number of records that an epoch uses.
@@ -59,10 +62,12 @@ func (d *Sampler) EpochRecords() int64 {
 	return records
 }
 
-// drawStart returns the first record of an epoch's draw.
+// drawStart returns the number of the first record that an epoch may use. It is 0 unless SetEpochs has divided the
+// records into several parts (draws).
 func (d *Sampler) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.records }
 
-// orderedShardsLocked is WindowShards for records in order, where all lanes share the windows of the stream.
+// orderedShardsLocked implements WindowShards for a sampler that returns the records in order. All lanes then read from
+// the same shards, so the result does not depend on the lane.
 func (d *Sampler) orderedShardsLocked(epoch, step int) (shards []int, until int) {
 	lo, hi := d.positions(step)
 	window := d.unshuffledWindow

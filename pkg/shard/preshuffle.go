@@ -6,14 +6,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// The permutation of a preshuffled split is a Feistel network on the smallest square that holds its records. It is
-// applied again while the result is not a record (cycle walking). It needs no memory, and depends only on the number of
-// records, so jobs with different seeds share their shards. Hashes of models depend on it, so it must never change.
+// A preshuffled split stores its records in a fixed pseudorandom order. The permutation is a Feistel network on the
+// cells of the smallest square grid that holds all records. If the result is not a valid record number, the network is
+// applied again (cycle walking).
+//
+// This permutation needs no memory. It depends only on the number of records, so jobs with different seeds can share
+// their shards. The hashes of trained models depend on it, so it must never change.
 
 const feistelRounds = 4
 
-// FileIndex returns the index that a stored record has among the split's records in the order of the files.
-// Both are from 0 to Records-1, and are equal unless the split is preshuffled.
+// FileIndex converts the index of a record in the shards to the index that the record has in the split's input files.
+// Both indexes range from 0 to Records-1. They are equal unless the split is preshuffled.
 func (m *Manifest) FileIndex(stored int64) int64 {
 	return m.permute(stored, func(row, column, side int64) (int64, int64) {
 		for round := range feistelRounds {
@@ -33,7 +36,8 @@ func (m *Manifest) StoredIndex(inFile int64) int64 {
 	})
 }
 
-// permute restricts a permutation of the square to the records.
+// permute maps the record index i to another record index. square is a permutation of the cells of a square grid, which
+// may have more cells than there are records. permute applies it repeatedly until the result is a valid index.
 func (m *Manifest) permute(i int64, square func(row, column, side int64) (int64, int64)) int64 {
 	if !m.Preshuffled || i < 0 || i >= m.Records {
 		return i
@@ -48,7 +52,7 @@ func (m *Manifest) permute(i int64, square func(row, column, side int64) (int64,
 	}
 }
 
-// roundOffset is the round function, with values from 0 to side-1.
+// roundOffset is the round function of the Feistel network. It returns a pseudorandom value from 0 to side-1.
 func roundOffset(round int, half, side int64) int64 {
 	return int64(philox.New(0, philox.Records, 0, round, 0).Uint32(uint64(half))) * side >> 32
 }

@@ -5,11 +5,15 @@ import (
 	"math"
 )
 
-// maxRuns bounds the memory of a sampler without a manifest, at about 50 bytes for each run.
+// maxRuns limits the number of runs of consecutive records that ForRecords shuffles. Each run takes about 50 bytes, so
+// this bounds the sampler's memory.
 const maxRuns = 1 << 20
 
-// ForRecords is NewSampler for the records 0 to n-1 that a program reads by itself, without a manifest. Each epoch is
-// a random permutation of all of them. Above 2^20 records it permutes short runs, and shuffles those within windows.
+// ForRecords returns a shuffling sampler for the records 0 to n-1. Unlike [NewSampler] it needs no manifest, so it
+// suits a program that reads its records itself.
+//
+// Each epoch is a random permutation of all records. Above 2^20 records the shuffle has two levels: it permutes short
+// runs of consecutive records, and then shuffles the records within large windows.
 func ForRecords(n int64, seed uint64, lanes, globalBatch int) (*Sampler, error) {
 	if n < 1 || n > math.MaxInt32 {
 		return nil, fmt.Errorf("%d records: must be 1 to %d", n, math.MaxInt32)

@@ -9,56 +9,61 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// Sampler answers which records lane v uses in step s of epoch e. The answers depend only
-// on the arguments of NewSampler, Sequential or ForRecords; the Sampler just caches the latest
-// permutations. It is safe for concurrent use.
+// Sampler determines which records each lane uses in each step of each epoch. A lane is a fixed slice of every global
+// batch.
+//
+// The results depend only on the arguments of the constructor ([NewSampler], [Sequential] or [ForRecords]) and of
+// configuration methods such as [Sampler.SetEpochs]. Apart from those, a Sampler only caches its latest permutations.
+// It is safe for concurrent use.
 type Sampler struct {
 	shards           []Shard
-	records          int64 // of one draw
+	records          int64 // the number of records in one draw, which is the part of the data that an epoch uses
 	draws            int
 	window           int64
-	unshuffledWindow int64 // the window without shuffling, which only bounds the shards that are open
+	unshuffledWindow int64 // the window size when nothing is shuffled; it only limits how many shards are open at once
 	seed             uint64
 	lanes            int
 	batch            int
 	shuffle          bool
-	sticky           bool // every epoch has the stream of the first
-	ordered          bool // position p is record p
+	sticky           bool // If set, every epoch reuses the first epoch's shard order; see KeepLanes.
+	ordered          bool // If set, the records are used in their stored order.
 	dropLast         bool
-	firstEpoch       int // see StartAt
+	firstEpoch       int // the epoch at which sampling starts; see StartAt
 	firstStep        int
 
 	mu     sync.Mutex // guards the fields below
-	stream *stream    // the latest epoch
+	stream *stream    // the cached shard order of the latest epoch
 	perm   []laneWindow
-	orders []laneOrder // only with KeepLanes
+	orders []laneOrder // each lane's cached window order; used only with KeepLanes
 }
 
-// stream is the order of the shards in one epoch.
+// stream is the sequence of records that results from one epoch's order of the shards.
 type stream struct {
 	epoch int
-	first int64   // the first record of the draw, which may begin and end within shards
-	order []int   // shard numbers
-	start []int64 // start[i] is the stream position of the first record of order[i]; the last entry is the end
+	first int64 // the first record that the epoch uses; the epoch's range may begin and end in the middle of a shard
+	order []int // shard numbers
+	// start[i] is the position in the stream at which shard order[i] begins. The last entry is the length of the
+	// stream.
+	start []int64
 }
 
-// laneWindow is the permutation of a lane's current window.
+// laneWindow caches the permutation of the window of records that one lane is currently reading.
 type laneWindow struct {
 	epoch  int
-	number int64 // -1: none yet
+	number int64 // the index of the window, or -1 if nothing is cached yet
 	at     []int32
 }
 
-// laneOrder is the order of a lane's windows in one epoch.
+// laneOrder caches the order in which one lane visits its windows of records in one epoch.
 type laneOrder struct {
 	epoch   int
 	windows []int64
-	last    int64 // the index in windows of the last window, which may be short
+	last    int64 // the index in windows of the highest-numbered window, which may be shorter than the others
 }
 
-// NewSampler returns the sampler of a training set, whose records are shuffled anew in each
-// epoch, depending on seed. globalBatch is the number of records per step, at least one
-// per lane.
+// NewSampler returns a sampler for a training set. It shuffles the records anew in each epoch, in an order that seed
+// determines. globalBatch is the number of records per step. Each batch is divided into the given number of fixed
+// slices (lanes), so globalBatch must be at least lanes.
 func NewSampler(m *Manifest, seed uint64, lanes, globalBatch int) (*Sampler, error) {
 	d, err := Sequential(m, lanes, globalBatch)
 	if err != nil {
@@ -69,8 +74,9 @@ func NewSampler(m *Manifest, seed uint64, lanes, globalBatch int) (*Sampler, err
 	return d, nil
 }
 
-// Sequential returns the sampler of an evaluation: one pass without shuffling, in which
-// lane v uses the v-th piece of the records in order. All epochs are the same.
+// Sequential returns a sampler for evaluation, which makes one pass without shuffling. It cuts the records into one
+// contiguous piece per lane (a fixed slice of the global batch), and lane v reads piece v in order. All epochs are the
+// same.
 func Sequential(m *Manifest, lanes, globalBatch int) (*Sampler, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
@@ -90,41 +96,42 @@ func newSampler(shards []Shard, records, window int64, lanes, globalBatch int) (
 	return d, nil
 }
 
-// Lanes returns the number of lanes.
+// Lanes returns the number of lanes, the fixed slices into which every global batch is divided.
 func (d *Sampler) Lanes() int { return d.lanes }
 
 // Records returns the number of records in the manifest.
 func (d *Sampler) Records() int64 { return d.records * int64(d.draws) }
 
-// Endless reports whether there is more than one epoch. An evaluation has only one.
+// Endless reports whether the sampler provides any number of epochs, as for training. A sampler for evaluation provides
+// only one epoch.
 func (d *Sampler) Endless() bool { return d.shuffle || d.ordered }
 
-// StepsPerEpoch returns the number of steps per epoch. The last may be short.
+// StepsPerEpoch returns the number of steps per epoch. The last step may have a smaller batch.
 func (d *Sampler) StepsPerEpoch() int {
 	b := int64(d.batch)
 	return int((d.EpochRecords() + b - 1) / b)
 }
 
-// StepRecords returns the number of records in a step over all lanes.
+// StepRecords returns the size of the global batch in the given step.
 func (d *Sampler) StepRecords(step int) int {
 	lo, hi := d.positions(step)
 	return int(hi - lo)
 }
 
-// LaneCount returns the number of records of a lane in a step.
+// LaneCount returns how many records of the given step's batch belong to the given lane.
 func (d *Sampler) LaneCount(step, lane int) int {
 	lo, hi := d.uses(step, lane)
 	return int(hi - lo)
 }
 
-// MaxLaneCount returns the largest possible LaneCount.
+// MaxLaneCount returns the largest number of records that one lane can have in one step.
 func (d *Sampler) MaxLaneCount() int {
 	most := int(min(d.records, int64(d.batch)))
 	return (most + d.lanes - 1) / d.lanes
 }
 
-// positions returns the range of stream positions that a step covers. It is empty outside
-// the epoch.
+// positions returns the range [lo, hi) of the epoch's record positions that a step covers. The range is empty if the
+// epoch has no such step.
 func (d *Sampler) positions(step int) (lo, hi int64) {
 	if step < 0 || step >= d.StepsPerEpoch() {
 		return 0, 0
@@ -133,7 +140,8 @@ func (d *Sampler) positions(step int) (lo, hi int64) {
 	return lo, min(lo+int64(d.batch), d.records)
 }
 
-// uses returns the range of a lane's uses that a step covers.
+// uses returns which of a lane's records a step consumes. The records of the lane are counted from 0 in the order of
+// their use in the epoch, and the step consumes the range [lo, hi).
 func (d *Sampler) uses(step, lane int) (lo, hi int64) {
 	if lane < 0 || lane >= d.lanes {
 		return 0, 0
@@ -142,27 +150,30 @@ func (d *Sampler) uses(step, lane int) (lo, hi int64) {
 	return d.upTo(a, lane), d.upTo(b, lane)
 }
 
-// upTo returns how many positions below p belong to lane.
+// upTo returns how many of an epoch's first p record positions belong to lane. Positions are assigned to the lanes
+// round-robin.
 func (d *Sampler) upTo(p int64, lane int) int64 {
 	v := int64(d.lanes)
 	return (p + v - 1 - int64(lane)) / v
 }
 
-// piece returns the start and length of the lane's piece of the stream.
+// piece returns the start and the length of the contiguous part of the epoch's record stream that a lane reads.
 func (d *Sampler) piece(lane int) (lo, n int64) {
 	v := int64(d.lanes)
 	l := int64(lane)
-	// The lanes below this one have records/v records, the first records%v one more.
+	// Each earlier lane has records/v records, and the first records%v lanes have one more.
 	lo = l*(d.records/v) + min(l, d.records%v)
 	return lo, d.upTo(d.records, lane)
 }
 
-// MicroBatch returns the records of a lane in (epoch, step), in the order of their use,
-// and reuses the memory of dst. A step or lane that does not exist has no records.
+// MicroBatch returns the numbers of the records that a lane (a fixed slice of the global batch) uses in the given epoch
+// and step, in the order of their use. It reuses the memory of dst. The result is empty if the step or the lane does
+// not exist.
 func (d *Sampler) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	dst = dst[:0]
 	epoch += d.firstEpoch
 	lo, hi := d.uses(step, lane)
+	// If the records are used in order, their numbers follow directly from the positions.
 	for ; d.ordered && lo < hi; lo++ {
 		dst = append(dst, d.drawStart(epoch)+lo*int64(d.lanes)+int64(lane))
 	}
@@ -173,6 +184,7 @@ func (d *Sampler) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	defer d.mu.Unlock()
 	start, n := d.piece(lane)
 	s := d.streamLocked(epoch)
+	// The micro-batch may span several shuffle windows, so handle one window at a time.
 	for i := lo; i < hi; {
 		w, begin := d.locateLocked(epoch, lane, i, n)
 		first := w * d.window
@@ -189,8 +201,9 @@ func (d *Sampler) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	return dst
 }
 
-// locateLocked returns the window that serves use i of a lane with n records, and the use at which
-// that window begins. Windows are in the order of the stream, unless the stream repeats.
+// locateLocked finds the shuffle window from which a lane takes its i-th record in an epoch. n is the lane's number of
+// records per epoch. It returns the window's index w, and the value of i at which the lane enters that window. A lane
+// visits its windows in order, except that KeepLanes permutes them after the first epoch.
 func (d *Sampler) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
 	slot := i / d.window
 	if !d.sticky || !d.shuffle || epoch == 0 {
@@ -208,15 +221,15 @@ func (d *Sampler) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
 		})
 		o.last = int64(slices.Index(o.windows, count-1))
 	}
-	missing := count*d.window - n // from the last window
+	// The highest-numbered window is this many records short, so the windows visited after it begin that much earlier.
+	missing := count*d.window - n
 	if after := (i + missing) / d.window; after > o.last {
 		return o.windows[after], after*d.window - missing
 	}
 	return o.windows[slot], slot * d.window
 }
 
-// LaneShards returns the numbers of the shards that a lane reads in an epoch, in the
-// order of the stream.
+// LaneShards returns the numbers of the shards that a lane reads in an epoch, in that epoch's shard order.
 func (d *Sampler) LaneShards(epoch, lane int) []int {
 	if lane < 0 || lane >= d.lanes {
 		return nil
@@ -235,13 +248,14 @@ func (d *Sampler) LaneShards(epoch, lane int) []int {
 	return append([]int(nil), s.order[first:last+1]...)
 }
 
-// WindowShards returns the shards of the windows from which a lane takes its records in a step, in
-// the order of the stream. until is the first later step that takes records from another window, or
-// StepsPerEpoch.
+// WindowShards returns the shards that a lane needs for a step, in the epoch's shard order. Records are shuffled within
+// windows, so these are all shards that overlap the windows which the step reads.
+//
+// until is the first later step that reads another window, or StepsPerEpoch if there is no such step.
 func (d *Sampler) WindowShards(epoch, step, lane int) (shards []int, until int) {
 	epoch += d.firstEpoch
 	lo, hi := d.uses(step, lane)
-	if lo == hi { // only in the last step
+	if lo == hi { // A lane can be without records only in the last step of an epoch.
 		return nil, d.StepsPerEpoch()
 	}
 	d.mu.Lock()
@@ -264,8 +278,9 @@ func (d *Sampler) WindowShards(epoch, step, lane int) (shards []int, until int) 
 	return shards, int((lo*int64(d.lanes)+int64(lane))/int64(d.batch)) - d.firstStep
 }
 
-// streamLocked returns the stream of epoch.
+// streamLocked returns the order of the shards in the given epoch. It caches the latest result.
 func (d *Sampler) streamLocked(epoch int) *stream {
+	// If the shards are not reshuffled, all epochs that use the same records share one stream.
 	if !d.shuffle || d.sticky {
 		epoch %= d.draws
 	}
@@ -273,6 +288,7 @@ func (d *Sampler) streamLocked(epoch int) *stream {
 		return d.stream
 	}
 	s := &stream{epoch: epoch, first: d.drawStart(epoch), order: make([]int, 0, len(d.shards)/d.draws+2)}
+	// An epoch may use only a part of the records (see SetEpochs). drawn counts the records of shard k in that part.
 	drawn := func(k int) int64 {
 		return min(d.shards[k].First+d.shards[k].Records, s.first+d.records) - max(d.shards[k].First, s.first)
 	}
@@ -294,8 +310,8 @@ func (d *Sampler) streamLocked(epoch int) *stream {
 	return s
 }
 
-// windowLocked returns the permutation of the n records in window w of a lane, or nil if
-// records keep their order.
+// windowLocked returns the permutation of the n records in a lane's shuffle window w, or nil if the sampler does not
+// shuffle.
 func (d *Sampler) windowLocked(epoch, lane int, w, n int64) []int32 {
 	if !d.shuffle {
 		return nil

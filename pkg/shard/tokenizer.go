@@ -8,28 +8,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Tokenizer describes the tokenizer of a pretrained model, which encodes a named input.
+// Tokenizer describes a pretrained model's tokenizer, which encodes the texts of one named network input.
 type Tokenizer struct {
 	Input string `json:"input"`
 	// SHA256 is the hex digest of the tokenizer's files.
 	SHA256 string `json:"sha256"`
-	// Size is the number of the model's token embeddings, Length the most tokens of a record.
+	// Size is the number of the model's token embeddings. Length is the maximum number of tokens in a record.
 	Size   int `json:"size"`
 	Length int `json:"length"`
-	// Prompt precedes every text, or the first of a pair.
+	// Prompt is prepended to every text. In a pair of texts it is prepended only to the first.
 	Prompt string `json:"prompt,omitempty"`
-	// SkipPrompt means that pooling leaves out the prompt: the first Unpooled tokens.
+	// SkipPrompt means that pooling ignores the prompt. Unpooled is then the number of leading tokens to ignore.
 	SkipPrompt bool `json:"skip_prompt,omitempty"`
 	Unpooled   int  `json:"unpooled,omitempty"`
 	// TruncateLeft means that a text of more than Length tokens loses its beginning, not its end.
 	TruncateLeft bool `json:"truncate_left,omitempty"`
-	// Loaded is the tokenizer itself. It is too large for a manifest, so it is nil after Decode:
-	// workers load it from the job's files, and model files hold it in their metadata.
+	// Loaded is the tokenizer itself. It is too large to be stored in a manifest, so it is nil after Decode. Workers
+	// load it from the job's files, and a model file stores it in its metadata.
 	Loaded *tokenizer.Tokenizer `json:"-"`
 }
 
-// WithPrompt returns a loaded tokenizer with another prompt. Its tokens are counted as in sentence-transformers:
-// with the special tokens before it.
+// WithPrompt returns a copy of t with a different prompt. t must be loaded. As in sentence-transformers, the length of
+// the prompt includes the special tokens that precede it.
 func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
 	if t.Prompt, t.Unpooled = prompt, 0; t.SkipPrompt && prompt != "" {
 		e := t.Loaded.Encode(prompt, tokenizer.Options{MaxLength: t.Length})
@@ -40,7 +40,7 @@ func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
 	return t
 }
 
-// CheckEmbeddings refuses the special tokens of a text that the model has no embedding for.
+// CheckEmbeddings returns an error if ids contains a special token for which the model has no embedding.
 func (t Tokenizer) CheckEmbeddings(ids []int32) error {
 	for _, id := range ids {
 		if int(id) >= t.Size {
@@ -62,7 +62,8 @@ func (f Fit) TokenizerOf(input string) *Tokenizer {
 	return nil
 }
 
-// itemMark stands between the name of an input that holds a list of texts and the number of a text after the first.
+// itemMark separates an input's name from an index, as in "name#1". An input that holds a list of texts uses such names
+// for all texts after the first.
 const itemMark = "#"
 
 // metaKey returns the key of one of the tokenizer's files in the metadata of a model file.
@@ -83,7 +84,8 @@ func (f Fit) StoreTokenizers(metadata map[string]string) error {
 	return nil
 }
 
-// restoreTokenizers loads what StoreTokenizers stored.
+// restoreTokenizers loads the tokenizers that StoreTokenizers wrote to a model file's metadata, and sets their Loaded
+// fields.
 func (f Fit) restoreTokenizers(metadata map[string]string) (err error) {
 	loaded := map[string]*tokenizer.Tokenizer{}
 	for i, t := range f.Tokenizers {
