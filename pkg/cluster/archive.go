@@ -11,13 +11,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The archive holds the older jobs that have succeeded, each with its model, job file and final results in a few
-// kilobytes. The leader's loops read only the other jobs, so their cost does not grow with the age of the cluster.
+// The archive holds older jobs that have succeeded. An archived job keeps its model, its job file and its final
+// results, and takes only a few kilobytes of the state. The leader's loops skip the archive, so their cost does not
+// grow with the age of the cluster.
 
-// archivedEvents is the number of the last events that an archived job keeps, besides its first.
+// archivedEvents is how many of its latest log events an archived job keeps, in addition to its first event.
 const archivedEvents = 3
 
-// Archive moves a job that has succeeded into the archive.
+// Archive moves a job that has succeeded into the archive, where only its model, job file and final results are kept.
 type Archive struct {
 	Job string `json:"job"`
 }
@@ -35,22 +36,26 @@ func (o *Archive) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// Abridged reports whether only the model, the job file and the final results of the job are left: it is
-// archived, or a worker has brought it back.
+// Abridged reports whether only the job's model, job file and final results are left. That is the case if the job is
+// archived, or if the cluster had lost the job and recovered it from a worker's short record (see [State.Receipt]).
 func (j *Job) Abridged() bool {
 	return j.Archived || j.Phase == Succeeded && len(j.TrainManifest) == 0 && j.Texts.TrainManifest == Blob{}
 }
 
+// abridge drops the details of a job that has succeeded, and keeps its model, job file and final results.
 func (j *Job) abridge() {
 	j.Recommender = j.HoldsRecords()
 	j.TrainManifest, j.TestManifest, j.ValidationManifest, j.About, j.Texts = nil, nil, nil, nil, Texts{Spec: j.Texts.Spec}
 	j.DataRoot, j.Shards, j.RequestID, j.MemoryAdvice, j.Cost = "", "", "", "", Job{}.Cost
 	j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
 	j.Timing, j.Calibration, j.Turn = Timing{}, Calibration{}, Turn{}
-	j.Call = Call{} // no call finds it without its manifests, and release 0.8 can read such a receipt
+	// A client cannot attach to the job without its manifests. Clearing Call also keeps a Receipt readable for release
+	// 0.8.
+	j.Call = Call{}
 	j.Callbacks = Callbacks{}
 	j.dropOptimizer()
-	if !j.LacksModel() { // otherwise they may have it
+	// If the coordinators lack the model, keep the list of members, because those workers may still have it.
+	if !j.LacksModel() {
 		j.Members = nil
 	}
 	if n := len(j.Events); n > archivedEvents+1 {
@@ -59,7 +64,8 @@ func (j *Job) abridge() {
 	j.History = finalResults(j.History)
 }
 
-// finalResults returns the epochs that describe the model: the last, and the one whose parameters it has.
+// finalResults returns the epoch results that describe the final model: the last epoch and, if the job restored its
+// best parameters from an earlier epoch, that epoch too.
 func finalResults(history []EpochResult) []EpochResult {
 	if len(history) == 0 {
 		return nil
@@ -73,7 +79,7 @@ func finalResults(history []EpochResult) []EpochResult {
 	return []EpochResult{history[last]}
 }
 
-// Recent returns the jobs that are not archived, oldest first. They include all that have not succeeded.
+// Recent returns the jobs that are not archived, oldest first. Only jobs that have succeeded are ever archived.
 func (s *State) Recent() []*Job { return slices.Clone(s.recent) }
 
 func (s *State) putRecent(j *Job) {
@@ -112,7 +118,8 @@ func (s *State) find(id string) *Job {
 	if j := s.jobs[id]; j != nil {
 		return j
 	}
-	number, _ := strconv.ParseUint(id[strings.LastIndexByte(id, '-')+1:], 10, 64) // no job has the number 0
+	// Ignore the error: a malformed id yields the number 0, which no job has.
+	number, _ := strconv.ParseUint(id[strings.LastIndexByte(id, '-')+1:], 10, 64)
 	i, found := slices.BinarySearchFunc(s.archive, number, func(j *Job, n uint64) int { return cmp.Compare(j.Number, n) })
 	if !found || s.archive[i].ID != id {
 		return nil
@@ -120,8 +127,9 @@ func (s *State) find(id string) *Job {
 	return s.archive[i]
 }
 
-// rearchive replaces the archived job that has the number of j by some jobs. Clones share the elements of the
-// archive, so only appending may happen in place.
+// rearchive replaces the archived job that has j's number with the jobs in by, which may be empty. If there is no such
+// job, it inserts them. Clones of the state share the archive's backing array, so every change except an append makes a
+// copy.
 func (s *State) rearchive(j *Job, by ...*Job) {
 	i, found := slices.BinarySearchFunc(s.archive, j, byNumber)
 	switch {
@@ -134,13 +142,14 @@ func (s *State) rearchive(j *Job, by ...*Job) {
 	}
 }
 
-// HoldsRecords reports whether the job's model holds records of its data, so that it is as private as they are.
+// HoldsRecords reports whether the job's model contains records of its training data, as a recommender's model does.
+// Such a model must be kept as private as the data.
 func (j *Job) HoldsRecords() bool {
 	var m shard.Manifest
 	return j.Recommender || json.Unmarshal(j.TrainManifest, &m) == nil && m.Fit.HoldsRecords()
 }
 
-// IsRecommender is HoldsRecords.
+// IsRecommender is the former name of [Job.HoldsRecords].
 //
 // Deprecated: use HoldsRecords.
 func (j *Job) IsRecommender() bool { return j.HoldsRecords() }

@@ -2,7 +2,8 @@ package cluster
 
 import "slices"
 
-// Twins returns the jobs that the caller of o has submitted with the same job file and data, newest first.
+// Twins returns the earlier jobs that o repeats, newest first. They have the same owner, attach key, name, job file and
+// data as o.
 func (s *State) Twins(o *Submit) []*Job {
 	twins := slices.DeleteFunc(s.OfCaller(o.Owner, o.AttachKey), func(j *Job) bool {
 		return j.Name != o.Name || j.Data != o.Data || !o.sameInput(j)
@@ -11,7 +12,8 @@ func (s *State) Twins(o *Submit) []*Job {
 	return twins
 }
 
-// OfCaller returns the recent jobs of an owner that have an attach key, oldest first. An empty key has no jobs.
+// OfCaller returns the jobs with the given owner and attach key (see Job.AttachKey), oldest first. It skips archived
+// jobs, and returns nothing for an empty key.
 func (s *State) OfCaller(owner, attachKey string) (jobs []*Job) {
 	for _, j := range s.Recent() {
 		if attachKey != "" && j.AttachKey == attachKey && j.Owner == owner {
@@ -21,7 +23,8 @@ func (s *State) OfCaller(owner, attachKey string) (jobs []*Job) {
 	return jobs
 }
 
-// resumeTwin resumes the cancelled job that o names. It queues a new job if that one was resumed or deleted meanwhile.
+// resumeTwin resumes the cancelled job o.Resumes instead of queueing an identical new job. If that job has meanwhile
+// been resumed or deleted, resumeTwin queues a new job after all.
 func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 	if j := s.jobs[o.Resumes.Job]; j == nil || j.Phase != Cancelled {
 		return o.queue(s, c)
@@ -33,7 +36,8 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 
 	return s.change(o.Resumes.Job, func(j *Job) error {
 		if s.Writes(callsVersion) {
-			j.MinWorkers = o.MinWorkers // the user's limit applies to this one
+			// Set this first, so that resume checks the user's worker limit against the new minimum.
+			j.MinWorkers = o.MinWorkers
 		}
 		if err := o.Resumes.resume(s, j, c); err != nil {
 			return err
@@ -41,8 +45,10 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 
 		j.RequestID, j.Supervised = o.RequestID, o.Supervised
 		j.WithOptimizer = o.WithOptimizer
-		j.DataRoot, j.Shards = o.DataRoot, o.Shards // the files of an ended job may be gone
-		j.forget(c, o.Resumes)                      // a new job would not wait for absent workers either
+		// Use the new request's files, because those of the cancelled job may have been deleted.
+		j.DataRoot, j.Shards = o.DataRoot, o.Shards
+		// Drop checkpoints that only absent workers have. A new job would not wait for those workers either.
+		j.forget(c, o.Resumes)
 		if s.Writes(callsVersion) {
 			o.AttachTo(j.ID).takeOver(j, c)
 		}

@@ -8,29 +8,35 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// What a job remembers of its measurements, so that they outlive its ring and the leader.
+// This file records a job's measured compute speed and network bandwidth in the replicated state, so that the
+// measurements survive a change of the job's workers or of the leader.
 
 const (
-	// A measured link rate counts for linkTTL, and for other jobs for clusterLinkTTL.
+	// A measured network bandwidth stays valid for linkTTL for the job that measured it. Other jobs use it as an
+	// estimate for clusterLinkTTL.
 	linkTTL, clusterLinkTTL = time.Hour, 24 * time.Hour
-	// minLinkBytes is the size of the smallest all-reduce that tells other jobs more about rate than about latency.
+	// minLinkBytes is the smallest all-reduce size from which other jobs adopt a measured bandwidth. The time of a
+	// smaller all-reduce depends more on latency than on bandwidth.
 	minLinkBytes = 1 << 20
-	// restPerAttempt is how many times longer a job stays small than it took to find a larger ring slower.
+	// restPerAttempt limits the time wasted on trying more workers. After a larger ring has proved slower, the job
+	// stays small for this many times as long as the attempt took.
 	restPerAttempt = 4
 )
 
-// Calibration corrects the estimates of a job's cost by what its members have measured.
+// Calibration holds measurements from a job's workers, which correct the scheduler's estimates of the job's speed.
 type Calibration struct {
-	// Compute is the measured computing time divided by the estimated one; 0 if unknown.
+	// Compute is the ratio of the measured compute time to the estimated compute time, or 0 if it is unknown.
 	Compute float64 `json:"compute,omitempty"`
-	// BitsPerSecond is the link rate that explains how long they waited at LinkAt; 0 if unknown.
+	// BitsPerSecond is the network bandwidth, derived from how long the workers waited for the all-reduce. It is 0 if
+	// it is unknown. LinkAt is the time of the measurement.
 	BitsPerSecond float64   `json:"bits_per_second,omitempty"`
 	LinkAt        time.Time `json:"link_at,omitzero"`
-	// Ceiling is the number of workers to which the job shrank at CeilingAt, because more were slower. It holds for CeilingFor.
+	// Ceiling is a temporary limit on the number of workers. The job shrank to this size at CeilingAt because it was
+	// slower on more workers. The limit lasts for CeilingFor.
 	Ceiling    int           `json:"ceiling,omitempty"`
 	CeilingAt  time.Time     `json:"ceiling_at,omitzero"`
 	CeilingFor time.Duration `json:"ceiling_for,omitempty"`
-	// AloneAt and AloneFor occur in the logs of earlier releases, and have no effect.
+	// AloneAt and AloneFor have no effect. They exist so that the logs of earlier releases can be decoded.
 	AloneAt  time.Time     `json:"alone_at,omitzero"`
 	AloneFor time.Duration `json:"alone_for,omitempty"`
 	// At is the time of the last change.
@@ -52,13 +58,17 @@ func (o *Calibrate) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// calibrate returns the decision to record a slowdown and a link rate, which is 0 if unknown. Unless the ring
-// changes, it records only news, and at most once a minute.
+// calibrate returns a decision that records new measurements of j, or nil if they are not worth a log entry. slowdown
+// is the ratio of measured to estimated compute time. rate is the network bandwidth, or 0 if it is unknown.
+//
+// If the job's workers are about to change, the measurements are always recorded. Otherwise they are recorded at most
+// once a minute, and only if they differ noticeably from the recorded ones or the recorded bandwidth is getting old.
 func (j *Job) calibrate(now time.Time, slowdown, rate float64, change *placement.Change) []Decision {
 	old, c := j.Calibration, j.Calibration
 	c.Compute, c.At = slowdown, now.UTC().Round(0)
 	if change != nil && change.Fewer {
-		attempt := min(since(now, j.GenerationAt), j.atLeast(suspension, 2*maxSuspensionSteps)) // what the next would take
+		// Estimate how long another attempt with more workers would take.
+		attempt := min(since(now, j.GenerationAt), j.atLeast(suspension, 2*maxSuspensionSteps))
 		c.Ceiling, c.CeilingAt, c.CeilingFor = len(j.Members)-len(change.Leave), c.At, max(j.pause(now, change.Leave), restPerAttempt*attempt)
 	}
 	differs := func(a, b float64) bool { return max(a, b) > placement.Margin*min(a, b) }
@@ -74,7 +84,8 @@ func (j *Job) calibrate(now time.Time, slowdown, rate float64, change *placement
 	return []Decision{{j.ID, reason, &Calibrate{j.ID, c}}}
 }
 
-// ceiling returns the number of workers to which j may grow now.
+// ceiling returns the maximum number of workers to which j may grow now. It is lower than the job's own maximum for a
+// while after more workers have proved slower.
 func (j *Job) ceiling(now time.Time) int {
 	if c := j.Calibration; j.Phase == Running && since(now, c.CeilingAt) < c.CeilingFor {
 		return c.Ceiling
@@ -84,8 +95,11 @@ func (j *Job) ceiling(now time.Time) int {
 
 const measuredLink = "measured"
 
-// link returns the link rate on which j counts, and where that comes from. others is the result of highestLink. A measurement
-// counts long enough that another costs the job little: that takes as long as about ten copies of the state.
+// link returns the network bandwidth that the scheduler assumes for j, and a word for the source of that number. others
+// is the highest bandwidth that other jobs have measured (see highestLink).
+//
+// Measuring again takes about as long as copying the training state ten times. The job's own measurement therefore
+// stays valid long enough to make that cost small.
 func (j *Job) link(now time.Time, others float64) (bitsPerSecond float64, source string) {
 	switch c := j.Calibration; {
 	case c.BitsPerSecond > 0 && since(now, c.LinkAt).Seconds() < max(j.atLeast(linkTTL, 50).Seconds(), 500*8*j.Cost.StateBytes/c.BitsPerSecond):
@@ -100,8 +114,8 @@ func (j *Job) link(now time.Time, others float64) (bitsPerSecond float64, source
 	return placement.AssumedRate, "assumed"
 }
 
-// highestLink returns the highest link rate that jobs have measured lately, or 0. All errors of such a
-// measurement make it too low.
+// highestLink returns the highest network bandwidth that any of the jobs has measured recently, or 0. The highest is
+// the best estimate, because every measurement error makes the bandwidth look lower than it is.
 func highestLink(jobs []*Job, now time.Time) (rate float64) {
 	for _, j := range jobs {
 		if c := j.Calibration; c.BitsPerSecond > rate && j.Cost.Bytes >= minLinkBytes && since(now, c.LinkAt) < clusterLinkTTL {

@@ -6,41 +6,48 @@ import (
 	"slices"
 )
 
-// A call is a user's request to train a job and to get its result. It outlasts the program that made it, its client.
+// A call is a user's request to train a job and to receive its result. The program that made the call is its client. A
+// call outlasts its client: if the user repeats the call, the new client takes the job over.
 //
 //	        Submit              Attach              Done                   Collect
 //	(none) -------> client A ----------> client B -------> result waits -----------> collected
 //	                                                       (Attach works too)
 //
-// One client owns the call. Each gets a higher lease than the one before, and only the highest may feed, decide, stop
-// or collect. Leases follow the leader's clock, so they also rise after a restore. Whether the owner is still there
-// is known only to the leader.
+// Each client gets a lease, which is a fencing token that is higher than all earlier ones. Only the client with the
+// highest lease may send batches, answer callbacks, stop the job or collect its result. Leases are derived from the
+// leader's clock, so they keep rising even after a restore from a backup. Whether the client is still connected is not
+// replicated; only the leader tracks that.
 
-// callsVersion is the log version that has Call and Cause.
+// callsVersion is the version of the Raft log format that introduced [Call] and [Cause].
 const callsVersion = 6
 
-// ErrReplaced means that another client has attached to the job: only watch it.
+// ErrReplaced means that another client has taken the job over. The old client may only watch the job from now on.
 var ErrReplaced = errors.New("another client has taken the job over")
 
-// Call is the state of the call that waits for a job.
+// Call records which client program owns a job and is waiting for its result. When a user repeats a request, the new
+// client takes the job over with a higher lease, which serves as a fencing token.
 type Call struct {
-	// Leased means that the client knows its lease, and will collect the result. Those of release 0.8 do not.
+	// Leased means that the client supports leases (fencing tokens), and will confirm with [Collect] that it has saved
+	// the result. Clients of release 0.8 do neither.
 	Leased bool `json:"leased,omitempty"`
-	// Digest identifies a job with "machines: all" as the user wrote it, and Scale is the override that replaced that.
+	// Digest and Scale are set for a job with "machines: all". Digest identifies the job as the user wrote it, and
+	// Scale is the override that replaced "machines: all" with a concrete plan. A repeated request reuses that plan.
 	Digest string `json:"digest,omitempty"`
 	Scale  string `json:"scale,omitempty"`
 
-	// Input identifies the request of the last client with all its data, if that is possible without reading them.
+	// Input is a digest of the latest client's request, including all of its data. It is empty if the data cannot be
+	// identified without reading them.
 	Input string `json:"input,omitzero" log:"7"`
 
-	// Lease is the highest so far; 0 until a client has asked for one.
+	// Lease is the highest fencing token that a client of this job has received. It is 0 until a client asks for one.
 	Lease uint64 `json:"lease,omitempty"`
-	// Attached means that the client is not the first.
+	// Attached means that the current client took the job over from an earlier client.
 	Attached  bool `json:"attached,omitempty"`
 	Collected bool `json:"collected,omitempty"`
 }
 
-// OwnersLease returns the lease that the owner sends, which is 0 if it knows none.
+// OwnersLease returns the lease (fencing token) that the job's current client sends with its requests. It is 0 if that
+// client does not support leases.
 func (c Call) OwnersLease() uint64 {
 	if !c.Leased {
 		return 0
@@ -48,10 +55,11 @@ func (c Call) OwnersLease() uint64 {
 	return c.Lease
 }
 
-// Replaced reports whether the client with a lease has a successor.
+// Replaced reports whether the client that holds the given lease has lost the job to a newer client.
 func (c Call) Replaced(lease uint64) bool { return lease != c.OwnersLease() && lease <= c.Lease }
 
-// after returns the call of a new client, with a lease above the last one.
+// after returns c with a lease for a new client. The lease is higher than the previous lease, last, and is at least the
+// command's time in milliseconds. It stays unset if no client of the job has used leases.
 func (c Call) after(last uint64, cmd Command) Call {
 	if c.Leased || last > 0 {
 		c.Lease = max(last+1, uint64(max(cmd.At.UnixMilli(), 0)))
@@ -64,10 +72,10 @@ func (j *Job) AwaitsCollection() bool {
 	return j.Phase == Succeeded && j.Call.Leased && !j.Call.Collected
 }
 
-// Attach gives a job to the client of a repeated call.
+// Attach hands an existing job over to a new client, which has repeated the request that started the job.
 type Attach struct {
 	Job string `json:"job"`
-	// The other fields are as in Submit, and replace those of the job.
+	// The remaining fields have the same meaning as in [Submit], and replace the job's values.
 	RequestID     string    `json:"request_id,omitempty"`
 	Call          Call      `json:"call,omitzero"`
 	Supervised    bool      `json:"supervised,omitempty"`
@@ -78,7 +86,8 @@ type Attach struct {
 	PreferWorkers int       `json:"prefer_workers,omitempty"`
 }
 
-// AttachTo returns the operation that gives the caller of o an existing job instead.
+// AttachTo returns an operation that hands the existing job id over to the client that sent o, instead of queueing a
+// new job.
 func (o *Submit) AttachTo(id string) *Attach {
 	return &Attach{Job: id, RequestID: o.RequestID, Call: o.Call, Supervised: o.Supervised, Callbacks: o.Callbacks, WithOptimizer: o.WithOptimizer,
 		MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers}
@@ -105,8 +114,10 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 	})
 }
 
+// takeOver makes the new client the owner of j, and applies the client's settings to the job.
 func (o *Attach) takeOver(j *Job, c Command) {
-	// Workers store the optimizer's state for a client with a lease, and offer it to others.
+	// Workers upload the optimizer's state to the coordinators for a client with a lease, but keep it for other clients
+	// to fetch. So the workers must also be updated if the kind of client changes.
 	missesOptimizer := o.WithOptimizer && (!j.WithOptimizer || j.Call.Leased != o.Call.Leased)
 
 	j.RequestID, j.Call = o.RequestID, o.Call.after(j.Call.Lease, c)
@@ -121,6 +132,8 @@ func (o *Attach) takeOver(j *Job, c Command) {
 		j.Invited = nil
 	}
 
+	// The current workers run with the old client's settings. If those no longer fit, suspend the job, so that it
+	// restarts with the new settings.
 	n := len(j.Members)
 	waitsElsewhere := j.Supervised != o.Supervised || o.Supervised && !j.Callbacks.equal(o.Callbacks)
 	outdated := n > j.maxMembers() || n < j.MinWorkers && j.Phase == Running || waitsElsewhere || missesOptimizer
@@ -132,7 +145,8 @@ func (o *Attach) takeOver(j *Job, c Command) {
 	}
 }
 
-// RestoreLease gives a job back to a client whose Attach the cluster has forgotten, because it went back in time.
+// RestoreLease gives a job back to the client that holds Lease. It is needed when the cluster has gone back to an older
+// state, for example from a backup, and has lost the record of that client's [Attach].
 type RestoreLease struct {
 	Job   string `json:"job"`
 	Lease uint64 `json:"lease"`
@@ -144,7 +158,7 @@ func (*RestoreLease) logVersion() uint32 { return callsVersion }
 
 func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
-		if o.Lease >= 1<<63 { // its successors must not overflow
+		if o.Lease >= 1<<63 { // Reject huge values, so that the higher leases of later clients cannot overflow.
 			return fmt.Errorf("%w: no client has got the lease %d", ErrInvalid, o.Lease)
 		}
 		if o.Lease > j.Call.Lease {
@@ -155,7 +169,8 @@ func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// Collect records that the client has saved the result of its job. That ends the call, and frees the optimizer's state.
+// Collect records that the client has saved the result of its job. The job then no longer waits for a client, and the
+// coordinators may delete the optimizer's state.
 type Collect struct {
 	Job   string `json:"job"`
 	Lease uint64 `json:"lease"`

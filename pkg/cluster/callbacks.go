@@ -2,7 +2,8 @@ package cluster
 
 import "slices"
 
-// Callbacks holds the step callbacks of a job's client. It mirrors the message StepCallbacks.
+// Callbacks specifies after which training steps a job pauses for its client's callbacks, and which data the callbacks
+// receive. It mirrors the protobuf message StepCallbacks.
 type Callbacks struct {
 	Every      []int64 `json:"every,omitempty"`
 	Offset     int64   `json:"offset,omitempty"`

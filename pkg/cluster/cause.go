@@ -1,39 +1,44 @@
 package cluster
 
-// Cause says why a job is in its phase. Programs read it; Job.Reason says the same to people, and decides nothing.
+// Cause is the machine-readable reason why a job is in its current phase. Job.Reason gives the same information as text
+// for people, and no decision may depend on that text.
 type Cause struct {
 	Kind CauseKind `json:"kind"`
-	// Epoch and Step are as in ClientWait. ClientLost means that the client is not connected.
+	// Epoch and Step give the point in training at which the job waits for its client; see [ClientWait]. ClientLost
+	// means that the client is not connected.
 	Epoch      int32 `json:"epoch,omitempty"`
 	Step       int64 `json:"step,omitempty"`
 	ClientLost bool  `json:"client_lost,omitempty"`
-	// Free and Alive count the workers, if they are too few.
+	// Free and Alive are the numbers of free and of live workers. They are set if the job is waiting because there are
+	// too few workers.
 	Free  int `json:"free,omitempty"`
 	Alive int `json:"alive,omitempty"`
-	// Fault describes what has ended the last generation, for the end of the reason.
+	// Fault describes the failure that stopped the job's previous set of workers. The same text appears in parentheses
+	// at the end of Job.Reason.
 	Fault string `json:"fault,omitempty"`
 }
 
 // CauseKind classifies a Cause.
 type CauseKind string
 
-// What a job waits for.
+// These kinds classify what a job is waiting for.
 const (
-	AwaitsCallback CauseKind = "callback" // a decision of its client
-	AwaitsBatch    CauseKind = "batch"    // a batch of its client
-	AwaitsStore    CauseKind = "store"    // room for that batch in the blob stores
-	AwaitsMemory   CauseKind = "memory"   // workers with more memory
+	AwaitsCallback CauseKind = "callback" // The client's callback has not returned yet.
+	AwaitsBatch    CauseKind = "batch"    // The client has not sent the next batch.
+	AwaitsStore    CauseKind = "store"    // The blob stores have no space for the next batch.
+	AwaitsMemory   CauseKind = "memory"   // The job needs workers with more memory.
 
 	awaitsWorkers    CauseKind = "workers"
-	awaitsOtherJobs  CauseKind = "other_jobs" // the workers that they have
-	awaitsHolder     CauseKind = "holder"     // a live worker that has its state
-	awaitsCheckpoint CauseKind = "checkpoint" // which no live worker has
+	awaitsOtherJobs  CauseKind = "other_jobs" // Other jobs are using the workers.
+	awaitsHolder     CauseKind = "holder"     // Only workers that the job cannot get now have its training state.
+	awaitsCheckpoint CauseKind = "checkpoint" // No live worker has the checkpoint that the job needs.
 
-	workersReady CauseKind = "ready" // it runs because workers were free
+	workersReady CauseKind = "ready" // The job is running, and started because enough workers were free.
 	otherCause   CauseKind = "other"
 )
 
-// Why returns the cause of the phase of a job that has not ended, whichever log version has recorded it.
+// Why returns the reason, in machine-readable form, why a job that has not ended is in its current phase. For jobs from
+// old logs that recorded no [Cause], it derives one from Job.Reason.
 func (j *Job) Why() Cause {
 	if j.Cause.Kind != "" || j.Phase.Ended() {
 		return j.Cause
@@ -41,13 +46,13 @@ func (j *Job) Why() Cause {
 	return causeOfOldReason(j)
 }
 
-// continues reports whether two causes describe the same wait.
+// continues reports whether c describes the same wait as an earlier cause. It compares all fields except Fault.
 func (c Cause) continues(earlier Cause) bool {
 	c.Fault = earlier.Fault
 	return c == earlier
 }
 
-// faultNote returns the end of the reason.
+// faultNote returns c.Fault formatted as a suffix for Job.Reason, or "" if there was no fault.
 func (c Cause) faultNote() string {
 	if c.Fault == "" {
 		return ""
@@ -55,7 +60,7 @@ func (c Cause) faultNote() string {
 	return " (" + c.Fault + ")"
 }
 
-// explanation is a cause with its text.
+// explanation pairs a machine-readable Cause with the text that users see.
 type explanation struct {
 	Cause
 	text string
@@ -63,7 +68,8 @@ type explanation struct {
 
 func explain(kind CauseKind, text string) explanation { return explanation{Cause{Kind: kind}, text} }
 
-// logged returns c if the log can hold it, and otherwise zero.
+// logged returns c if the cluster's log version supports causes. Otherwise it returns the zero Cause, which older
+// coordinators can decode.
 func (p *planner) logged(c Cause) Cause {
 	if !p.state.Writes(callsVersion) {
 		return Cause{}
@@ -71,7 +77,7 @@ func (p *planner) logged(c Cause) Cause {
 	return c
 }
 
-// enter moves the job to a phase, for a reason that no program needs to know.
+// enter moves the job to phase p with a reason for users, and clears the machine-readable Cause.
 func (j *Job) enter(p Phase, reason string) {
 	j.Phase, j.Reason = p, reason
 	j.Cause = Cause{}

@@ -2,8 +2,8 @@ package cluster
 
 import "strings"
 
-// causeOfOldReason reads the reasons of log version 5 and older, which had no Cause. Replaying such a log depends
-// on it, so it must never change.
+// causeOfOldReason derives a Cause from the text of j.Reason, because log versions up to 5 recorded no Cause. Replaying
+// such a log must always give the same state, so this function must never change.
 func causeOfOldReason(j *Job) (c Cause) {
 	text := j.Reason
 	if i := strings.LastIndex(text, " ("); i >= 0 && strings.HasSuffix(text, ")") {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Jobs that wait for their client.
+// This file schedules jobs that are waiting for their client, the user's program, to return from a callback.
 //
 //	          a callback lasts             clientGrace          another job can use its workers,
 //	training ------------------> waiting --------------> idle ----------------------------------> suspended
@@ -14,34 +14,42 @@ import (
 //	    +---------------------------+----------------------+------------------------------------------+
 //	                            the client decides, or asks for the epoch
 //
-// A waiting job keeps its share, but need not make progress before it yields to a job with a better claim. An idle
-// job has no share and no turn. A suspended one takes no workers, not even free ones. A fed job without
-// its next batch waits in the same way, until the client sends one.
+// A waiting job keeps its fair share of the workers. Unlike a job that is training, however, it can lose them to a job
+// with a better claim without having made progress first. An idle job has no share and no time slice. A suspended job
+// gets no workers, not even free ones.
+//
+// A job whose client sends the batches (a fed job) goes through the same stages while it waits for its next batch.
 
 const (
-	// clientGrace is the least time for which a job waits for its client before it yields to any job.
+	// clientGrace is the minimum time for which a job that waits for its client keeps its claim to its workers. After
+	// that, any other job may take them.
 	clientGrace = 30 * time.Second
-	// maxClientSilence is how long a job keeps unsaved work and unwanted workers for a client that does not poll.
+	// maxClientSilence is how long a job keeps its workers for a client that has stopped polling, if no other job needs
+	// them. After that, the job saves a checkpoint and frees the workers.
 	maxClientSilence = 10 * time.Minute
 )
 
-// ClientWait describes a supervised or fed job that cannot go on without its client.
+// ClientWait describes a job that cannot continue until its client, the user's program, returns from a callback or
+// sends the next batch.
 type ClientWait struct {
-	// Kind is AwaitsCallback, AwaitsBatch or AwaitsStore. If it is empty, a wait with a Step is for a batch.
+	// Kind is AwaitsCallback, AwaitsBatch or AwaitsStore. An empty Kind means AwaitsBatch if Step is set, and
+	// AwaitsCallback otherwise.
 	Kind CauseKind
-	// Epoch is the epoch that needs a decision, from 0.
+	// Epoch is the epoch, counted from 0, for which the job awaits the client's callback.
 	Epoch int32
-	// Step is the step whose batch is missing or that needs a decision, from 1; or 0 for a decision after an epoch.
+	// Step is the step, counted from 1, whose batch is missing or whose callback has not returned. It is 0 for the
+	// callback at the end of an epoch.
 	Step int64
 	// For is how long the job has waited.
 	For time.Duration
-	// Silent is the time since the client's last call, or 0 if the client is connected.
+	// Silent is the time since the client's last request, or 0 if the client is connected.
 	Silent time.Duration
-	// NoAttachKey is true if a repeated call would queue another job.
+	// NoAttachKey is true if no new client can take the job over, so that repeating the request would queue another
+	// job.
 	NoAttachKey bool
 }
 
-// Cause returns what the state keeps of the wait.
+// Cause returns the part of w that is recorded in the replicated state.
 func (w ClientWait) Cause() Cause {
 	c := Cause{Kind: w.Kind, Epoch: w.Epoch, Step: w.Step, ClientLost: w.Silent > 0}
 	if c.Kind == "" && c.Step > 0 || c.Kind == AwaitsStore && c.ClientLost {
@@ -51,7 +59,8 @@ func (w ClientWait) Cause() Cause {
 	return c
 }
 
-// Reason tells users what the job waits for. Clients and coordinators of release 0.8 read it as causeOfOldReason does.
+// Reason returns a message for users about what the job is waiting for. Clients and coordinators of release 0.8 parse
+// this message in the same way as causeOfOldReason, so its wording matters.
 func (w ClientWait) Reason() string {
 	const lost = "waiting for its client, which is not connected"
 
@@ -82,18 +91,21 @@ func (w ClientWait) Reason() string {
 	return fmt.Sprintf("waiting for its client: the callback after %s has not returned", place)
 }
 
-// SuspendedForClient reports whether the job gave up its workers while it waited for its client, and still waits.
+// SuspendedForClient reports whether the job gave up its workers while waiting for its client, and is still waiting for
+// the client.
 func (j *Job) SuspendedForClient() bool {
 	return j.Phase == Waiting && j.Why().Kind == AwaitsCallback || j.SuspendedForBatch()
 }
 
-// SuspendedForBatch reports whether it waits for a batch, and not for a callback.
+// SuspendedForBatch reports whether the job gave up its workers while waiting for its client to send a batch, rather
+// than for a callback to return.
 func (j *Job) SuspendedForBatch() bool {
 	kind := j.Why().Kind
 	return j.Phase == Waiting && (kind == AwaitsBatch || kind == AwaitsStore)
 }
 
-// dropLostClient lets a job go on without its callback if it is suspended for a client that is not connected.
+// dropLostClient lets a job continue without callbacks if it is suspended because its client has disconnected. A job
+// whose client sends the batches is left unchanged.
 func (j *Job) dropLostClient(c Command) {
 	if j.Supervised && !j.Fed && j.Why().ClientLost {
 		j.Supervised, j.WithOptimizer = false, false
@@ -101,8 +113,9 @@ func (j *Job) dropLostClient(c Command) {
 	}
 }
 
-// skip takes a wait for the client out of the measured times of the job's start and steps. Those determine how
-// long the job keeps its workers.
+// skip excludes the time that the job waited for its client from the measured durations of its startup and its steps,
+// by moving the start times forward. Those durations determine how long the job keeps its workers, so waiting must not
+// inflate them.
 func (j *Job) skip(now time.Time, waited time.Duration) {
 	postpone := func(t *time.Time) {
 		if waited > 0 && !t.IsZero() && t.Before(now) {
@@ -124,19 +137,20 @@ func (p *planner) waitsForClient(j *Job) bool {
 	return waits
 }
 
-// idle reports whether j has lost its claim to workers by waiting for its client. A running job first waits for about
-// as long as it would take to suspend it and to start it again.
+// idle reports whether j has waited so long for its client that it has lost its claim to workers. A running job becomes
+// idle after about the time that suspending and restarting it would take.
 func (p *planner) idle(j *Job) bool {
 	w, waits := p.clients[j.ID]
 	return waits && (j.Phase != Running || w.For >= max(clientGrace, min(2*j.Timing.Startup, maxRest)))
 }
 
-// shedsWorkers reports whether j is idle, and should have no workers even if no other job wants them.
+// shedsWorkers reports whether j, which may be waiting for its client, should be without workers even if no other job
+// needs them. That holds for an idle job that is not running, has lost its ring, or whose client has long been silent.
 func (p *planner) shedsWorkers(j *Job) bool {
 	return p.idle(j) && (j.Phase != Running || p.fault(j) != "" || p.clients[j.ID].Silent >= maxClientSilence)
 }
 
-// holdForClient suspends an idle job, or keeps it suspended.
+// holdForClient suspends a job that has waited too long for its client, or keeps the job suspended.
 func (p *planner) holdForClient(j *Job) {
 	reason := p.clients[j.ID].Reason()
 	if j.Phase.Holds() && len(j.Members) > 0 {

@@ -11,25 +11,27 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// Command is one entry of the replicated log. An entry is the JSON object
+// Command is one entry of the replicated log. It is encoded as a JSON object:
 //
 //	{"v":4,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
 //
-// in which v is the log version that it needs, kind names the operation and op is its struct. Entries are decoded
-// strictly: an unknown field means that a newer program wrote the log, and
-// skipping it would let replicas diverge. Version 1 has the same form, but its Submit also drops old jobs.
+// Here v is the log version that is needed to read the entry, kind is the type of the operation, and op holds the
+// operation's fields.
+//
+// Entries are decoded strictly. An unknown field means that a newer program wrote the log, and ignoring the field would
+// let the replicas diverge. Entries of version 1 have the same form, but their Submit also deletes old jobs.
 type Command struct {
-	// At is the leader's time when it proposed the command. The state knows no other clock.
+	// At is the leader's time when it proposed the command. It is the only source of time for the replicated state.
 	At time.Time
-	// Node is the coordinator that proposed it.
+	// Node is the coordinator that proposed the command.
 	Node string
 	Op   Op
 
-	version1   bool        // it was decoded from an entry of that version
-	submission *Submission // the one that a Submit completes
+	version1   bool        // whether the command was decoded from an entry of log version 1
+	submission *Submission // the pending submission that a Submit turns into a job, if any
 }
 
-// Op is one change of the state; the operations of this package implement it.
+// Op is an operation, which is one change of the replicated state. Only the types of this package implement it.
 type Op interface {
 	kind() string
 	apply(s *State, c Command) (string, error)
@@ -56,8 +58,8 @@ func newOp(kind string) Op {
 	return nil
 }
 
-// header is an entry without its operation. The two are converted separately: as a json.RawMessage,
-// the megabytes of a job's manifests would be scanned twice as often.
+// header holds the fields of a log entry other than the operation. Decode parses the header and the operation
+// separately. With a json.RawMessage, the megabytes of a job's manifests would be scanned twice as often.
 type header struct {
 	Version int       `json:"v"`
 	Kind    string    `json:"kind"`
@@ -65,7 +67,8 @@ type header struct {
 	Node    string    `json:"node"`
 }
 
-// opKey ends the header of an entry. No string contains it, because quotes are escaped.
+// opKey marks the end of the header in an encoded log entry. It cannot occur inside a JSON string, where quotes are
+// escaped.
 const opKey = `,"op":`
 
 // Encode returns the command as a log entry.
@@ -106,7 +109,7 @@ func Decode(data []byte) (Command, error) {
 	return Command{At: e.At, Node: e.Node, Op: op, version1: e.Version == 1}, nil
 }
 
-// strict decodes exactly one JSON value without unknown fields.
+// strict decodes exactly one JSON value, and rejects unknown fields and trailing data.
 func strict(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()

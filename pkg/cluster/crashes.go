@@ -11,55 +11,69 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// A job that kills its workers gets a warning, and then fails.
+// This file detects jobs that kill their workers, for example by using too much memory. Such a job first gets a
+// warning, and then fails.
 //
-// A crash is a generation that ends because a member vanished or restarted without notice. The leader cannot see
-// whether the job or a preemption has killed it, so it looks at the state that survives, in a checkpoint or in the other members:
+// A crash is a member of the job vanishing or restarting without notice. The leader cannot see whether the job killed
+// the worker or the machine was preempted. It therefore counts streaks of crashes without lasting progress. Progress is
+// judged by the training state that survives a crash, in a checkpoint or in the other members:
 //
 //	the surviving state is                                   the crash
 //	a newer checkpoint, or beyond all others of the streak   begins a new streak
-//	beyond that of the last crash                            does not count: the job catches up
+//	beyond the state that survived the last crash            does not count, because the job is catching up
 //	anything else                                            extends the streak
 //
-// A checkpoint that only workers have may be lost with their disks. It has survived once a generation starts from it.
+// A checkpoint that only workers have may be lost with their disks. It counts as having survived only once the job has
+// restarted from it.
 
 const (
-	// warnCrashes is the length of a streak from which the job has a warning.
+	// warnCrashes is the number of crashes in a row, without lasting progress, at which the job gets a warning.
 	warnCrashes = 3
-	// minCrashLimit is the length at which a job with one worker fails; see Crashes.limit.
+	// minCrashLimit is the number of crashes in a row, without lasting progress, at which a job with one worker fails.
+	// Crashes.limit raises it for other jobs.
 	minCrashLimit = 8
-	// A job kills its workers at its start or at one step. Crashes at scatteredPlaces places, each placeDistance of
-	// training from the others, look like preemptions, and scatteredCrashLimit applies instead of minCrashLimit.
+	// A job that kills its workers does so at startup or at one particular step, whereas preemptions strike anywhere.
+	// If the crashes occur at scatteredPlaces points that are at least placeDistance of training apart, they are
+	// probably preemptions. The higher scatteredCrashLimit then applies instead of minCrashLimit.
 	scatteredPlaces     = 3
 	placeDistance       = 15 * time.Second
 	scatteredCrashLimit = 200
 )
 
-// Crashes is a streak of crashes between which a job has made no lasting progress.
+// Crashes records a streak of worker crashes between which a job has made no lasting progress.
 type Crashes struct {
-	// Victims has one member for each crash, without address and lanes.
+	// Victims holds one crashed worker for each crash. Only Worker and Incarnation are set.
 	Victims []Member `json:"victims,omitempty"`
-	// Ring is the largest number of members in the streak.
+	// Ring is the largest number of workers that the job had during the streak.
 	Ring int `json:"ring"`
-	// Overcome is the length of the longest earlier streak.
+	// Overcome is the length of the longest earlier streak from which the job recovered.
 	Overcome int `json:"overcome,omitempty"`
-	// Survivors lists the members that outlived the first crash of the last wave. Followers counts the crashes of such members.
+	// Survivors and Followers detect a wave of preemptions that takes a job's workers one after another. Survivors
+	// lists the workers that outlived the first crash of the latest wave. Followers counts the crashes of such
+	// survivors.
 	Survivors []Member `json:"survivors,omitempty"`
 	Followers int      `json:"followers,omitempty"`
-	// Places lists up to scatteredPlaces cursors of crashes, which are far apart.
+	// Places lists up to scatteredPlaces points in training at which crashes occurred, and which are far apart from
+	// each other.
 	Places []Cursor `json:"places,omitempty"`
-	// At the last crash the job had come to Reached, and Kept was the state that survived.
+	// Reached is how far the job had come at the last crash. Kept is the position of the training state that survived
+	// that crash.
 	Reached Cursor `json:"reached"`
 	Kept    Cursor `json:"kept"`
-	// Floor and Peak are the checkpoint and the state that the job must exceed to end the streak.
+	// The streak ends when the job has a checkpoint beyond Floor, or when a training state beyond Peak survives a
+	// crash.
 	Floor Cursor `json:"floor"`
 	Peak  Cursor `json:"peak"`
-	// Started is the job's checkpoint at the start of its last generation.
+	// Started is the position of the job's newest complete checkpoint when its current set of workers started.
 	Started Cursor `json:"started"`
 }
 
-// limit returns the length at which the job fails. A wave of preemptions may take a whole ring within one step, a
-// member at a time. And where preemptions are frequent, long streaks occur by chance, but shorter ones come first.
+// limit returns the length of a crash streak at which the job fails.
+//
+// Two allowances keep preemptions from failing a healthy job. A wave of preemptions may take all workers one by one
+// within a single step, so those crashes raise the limit. And where preemptions are frequent, long streaks occur by
+// chance. Shorter streaks usually come first, so the limit also grows with the longest streak that the job has
+// overcome.
 func (c *Crashes) limit() int {
 	base := minCrashLimit
 	if len(c.Places) >= scatteredPlaces {
@@ -96,7 +110,8 @@ func (c *Crashes) describe() string {
 		len(c.Victims), suggest.Shortened(slices.Compact(workers)), c.Reached)
 }
 
-// CrashWarning returns a warning if the job seems to kill its workers or some of them keep dying, or else "".
+// CrashWarning returns a warning if the job seems to kill its workers, or if some of its workers keep dying. Otherwise
+// it returns "".
 func (j *Job) CrashWarning() string { return cmp.Or(j.streakWarning(), j.deathWarning()) }
 
 func (j *Job) streakWarning() string {
@@ -107,7 +122,8 @@ func (j *Job) streakWarning() string {
 	return fmt.Sprintf("%s; they may be out of memory, or preempted between checkpoints. The job fails at %d deaths", c.describe(), c.limit())
 }
 
-// crashed records a streak, unless it is nil.
+// crashed stores the job's updated crash streak, and logs a warning if the streak is long. It does nothing if streak is
+// nil.
 func (j *Job) crashed(c Command, streak *Crashes) {
 	if streak == nil {
 		return
@@ -117,7 +133,7 @@ func (j *Job) crashed(c Command, streak *Crashes) {
 	}
 }
 
-// recordStartFloor records the checkpoint from which a generation starts.
+// recordStartFloor notes in the job's crash streak, if it has one, from which checkpoint the job is restarting.
 func (j *Job) recordStartFloor() {
 	if j.Crashes != nil {
 		j.Crashes = new(*j.Crashes)
@@ -125,13 +141,13 @@ func (j *Job) recordStartFloor() {
 	}
 }
 
-// connected reports whether the process of a member has a session.
+// connected reports whether the same process that became member m is still connected to the leader.
 func (p *planner) connected(m Member) bool {
 	w := p.alive[m.Worker]
 	return w.Connected && w.Incarnation == m.Incarnation
 }
 
-// died reports whether the process of a member seems to have ended without notice.
+// died reports whether the process of member m seems to have ended without announcing that it would stop.
 func (p *planner) died(j *Job, m Member) bool {
 	if w, ok := p.alive[m.Worker]; ok && w.Incarnation == m.Incarnation {
 		return !w.Connected && len(j.Blames) > 0
@@ -139,7 +155,8 @@ func (p *planner) died(j *Job, m Member) bool {
 	return p.stopped[m.Worker] != m.Incarnation && !slices.Contains(p.draining, m.Worker) && !slices.Contains(p.faulty, m.Worker)
 }
 
-// surviving returns the most advanced state of j in a member, or floor if that is later.
+// surviving returns the position of the most advanced training state of j that a connected member holds, or floor if
+// that is later.
 func (p *planner) surviving(j *Job, floor Cursor) Cursor {
 	kept := floor
 	for _, m := range j.Members {
@@ -150,7 +167,8 @@ func (p *planner) surviving(j *Job, floor Cursor) Cursor {
 	return kept
 }
 
-// crashes returns the streak of j with the crash of its running generation, or nil if that has not crashed.
+// crashes returns j's crash streak, updated for the crash that has just occurred among its members. It returns nil if j
+// is not running or no member has died.
 func (p *planner) crashes(j *Job) *Crashes {
 	if j.Phase != Running {
 		return nil
@@ -166,19 +184,23 @@ func (p *planner) crashes(j *Job) *Crashes {
 	if len(dead) == 0 {
 		return nil
 	}
+	// Work on a copy, because the planner must not change the state.
 	var c Crashes
 	if j.Crashes != nil {
 		c = *j.Crashes
 	}
-	c.Victims = slices.DeleteFunc(slices.Clone(c.Victims), func(m Member) bool { // those that have returned were only cut off
+	// Workers that have come back with the same process were only disconnected, so they do not count as crashes.
+	c.Victims = slices.DeleteFunc(slices.Clone(c.Victims), func(m Member) bool {
 		return p.connected(m) || serves(j, Worker{ID: m.Worker, Incarnation: m.Incarnation})
 	})
+	// Begin a new streak if the job has made lasting progress since the current streak began.
 	floor := maxCursor(j.durableCursor(), c.Started)
 	kept := p.surviving(j, floor)
 	if j.Crashes == nil || floor.Compare(c.Floor) > 0 || kept.Compare(c.Peak) > 0 {
 		kept = maxCursor(kept, j.floorCursor())
 		c = Crashes{Overcome: max(c.Overcome, len(c.Victims)), Floor: maxCursor(c.Floor, j.floorCursor()), Kept: kept, Peak: kept}
 	}
+	// If more has survived than after the last crash, the job is catching up and this crash does not count.
 	if kept.Compare(c.Kept) <= 0 {
 		c.extend(j, dead[0], survivors)
 	}
@@ -186,13 +208,14 @@ func (p *planner) crashes(j *Job) *Crashes {
 	return &c
 }
 
-// killsWorkers reports whether j has crashed too often. A newer checkpoint saves the job, unless a Rewind gives it up.
+// killsWorkers reports whether j's workers have crashed so often that the job must fail. A checkpoint that is newer
+// than the crash streak spares the job, unless a [Rewind] abandons that checkpoint.
 func (p *planner) killsWorkers(j *Job) bool {
 	c := cmp.Or(p.crashes(j), j.Crashes)
 	return c != nil && len(c.Victims) >= c.limit() && maxCursor(j.floorCursor(), c.Started).Compare(c.Floor) <= 0
 }
 
-// failForCrashes fails a job for which killsWorkers holds.
+// failForCrashes returns the decision to fail a job whose workers have crashed too often, with advice for the user.
 func (p *planner) failForCrashes(j *Job) Decision {
 	what := cmp.Or(p.crashes(j), j.Crashes).describe()
 	sentences := []string{what, "Most likely they ran out of memory: check their logs and `dmesg`, free memory or add larger workers, then run `lockstep resume " + j.ID + "`"}

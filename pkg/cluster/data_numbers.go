@@ -5,23 +5,27 @@ import (
 	"slices"
 )
 
-// A version of a dataset names one content for ever. So the numbering skips what the state may have given and forgotten:
+// A version number of a named dataset must always refer to the same content. Numbering therefore skips all numbers that
+// the cluster may have assigned and then forgotten:
 //
-//	after going back in time          all numbers up to the seconds since 2000, also for names that it does not know
-//	after forgetting a removed name   all numbers that such a name had
+//	after the state has gone back in time   all numbers up to the seconds since the year 2000, even for unknown names
+//	after a removed name was forgotten      all numbers that such a name had
 //
-// A dataset records what it has skipped. That tells a lost version, which a later backup brings back, from a removed one.
+// Each dataset records the numbers that it has skipped. That distinguishes a lost version, which a later backup may
+// bring back, from a version that a user removed.
 
 const (
-	// skipsDataNumbers is the log version from which on numbers are skipped.
+	// skipsDataNumbers is the first log version in which dataset versions skip numbers that may have been used before.
 	skipsDataNumbers = 5
-	// dataEpoch is the Unix time of the year 2000. Versions are 32-bit integers in the API, which the Unix time exceeds in 2038.
+	// dataEpoch is the Unix time of the start of the year 2000. Skipped version numbers count seconds from this time,
+	// because versions are 32-bit integers in the API, and the Unix time itself exceeds that range in 2038.
 	dataEpoch = 946_684_800
-	// maxDataSkip leaves numbers to give if a clock was far ahead.
+	// maxDataSkip is the highest version number to which a dataset skips. It leaves numbers for new versions even if a
+	// clock was far ahead.
 	maxDataSkip = math.MaxInt32 - 10_000_000
 )
 
-// numberRange has the numbers from First to Last, both included.
+// numberRange is the range of numbers from First to Last, inclusive.
 type numberRange struct {
 	First int `json:"first"`
 	Last  int `json:"last"`
@@ -39,7 +43,7 @@ func (s *State) lastDataNumber(name string) int {
 	return last
 }
 
-// skipTo raises d.Last.
+// skipTo raises d.Last to last, and records the version numbers in between as skipped.
 func (d *DataSet) skipTo(last int) {
 	if last > d.Last {
 		d.Skipped = append(slices.Clip(d.Skipped), numberRange{d.Last + 1, last})
@@ -47,17 +51,19 @@ func (d *DataSet) skipTo(last int) {
 	}
 }
 
-// unknown returns the numbers of which d has no record, in ascending order.
+// unknown returns the ranges of version numbers of which d has no record, in ascending order. These are the skipped
+// numbers and all numbers above d.Last.
 func (d *DataSet) unknown() []numberRange {
 	return append(slices.Clip(d.Skipped), numberRange{d.Last + 1, math.MaxInt})
 }
 
-// knows reports whether d has the version with this number, or has removed it.
+// knows reports whether d has a record of the given version number: the version either exists or was removed.
 func (d *DataSet) knows(number int) bool {
 	return !slices.ContainsFunc(d.unknown(), func(r numberRange) bool { return r.First <= number && number <= r.Last })
 }
 
-// learnNumbers makes d know the numbers that another record of the dataset knows.
+// learnNumbers merges the version numbering of another copy of the dataset into d. A number stays marked as skipped
+// only if neither copy has a record of it.
 func (d *DataSet) learnNumbers(other *DataSet) {
 	last := max(d.Last, other.Last)
 	var skipped []numberRange

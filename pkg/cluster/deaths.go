@@ -9,29 +9,37 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// A worker that keeps dying stays out of the job with exponential backoff, whether it dies while it is invited
-// (a guest) or as a member, and the job gets a warning. A job that cannot run without the worker takes it nevertheless.
-// The deaths are forgiven once it has survived as a member, so a preemptible machine returns at once.
+// A worker whose process keeps dying is kept out of the job with exponential backoff, and the job gets a warning.
+// Deaths count both while the worker is a member and while it is a guest, which means that it is invited and prepares
+// to join. A job that cannot run without the worker still takes it.
 //
-// Before deathsVersion, only the deaths of guests count, and they are forgotten when the worker becomes a member.
+// The deaths are forgiven once the worker has trained as a member for a while. A machine that is only preempted now and
+// then can therefore return at once.
+//
+// In log versions before deathsVersion, only the deaths of guests count, and they are forgotten when the worker becomes
+// a member.
 
 const (
-	// deathsVersion is the log version that has Start.Died.
+	// deathsVersion is the version of the Raft log format that introduced Start.Died.
 	deathsVersion = 7
-	// warnDeaths is the number of deaths from which a worker stays out, and the job has a warning.
+	// warnDeaths is the number of times that a worker's process must die before the worker is kept out of the job and
+	// the job gets a warning.
 	warnDeaths = 2
-	// A member has survived once it has trained for survivalTime, and at least survivalSteps.
+	// A worker's earlier deaths are forgiven once it has trained for at least survivalTime and at least survivalSteps
+	// steps.
 	survivalTime, survivalSteps = time.Minute, 20
-	// If these take longer than longSurvival, that time and longSurvivalSteps are enough.
+	// For jobs with slow steps, a worker's earlier deaths are also forgiven after longSurvival, provided that it has
+	// done longSurvivalSteps steps.
 	longSurvival, longSurvivalSteps = 10 * time.Minute, 3
 )
 
-// guestDied reports whether the invited process has ended without notice.
+// guestDied reports whether the worker process that received invitation i has ended without notice.
 func (p *planner) guestDied(j *Job, i Invitation) bool {
 	return p.alive[i.Worker].Incarnation != i.Incarnation && p.died(j, Member{Worker: i.Worker, Incarnation: i.Incarnation})
 }
 
-// deadMembers returns Start.Died for the next generation of j.
+// deadMembers returns the ids of j's members whose processes have ended without notice. The result goes into
+// Start.Died.
 func (p *planner) deadMembers(j *Job) (ids []string) {
 	for _, m := range j.Members {
 		if j.Phase.Holds() && p.state.Writes(deathsVersion) && p.died(j, m) {
@@ -41,14 +49,14 @@ func (p *planner) deadMembers(j *Job) (ids []string) {
 	return ids
 }
 
-// keepsDying reports whether w must stay out of j now, because its earlier processes have died.
+// keepsDying reports whether worker w must stay out of j for now, because its earlier processes died in this job.
 func (p *planner) keepsDying(j *Job, w Worker) bool {
 	s, ok := j.GuestDeaths[w.ID]
-	if !ok || s.Incarnation == w.Incarnation { // it was only cut off
+	if !ok || s.Incarnation == w.Incarnation { // If the same process is back, it had only lost its connection.
 		return false
 	}
 
-	// The last death may not be recorded yet.
+	// The worker may have died again without that being recorded yet, so also check its membership and its invitation.
 	if m := j.Member(w.ID); m != nil && j.Phase.Holds() {
 		return j.Phase == Running && p.died(j, *m) && !j.survived(w.ID)
 	}
@@ -56,15 +64,18 @@ func (p *planner) keepsDying(j *Job, w Worker) bool {
 	return p.lasts(j, s.Until) || i != nil && p.guestDied(j, *i)
 }
 
-// survived reports whether a member has trained for so long that its earlier deaths no longer count.
+// survived reports whether the member with the given id has trained for so long that its earlier deaths no longer
+// count.
 func (j *Job) survived(id string) bool {
 	trained := j.Timing.At.Sub(j.GuestDeaths[id].Until.Add(j.Timing.Startup))
 	enough := min(j.atLeast(survivalTime, survivalSteps), j.atLeast(longSurvival, longSurvivalSteps))
 	return j.Phase.Holds() && j.Member(id) != nil && trained >= enough
 }
 
-// recordDeaths extends the backoff of the workers whose processes have died.
+// recordDeaths counts one more death for each worker in died, and extends the time for which the worker stays out of
+// the job.
 func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
+	// Carry over only the earlier deaths that still count.
 	deaths, warn := map[string]Suspension{}, false
 	for id, d := range j.GuestDeaths {
 		if (j.remembers(d, c.At) || j.Invitation(id) != nil) && (!s.Writes(deathsVersion) || !j.survived(id)) {
@@ -72,6 +83,7 @@ func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
 		}
 	}
 
+	// Entries of older log versions must replay with their original backoff and warning.
 	backoff, warnAt, warning := j.deathBackoff, warnDeaths, j.deathWarning
 	if !s.Writes(deathsVersion) {
 		backoff, warnAt, warning = j.lossBackoff, warnCrashes, j.oldGuestWarning
@@ -90,7 +102,8 @@ func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
 	}
 }
 
-// recordMemberDeaths records the deaths that o names, and when workers that had died become members again.
+// recordMemberDeaths records the deaths in o.Died. For workers that died earlier and now become members again, it also
+// records the time of their return.
 func (j *Job) recordMemberDeaths(s *State, c Command, o *Start) {
 	var died []Invitation
 	for _, m := range j.Members {
@@ -107,7 +120,7 @@ func (j *Job) recordMemberDeaths(s *State, c Command, o *Start) {
 		case !s.Writes(deathsVersion):
 			delete(deaths, m.Worker)
 		case known && !serves(j, Worker{ID: m.Worker, Incarnation: m.Incarnation}):
-			d.Until = c.At // survived counts from here
+			d.Until = c.At // Job.survived measures the worker's time as a member from this point.
 			deaths[m.Worker] = d
 		}
 	}
@@ -117,11 +130,11 @@ func (j *Job) recordMemberDeaths(s *State, c Command, o *Start) {
 func (j *Job) setDeaths(deaths map[string]Suspension) {
 	j.GuestDeaths = deaths
 	if len(deaths) == 0 {
-		j.GuestDeaths = nil // as after a snapshot
+		j.GuestDeaths = nil // Use nil for an empty map, so that the job equals its copy restored from a snapshot.
 	}
 }
 
-// deathBackoff returns how long a worker stays out after its nth death.
+// deathBackoff returns how long a worker stays out of the job after its process has died for the nth time.
 func (j *Job) deathBackoff(n int) time.Duration {
 	if n < warnDeaths {
 		return 0
@@ -129,7 +142,8 @@ func (j *Job) deathBackoff(n int) time.Duration {
 	return j.backoff(suspension, suspensionSteps, n-warnDeaths)
 }
 
-// dying lists the workers that have died at least n times, and have not survived since.
+// dying lists the workers that have died at least n times, and have not trained long enough since then for their deaths
+// to be forgiven.
 func (j *Job) dying(n int) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(j.GuestDeaths)), func(id string) bool { return j.GuestDeaths[id].Times < n || j.survived(id) })
 }
@@ -143,7 +157,8 @@ func (j *Job) deathWarning() string {
 		"they may be out of memory: check their logs and `dmesg`", suggest.Shortened(workers))
 }
 
-// oldGuestWarning is part of an event in logs before deathsVersion, so its text must not change.
+// oldGuestWarning returns the warning about dying workers that log versions before deathsVersion record as an event.
+// Replaying such a log must give the same state, so the text must not change.
 func (j *Job) oldGuestWarning() string {
 	return fmt.Sprintf("workers died repeatedly while they prepared to join this job (%s), and are invited less often; "+
 		"they may be out of memory: check their logs and `dmesg`", suggest.Shortened(j.dying(warnCrashes)))

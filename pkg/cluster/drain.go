@@ -10,19 +10,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
-// Which workers a job may have at all: those that have its labels, compute its edition, and are not drained.
+// This file determines which workers are eligible for a job. A worker is eligible if it has the job's labels, supports
+// the job's edition (the version of the numerics), and is not drained.
 
-// Drain takes workers out of service until they are returned, also across their restarts. Their jobs go on elsewhere.
+// Drain takes workers out of service until a later Drain returns them, even if they restart in between. Their jobs
+// continue on other workers.
 type Drain struct {
 	Workers []string `json:"workers"`
-	// Return puts them into service again.
+	// Return puts the workers back into service instead.
 	Return bool `json:"return,omitempty"`
 }
 
 func (*Drain) kind() string { return "drain" }
 
 func (o *Drain) apply(s *State, _ Command) (string, error) {
-	drained := map[string]bool{} // clones of s share the old map
+	drained := map[string]bool{} // Build a new map, because clones of s share the old one.
 	maps.Copy(drained, s.drained)
 	for _, id := range o.Workers {
 		if drained[id] = true; o.Return {
@@ -36,18 +38,21 @@ func (o *Drain) apply(s *State, _ Command) (string, error) {
 // Drained returns the ids of the workers that are out of service, in ascending order.
 func (s *State) Drained() []string { return slices.Sorted(maps.Keys(s.drained)) }
 
-// Serves reports whether a worker with these labels may get the data of a job that requires some.
+// Serves reports whether a worker may receive the data of a job: the worker is not drained, and its labels (has)
+// include all of the job's required labels.
 func (s *State) Serves(worker, has, required string) bool {
 	return !s.drained[worker] && labels.Contains(has, required)
 }
 
-// requirements is what a job asks of each of its workers, besides memory.
+// requirements holds what a job requires of each of its workers, apart from memory.
 type requirements struct {
 	labels  string
 	edition uint32
 }
 
-// requirements omits an edition that all workers compute, so that it gives the job no advantage (see surplus).
+// requirements returns what j requires of its workers. It omits the edition (the numerics version) if all workers
+// support it. Otherwise the job would look more demanding than it is, and could take extra workers from other jobs (see
+// surplus).
 func (p *planner) requirements(j *Job) requirements {
 	if j.MinEdition <= p.commonEdition {
 		return requirements{labels: j.Labels}
@@ -55,21 +60,24 @@ func (p *planner) requirements(j *Job) requirements {
 	return requirements{j.Labels, j.MinEdition}
 }
 
-// selective reports whether j has any requirements.
+// selective reports whether j can use only some of the workers, because it requires labels or a newer numerics version.
 func (p *planner) selective(j *Job) bool { return p.requirements(j) != requirements{} }
 
-// exceed reports whether r asks for all that other does, and for more.
+// exceed reports whether r is strictly more demanding than other: it includes all of other's requirements, and adds at
+// least one.
 func (r requirements) exceed(other requirements) bool {
 	return r != other && labels.Contains(r.labels, other.labels) && r.edition >= other.edition
 }
 
 func (p *planner) editionOf(j *Job) uint32 { return cmp.Or(j.MinEdition, p.edition) }
 
+// welcome reports whether worker w is eligible for j: it supports the job's numerics version, has the job's labels, and
+// is not drained.
 func (p *planner) welcome(j *Job, w Worker) bool {
 	return w.Edition >= j.MinEdition && p.state.Serves(w.ID, w.Labels, j.Labels)
 }
 
-// suitable returns the number of connected workers that are welcome in j.
+// suitable returns the number of connected workers that are eligible for j, whether they are busy or not.
 func (p *planner) suitable(j *Job) int {
 	n, known := p.welcomed[p.requirements(j)]
 	if !known {
@@ -83,7 +91,8 @@ func (p *planner) suitable(j *Job) int {
 	return n
 }
 
-// unwelcome says which members must leave j and why, or returns "".
+// unwelcome returns a message about the members that must leave j because they are drained or lack its labels. It
+// returns "" if there are none.
 func (p *planner) unwelcome(j *Job) string {
 	var why []string
 	for _, m := range j.Members {
@@ -98,7 +107,8 @@ func (p *planner) unwelcome(j *Job) string {
 	return strings.Join(why, ", ")
 }
 
-// evict lets the members of a running job leave that are no longer welcome. If the others cannot continue, it is suspended.
+// evict removes those members from a running job that are drained or lack its labels. If the remaining members cannot
+// continue alone, it suspends the job.
 func (p *planner) evict(j *Job) {
 	why := p.unwelcome(j)
 	if why == "" {
@@ -131,7 +141,8 @@ func (p *planner) waitingForWorkers(j *Job) string {
 	return text
 }
 
-// unsuitable says why too few of the workers that are alive may train j, or returns "" if enough may.
+// unsuitable returns a message if too few live workers are eligible for j because they lack its labels or are drained.
+// Otherwise it returns "".
 func (p *planner) unsuitable(j *Job) string {
 	if !p.selective(j) && len(p.state.drained) == 0 || p.suitable(j) >= j.MinWorkers {
 		return ""
@@ -148,7 +159,8 @@ func (p *planner) unsuitable(j *Job) string {
 	return ""
 }
 
-// outdatedNote names the workers that only their release keeps from j, for the reason of a waiting job, or returns "".
+// outdatedNote returns a suffix for the status message of a waiting job. It lists the workers that j could use if they
+// ran a newer release, and is "" if there are none.
 func (p *planner) outdatedNote(j *Job) string {
 	if p.requirements(j).edition == 0 {
 		return ""

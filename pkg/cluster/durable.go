@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// Copies of checkpoints outside the workers' disks.
+// This file handles durable checkpoints, which have a copy outside the workers' disks, and decides when a job stops
+// waiting for a checkpoint that is not durable.
 
-// copied records that checkpoint i has a copy, from which any worker can continue: so it is
-// complete. Copies of earlier ones may be deleted now.
+// copied records that checkpoint points[i] has a copy outside the workers' disks. Any worker can continue from the
+// copy, so the checkpoint also becomes complete. Only the newest copy is tracked, because the copies of earlier
+// checkpoints may now be deleted.
 func copied(points []Checkpoint, i int) {
 	for later := i + 1; later < len(points); later++ {
 		if points[later].Copied {
@@ -23,7 +25,8 @@ func copied(points []Checkpoint, i int) {
 
 func (k Checkpoint) hasCopy() bool { return k.Copied }
 
-// remaining says from where j continues without the checkpoints that only workers have.
+// remaining returns a phrase for messages that describes where j would continue if it gave up the checkpoints that only
+// workers have.
 func (j *Job) remaining() string {
 	for _, k := range slices.Backward(j.Checkpoints) {
 		if k.durable() {
@@ -33,14 +36,15 @@ func (j *Job) remaining() string {
 	return "from its beginning"
 }
 
-// durable reports whether the checkpoint outlives the workers.
+// durable reports whether the checkpoint has a copy that survives the loss of all workers.
 func (k Checkpoint) durable() bool { return k.Stored || k.Copied }
 
-// A job waits for workers that restart with a checkpoint that is newer than the durable one: for a tenth
-// of the time that it would take to compute that again, within these bounds.
+// If a job's newest checkpoint exists only on workers that are absent, the job waits for them before it falls back to a
+// durable checkpoint. It waits a tenth of the time that recomputing the lost steps would take, within these bounds.
 const minRewindAfter, maxRewindAfter = 10 * time.Second, 10 * time.Minute
 
-// durableCursor returns the cursor of the newest checkpoint that outlives the workers.
+// durableCursor returns the position of the newest checkpoint that survives the loss of all workers, or the zero Cursor
+// if there is none.
 func (j *Job) durableCursor() (durable Cursor) {
 	for _, k := range j.Checkpoints {
 		if k.durable() {
@@ -55,8 +59,11 @@ func (j *Job) rewindAfter() time.Duration {
 	return max(time.Duration(min(seconds, maxRewindAfter.Seconds()))*time.Second, minRewindAfter)
 }
 
-// rewinds reports whether j has waited long enough for a checkpoint that no live worker has. A job
-// of an older edition had no chance to store one, and may have trained for weeks: it waits.
+// rewinds reports whether j should give up its newest checkpoint, because no live worker has it and the job has waited
+// long enough.
+//
+// A job that last trained with an older numerics version and has no durable checkpoint keeps waiting. It had no chance
+// to store a durable checkpoint, and may have trained for weeks.
 func (p *planner) rewinds(j *Job) bool {
 	floor := j.Floor()
 	if floor == nil || floor.durable() || j.HeldAt.IsZero() || since(p.now, j.HeldAt) < j.rewindAfter() || !p.mayRewind(j) {
@@ -74,8 +81,8 @@ func (p *planner) mayRewind(j *Job) bool {
 	return j.Edition == p.editionOf(j) || slices.ContainsFunc(j.Checkpoints, Checkpoint.durable)
 }
 
-// handingOver returns a member that stops and still uploads a state of j that no other member has,
-// or "".
+// handingOver returns the id of a member that is shutting down and still uploading j's training state, provided that no
+// live member has that state. Otherwise it returns "".
 func (p *planner) handingOver(j *Job) (worker string) {
 	for _, m := range j.Members {
 		if w, ok := p.alive[m.Worker]; ok && w.Incarnation == m.Incarnation && p.holds(j, w) {
@@ -88,7 +95,8 @@ func (p *planner) handingOver(j *Job) (worker string) {
 	return worker
 }
 
-// reclaims reports whether a free worker has a checkpoint that j gave up and has not reached again.
+// reclaims reports whether a free worker has come back with a checkpoint that j had given up, and which is still ahead
+// of the job.
 func (p *planner) reclaims(j *Job) bool {
 	k := j.Abandoned
 	if k == nil || k.Cursor.Compare(j.Reached) <= 0 || k.Cursor.Compare(j.floorCursor()) <= 0 {

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// log appends an event.
+// log appends a formatted message to the job's event log.
 func (j *Job) log(at time.Time, node, format string, args ...any) {
 	j.append(Event{At: at, Node: node, Message: fmt.Sprintf(format, args...)})
 }
 
-// append appends an event. Above MaxEvents it drops the oldest routine event, or
-// the oldest of all if none is routine, so that a long job keeps the history of
-// its faults. It copies the slice, because readers may hold the old one.
+// append adds e to the job's event log. If the log already has MaxEvents entries, append drops the oldest routine
+// event, so that a long job keeps the history of its faults. If no event is routine, it drops the oldest event. It
+// copies the slice, because readers may still hold the old one.
 func (j *Job) append(e Event) {
 	if len(e.Message) > maxMessage {
 		e.Message = strings.ToValidUTF8(e.Message[:maxMessage], "") + "…"

@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// preemptAfter is the minimum age of a generation before the job gives workers to others.
+// preemptAfter is how long a job must have run on its current set of workers before it gives any of them to another
+// job.
 const preemptAfter = 5 * time.Second
 
-// division is the working state of shares.
+// division is the working state of planner.shares while it divides the workers among the jobs.
 type division struct {
 	left  int
-	jobs  map[string]int       // job -> its share
-	users map[string]int       // user -> the sum of the shares of their jobs
-	alike map[requirements]int // the sum of the shares of the jobs that have these
+	jobs  map[string]int       // job id -> the number of workers allotted to the job
+	users map[string]int       // user -> the number of workers allotted to all of the user's jobs
+	alike map[requirements]int // requirements -> the number of workers allotted to all jobs with those requirements
 }
 
 func (p *planner) allot(j *Job, n int, d *division) {
@@ -26,14 +27,18 @@ func (p *planner) allot(j *Job, n int, d *division) {
 	d.alike[p.requirements(j)] += n
 }
 
-// available returns how many more workers j can get in a division.
+// available returns how many more workers d can allot to j, given the workers that are left, the owner's quota and the
+// job's requirements.
 func (p *planner) available(j *Job, d *division) int {
 	return min(d.left, p.quota(j.Owner)-d.users[j.Owner], p.suitable(j)-d.alike[p.requirements(j)])
 }
 
-// shares returns how many workers each job should have, whichever jobs run now. Overdue jobs get what they
-// need. The other workers go to the jobs of the highest priority that they are enough for, in equal parts for each user
-// and then for each of the user's jobs, and what those cannot use to the jobs of the next priority.
+// shares computes the fair share of each job: the number of workers that it should have, regardless of which jobs are
+// running now.
+//
+// Jobs that have waited too long first get the minimum that they need. The other workers are offered to one priority
+// after another, highest first. Within a priority they are divided equally among the users, and then among each user's
+// jobs. Workers that one priority cannot use go to the next.
 func (p *planner) shares(queue []*Job) map[string]int {
 	d := &division{left: p.suitable(&Job{}), jobs: map[string]int{}, users: map[string]int{}, alike: map[requirements]int{}}
 	jobs := slices.DeleteFunc(slices.Clone(queue), func(j *Job) bool { return !p.standings[j].feasible || j.Turn.Saving })
@@ -54,14 +59,16 @@ func (p *planner) shares(queue []*Job) map[string]int {
 	return d.jobs
 }
 
-// divide gives the workers that are left to jobs of one priority, one by one to the user with the smallest sum: for
-// their next job, and once those have what they need for the one with the smallest share.
+// divide allots the remaining workers to jobs that all have the same priority. It repeatedly serves the user who has
+// the fewest workers so far. That user's jobs first get their minimum number of workers, in queue order. After that,
+// each further worker goes to the user's job with the smallest share.
 func (p *planner) divide(jobs []*Job, d *division) {
 	users := p.claimsOf(jobs, d)
 	for d.left > 0 && users.Len() > 0 {
 		u := users[0]
 		switch {
 		case len(u.pending) > 0:
+			// The user's next job gets its whole minimum at once, or nothing.
 			j := u.pending[0]
 			if n := p.need(j); n <= p.available(j, d) && users.allow(u, n, d.left) {
 				p.allot(j, n, d)
@@ -71,9 +78,11 @@ func (p *planner) divide(jobs []*Job, d *division) {
 				u.place = p.standings[u.pending[0]].place
 			}
 		case u.jobs.Len() == 0:
+			// None of this user's jobs can take more workers.
 			heap.Pop(&users)
 			continue
 		case u.jobs[0].share >= u.jobs[0].most || p.available(u.jobs[0].job, d) <= 0:
+			// This job cannot take more workers.
 			heap.Pop(&u.jobs)
 		default:
 			p.allot(u.jobs[0].job, 1, d)
@@ -85,7 +94,7 @@ func (p *planner) divide(jobs []*Job, d *division) {
 	}
 }
 
-// claimsOf returns the claims of the owners of some jobs.
+// claimsOf returns a heap with one claim for each user who owns any of the jobs.
 func (p *planner) claimsOf(jobs []*Job, d *division) (users claims) {
 	byName := map[string]*claim{}
 	for _, j := range jobs {
@@ -108,16 +117,19 @@ func (p *planner) claimOf(j *Job, d *division) *claim {
 	return &claim{job: j, share: d.jobs[j.ID], has: len(p.owned[j.ID]), place: p.standings[j].place, most: p.most(j)}
 }
 
-// claim is that of a user or of a job to more workers.
+// claim is the demand of a user, or of a single job, for more workers during the fair-share computation.
 type claim struct {
-	job                     *Job // for a user, any of theirs
+	job *Job // For a user's claim, this is any one of the user's jobs.
+	// share is the number of workers allotted so far, has the number held now, place the position in the queue, and
+	// most the largest useful share.
 	share, has, place, most int
-	jobs                    claims // those of a user that have a share
-	pending                 []*Job // the others, in their order
+	jobs                    claims // the user's jobs that have been allotted workers
+	pending                 []*Job // the user's other jobs, in queue order
 }
 
-// allow reports whether a user may get n more workers at once: for their first job, or if that leaves the others
-// nearly as many.
+// allow reports whether user u may be allotted n more workers at once, when left workers remain. That is always allowed
+// for the user's first job. For later jobs, enough workers must remain to give every other user nearly as many as u
+// would have.
 func (c claims) allow(u *claim, n, left int) bool {
 	for i := 0; i < len(c) && n > 1 && u.share > 0; i++ {
 		if other := c[i]; other != u {
@@ -127,8 +139,8 @@ func (c claims) allow(u *claim, n, left int) bool {
 	return left >= n
 }
 
-// claims is a heap with the strongest claim on top. Among equals that have a share, those with more workers now
-// come first, to keep them.
+// claims is a heap whose top is the claim that has been allotted the fewest workers. If two claims have the same
+// nonzero share, the one that currently holds more workers comes first, so that workers do not move needlessly.
 type claims []*claim
 
 func (c claims) Len() int      { return len(c) }
@@ -143,14 +155,15 @@ func (c *claims) Pop() any {
 	return last
 }
 
-// preemptible lists workers that running jobs give up if j, for which some are free, has fewer than its
-// share: jobs of low priority first.
+// preemptible lists the workers that running jobs would give up to bring j to its fair share. free is the number of
+// workers that j can get without that. Jobs of low priority give up workers first.
 func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	missing := p.share[j.ID] - free
 	if missing <= 0 {
 		return nil
 	}
-	room := p.allowed(j) - free // beyond that, only its owner's other jobs can lend workers
+	// The owner's quota allows this many more workers. Any further ones must come from the owner's own jobs.
+	room := p.allowed(j) - free
 	p.donors = slices.DeleteFunc(p.donors, func(from *Job) bool { return len(p.owned[from.ID]) <= p.share[from.ID] })
 	donors := p.donors
 	if p.selective(j) {
@@ -174,8 +187,9 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	return out
 }
 
-// surplus returns how many workers a running job should give to another: those beyond its share. A job that requires
-// labels or an edition may get more from one that does not, which can replace them by others.
+// surplus returns how many workers the running job from may be asked to give to the job to. Normally these are the
+// workers beyond its fair share. If to has stricter requirements (labels or numerics version) and at least the same
+// priority, it may take any of the workers, because from can replace them with others.
 func (p *planner) surplus(from, to *Job) int {
 	if p.requirements(to).exceed(p.requirements(from)) && p.byPriority(to, from) <= 0 {
 		return len(p.owned[from.ID])
@@ -183,8 +197,11 @@ func (p *planner) surplus(from, to *Job) int {
 	return len(p.owned[from.ID]) - p.share[from.ID]
 }
 
-// spare returns up to n workers that a running job can give to another: those that it has only invited, then if it is rested
-// members that hold the other's state, then the slowest. It keeps those that it needs for its memory or its state.
+// spare returns up to n workers that the running job from can give to the job to.
+//
+// It first picks workers that are only invited. If rested is true, meaning that from may change its members now, it
+// then picks members that hold the training state of to, and then the slowest members. It leaves from the workers that
+// it needs for their memory or for its training state.
 func (p *planner) spare(from, to *Job, n int, rested bool) (given []Worker) {
 	if !rested && len(from.Invited) == 0 {
 		return nil
@@ -211,7 +228,8 @@ func (p *planner) spare(from, to *Job, n int, rested bool) (given []Worker) {
 	return given
 }
 
-// take lets running jobs continue without those of their members that j gets.
+// take removes the workers chosen for j from the running jobs in which they are members. Those jobs continue with their
+// remaining members.
 func (p *planner) take(j *Job, chosen []Worker) {
 	var donors []*Job
 	taken := map[string]bool{}
@@ -230,6 +248,7 @@ func (p *planner) take(j *Job, chosen []Worker) {
 			why = "which has a higher priority"
 		}
 		p.shrink(from, kept, fmt.Sprintf("%s went to %s, %s", names(given), j.ID, why))
+		// The workers first finish their current step. If steps are long, note how long j may have to wait for them.
 		if step := cmp.Or(from.Timing.Step()*time.Duration(max(from.Cost.LocalSteps, 1)), from.Timing.Startup); step >= longStep {
 			for _, w := range given {
 				p.leaving[w.ID] = 2 * step
@@ -238,8 +257,8 @@ func (p *planner) take(j *Job, chosen []Worker) {
 	}
 }
 
-// shrink starts a generation of the members that j keeps. If it gives workers to several jobs, the first
-// decision is amended, so that it changes only once.
+// shrink decides that j continues with only the kept members. If j gives workers to several jobs in one call of Plan,
+// shrink amends its first decision, so that the job's ring changes only once.
 func (p *planner) shrink(j *Job, kept []Worker, reason string) {
 	first, again := p.giving[j.ID]
 	if !again {

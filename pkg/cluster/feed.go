@@ -5,38 +5,45 @@ import (
 	"slices"
 )
 
-// The window of batches that the coordinators keep for a fed job. Steps count from 0, across epochs.
+// A fed job gets its batches from its client during training. The coordinators buffer a sliding window of these
+// batches. Steps are counted from 0, across epochs.
 //
 //	    durable checkpoint      the ring          Next
 //	-----------|-------------------|---------------|------------> steps
 //	  deleted  |       used        |     ahead     |  not sent
 //
-// The client appends until the window is full. Once half of it is used, the ring saves a checkpoint, whatever its
-// interval. A ring that has reached Next in a full window has used all of it, so the two never wait for each other.
-// If no checkpoint becomes durable, the leader discards the used batches after a deadline, so that the job goes on.
+// The client appends batches until the window is full. Once the workers (the ring) have used half of the window, they
+// save a checkpoint, whatever the job's checkpoint interval is, so that the used batches can be deleted. Workers that
+// have reached Next in a full window have used all of it, so the client and the workers never wait for each other at
+// once. If no checkpoint becomes durable, the leader discards the used batches after a deadline, so that the job can
+// continue.
 //
-// The ring decides where the window begins: if it needs a step outside, SeekFeed moves the window there, and the
-// client follows. That one rule covers the start, a resumed job, a rollback, a restored backup and lost files.
+// The workers decide where the window begins. If they need a step outside of it, SeekFeed moves the window there, and
+// the client follows. This one rule covers the start of a job, a resumed job, a rollback, a restored backup and lost
+// files.
 
 const (
-	// A window has minFeedWindow bytes, or feedPerCheckpoint times those of a checkpoint if that is more.
+	// The buffer for the batches that a client sends holds minFeedWindow bytes, or feedPerCheckpoint times the size of
+	// a checkpoint if that is more.
 	minFeedWindow     int64 = 2 << 30
 	feedPerCheckpoint       = 4
-	// maxFeedShards bounds the size of a window in the state.
+	// maxFeedShards limits the number of buffered batch files, and thus the size of their list in the replicated state.
 	maxFeedShards = 1024
-	// The client may be one epoch ahead of the ring, within these bounds in steps.
+	// A client may send batches up to one epoch ahead of the workers. That lead is clamped to this range of steps.
 	minFeedAhead, maxFeedAhead = 32, 1024
 )
 
-// Feed is the window of a fed job. It is zero until the ring asks for a batch, and after the job has ended.
+// Feed describes the window of batches that the coordinators buffer for a job whose client sends the batches. It is
+// zero until the workers ask for the first batch, and after the job has ended.
 type Feed struct {
 	Open bool `json:"open"`
-	// Next is the first step without a batch, and Last the hex digest of the batch before it.
+	// Next is the first step whose batch has not been sent yet. Last is the hex digest of the batch of the step before
+	// Next.
 	Next int64  `json:"next"`
 	Last string `json:"last,omitempty"`
 	// Chain is the hex hash chain of all batches before Next; empty if it is unknown.
 	Chain string `json:"chain,omitzero" log:"6"`
-	// Shards are consecutive, and end at Next.
+	// Shards lists the files with the buffered batches. They cover consecutive steps, up to but not including Next.
 	Shards []FeedShard `json:"shards,omitempty"`
 }
 
@@ -55,10 +62,10 @@ func (f Feed) Shard(step int64) *FeedShard {
 	return nil
 }
 
-// Reaches reports whether the window has the batch of a step, or gets it next.
+// Reaches reports whether the batch of the given step is buffered, or is the next one that the client will send.
 func (f Feed) Reaches(step int64) bool { return f.Open && (step == f.Next || f.Shard(step) != nil) }
 
-// First returns the first step of the window.
+// First returns the first step whose batch is buffered, or Next if no batch is buffered.
 func (f Feed) First() int64 {
 	if len(f.Shards) > 0 {
 		return f.Shards[0].First
@@ -80,41 +87,47 @@ func (f Feed) bytes() (sum int64) {
 	return sum
 }
 
-// dropBefore drops the shards that end at a step or earlier.
+// dropBefore drops the files that contain only batches of steps before the given step.
 func (f *Feed) dropBefore(step int64) {
 	for len(f.Shards) > 0 && f.Shards[0].End <= step {
 		f.Shards = f.Shards[1:]
 	}
 	if len(f.Shards) == 0 {
-		f.Shards = nil // as in a restored snapshot
+		f.Shards = nil // Use nil for an empty list, so that the job equals its copy restored from a snapshot.
 	}
 }
 
 func (j *Job) globalStep(c Cursor) int64 { return int64(c.Epoch)*j.StepsPerEpoch + c.Step }
 
-// FeedPlan says what the client and the ring of a fed job may do next.
+// FeedPlan is the flow control for a job whose client sends the batches. It specifies how far the client may send, and
+// how far the workers may train.
 type FeedPlan struct {
-	// SendUntil is the step before which the client stops. TrainUntil is the step before which the ring asks again.
+	// The client may send the batches of the steps before SendUntil. The workers may train the steps before TrainUntil,
+	// and must then ask again.
 	SendUntil, TrainUntil int64
-	// Full means that the window takes no batches, and Checkpoint that the ring must make one durable.
+	// Full means that the buffer accepts no more batches. Checkpoint means that the workers must store a durable
+	// checkpoint, so that used batches can be deleted.
 	Full, Checkpoint bool
-	// FreeBytes is the room that the window has left.
+	// FreeBytes is the remaining capacity of the batch buffer.
 	FreeBytes int64
 }
 
-// PlanFeed returns the plan for a ring that takes a step next; -1 means that only its reports are known. room is the
-// free space of the blob store in bytes. A window takes at most a quarter of it, and one more shard.
+// PlanFeed computes how far the job's client may send batches, and how far its workers may train. step is the workers'
+// next step, or -1 to use the position that they last reported. room is the free space of the blob store in bytes. The
+// buffered batches take at most a quarter of that space, plus one file.
 func (j *Job) PlanFeed(step, room int64) FeedPlan {
 	f := j.Feed
 	if step < 0 {
 		step = j.globalStep(j.Reached)
 	}
-	step = min(max(step, f.First()), f.Next) // a checkpoint may be newer than the step that is known
+	// Clamp the step to the buffer, because a checkpoint may be ahead of the last reported step.
+	step = min(max(step, f.First()), f.Next)
 
+	// Size the buffer. The space that it already occupies is available to it too.
 	room += f.bytes()
 	window := minFeedWindow
 	if k := j.stored(); k != nil {
-		window = max(window, min(feedPerCheckpoint*k.Bytes, (room-k.Bytes)/2)) // the next checkpoint must fit too
+		window = max(window, min(feedPerCheckpoint*k.Bytes, (room-k.Bytes)/2)) // Leave space for the next checkpoint.
 	}
 	window = max(min(window, room/4), 1)
 	ahead := min(max(j.StepsPerEpoch, minFeedAhead), maxFeedAhead)
@@ -125,6 +138,8 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 		p.SendUntil = max(f.Next, step+ahead)
 	}
 
+	// Find the point at which half of the buffer is used. The workers stop there to ask again, and save a checkpoint
+	// once they have reached it.
 	var bytes int64
 	for i, s := range f.Shards {
 		bytes += s.Blob.Size
@@ -140,15 +155,16 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 	return p
 }
 
-// SeekFeed empties the window of a job and moves it to a step, unless it reaches that step already.
+// SeekFeed makes a job's client continue sending batches from Step. It empties the buffer of batches, unless Step is
+// already buffered or is the next step to be sent.
 type SeekFeed struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
 	Step       int64  `json:"step"`
-	// Last and Chain are as in Feed.
+	// Last is the hex digest of the batch before Step, and Chain is the hash chain of all batches before Step.
 	Last  string `json:"last,omitempty"`
 	Chain string `json:"chain,omitzero" log:"6"`
-	// Discard drops the shards before Step, although no durable checkpoint has passed them.
+	// Discard deletes the buffered batches before Step, even though no durable checkpoint covers them.
 	Discard bool `json:"discard,omitempty"`
 }
 
@@ -178,14 +194,14 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// AppendFeed records that a quorum of the coordinators has the next shard of a job.
+// AppendFeed records that a quorum of the coordinators has stored the next file of batches from a job's client.
 type AppendFeed struct {
 	Job   string    `json:"job"`
 	Shard FeedShard `json:"shard"`
-	// Last and Chain are as in Feed.
+	// Last is the hex digest of the file's last batch, and Chain is the hash chain of all batches up to that one.
 	Last  string `json:"last"`
 	Chain string `json:"chain,omitzero" log:"6"`
-	// Lease identifies the client that has sent the shard.
+	// Lease is the fencing token of the client that sent the file.
 	Lease uint64 `json:"lease,omitzero" log:"6"`
 }
 

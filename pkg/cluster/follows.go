@@ -6,25 +6,29 @@ import (
 	"time"
 )
 
-// maxGap is how long a job that has ended keeps its place for a successor.
+// maxGap is how long after its end a job can pass its place in the queue on to a job that continues its training.
 const maxGap = time.Hour
 
-// Follows says that a job continues the training of another, as after a callback has changed the script.
+// Follows links a job to the earlier job whose training it continues. That happens, for example, when a callback
+// changes the training script.
 type Follows struct {
-	// Job is a Reference in Submit, and an id in Job.
+	// Job identifies the earlier job. It is a [Reference] in a Submit operation, and a plain id once it is stored in a
+	// Job.
 	Job string `json:"job"`
-	// Epochs and Steps count the training before this job.
+	// Epochs and Steps count the epochs and steps that were trained before this job.
 	Epochs int32 `json:"epochs,omitempty"`
 	Steps  int64 `json:"steps,omitempty"`
 
-	// Place is the Number of the job whose place in the queue it has, or 0. Turn is when the turn that it continues began.
+	// Place is the Number of the job whose place in the queue this job inherits, or 0. Turn is the start of the earlier
+	// job's time slice, which this job continues.
 	Place uint64    `json:"place,omitempty"`
 	Turn  time.Time `json:"turn,omitzero"`
 }
 
-// succeed makes the new job j the successor of the one that f names, and ends the call of that one.
+// succeed makes the new job j the successor of the job f.Job. The earlier job is cancelled if it has not ended yet, and
+// its result counts as collected. If that job cannot have j as a successor, j stays an ordinary new job.
 func (s *State) succeed(j *Job, f Follows, c Command) {
-	id, _ := s.Resolve(f.Job) // without a job, change fails
+	id, _ := s.Resolve(f.Job) // Ignore the error: if the job is unknown, change fails below.
 	_, err := s.change(id, func(earlier *Job) error {
 		if earlier.Owner != j.Owner || earlier.Name != j.Name || earlier.Followed || !earlier.Supervised && !earlier.Fed {
 			return ErrInvalid
@@ -53,11 +57,13 @@ func (s *State) succeed(j *Job, f Follows, c Command) {
 	j.log(c.At, c.Node, "continues %s after step %d", id, j.Follows.Steps)
 }
 
-// place orders the jobs of a queue.
+// place returns the key that orders jobs in a queue. It is the job's own number, unless the job has inherited the place
+// of a job that it continues.
 func (j *Job) place() uint64 { return cmp.Or(j.Follows.Place, j.Number) }
 
-// lastTurn returns about when a job last got workers after waiting. Successors that did not wait share one turn, so
-// that a chain of short jobs yields to other users as a long one does.
+// lastTurn returns roughly when the job last got workers after waiting for them. A successor job that did not have to
+// wait shares its predecessor's time slice. A chain of short jobs therefore yields to other users just as one long job
+// does.
 func (j *Job) lastTurn() time.Time {
 	if !j.Follows.Turn.IsZero() && j.GenerationAt.Sub(j.queuedAt()) < DefaultTimeSlice {
 		return j.Follows.Turn
@@ -65,12 +71,14 @@ func (j *Job) lastTurn() time.Time {
 	return j.GenerationAt
 }
 
-// continuesTurn reports whether a job that has not started gets the rest of its predecessor's turn.
+// continuesTurn reports whether j has not started yet, and may use the rest of the time slice of the job that it
+// continues.
 func (p *planner) continuesTurn(j *Job) bool {
 	return j.Generation == 0 && !j.Follows.Turn.IsZero() && since(p.now, j.Follows.Turn) < p.slice
 }
 
-// inQueueOrder returns jobs, which are sorted by their numbers, with each successor at its place.
+// inQueueOrder takes jobs sorted by number, and moves each job that continues another to the queue position that it has
+// inherited.
 func inQueueOrder(jobs []*Job) []*Job {
 	if !slices.ContainsFunc(jobs, func(j *Job) bool { return j.Follows.Place > 0 && !j.Phase.Ended() }) {
 		return jobs

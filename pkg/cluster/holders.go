@@ -2,10 +2,11 @@ package cluster
 
 import "slices"
 
-// Which workers have a state from which a job may continue. Ranks differ by one step, so a state
-// counts as the most advanced one if it is at most a step behind.
+// This file determines which workers hold a training state from which a job may continue. The workers of a ring can be
+// one step apart, so a state counts as up to date if it is at most one step behind the most advanced state.
 
-// newest returns the most advanced state of j that the workers have, less one step.
+// newest returns the earliest position at which a training state of j counts as up to date among the workers. That is
+// one step before the most advanced state that any of them holds.
 func newest(j *Job, workers []Worker) (at Cursor) {
 	for _, w := range workers {
 		if held := w.Held[j.Key].Back(j.StepsPerEpoch); held.Compare(at) > 0 {
@@ -15,8 +16,11 @@ func newest(j *Job, workers []Worker) (at Cursor) {
 	return at
 }
 
-// required returns the earliest state from which j may continue: its Floor, or the most advanced state of its
-// members. Those that are lost or had an error do not count, but those that are suspected or suspended do.
+// required returns the earliest position from which j may continue. That is its newest complete checkpoint, or one step
+// before the most advanced state of its members if that is later.
+//
+// Members that are lost or had an error are ignored. Members that are only suspected of a fault, or kept out for a
+// while, do count.
 func (p *planner) required(j *Job) Cursor {
 	at, ok := p.requires[j.ID]
 	if ok {
@@ -35,13 +39,14 @@ func (p *planner) required(j *Job) Cursor {
 	return at
 }
 
-// holds reports whether w has a state from which j may continue.
+// holds reports whether worker w has a training state that is recent enough for j to continue from.
 func (p *planner) holds(j *Job, w Worker) bool {
 	at, ok := w.Held[j.Key]
 	return ok && at.Compare(p.required(j)) >= 0
 }
 
-// stateless reports whether j may start with workers that have none of its states.
+// stateless reports whether j may start on workers that hold none of its training state. That is the case if the job
+// has no progress to lose, or if a durable checkpoint covers its progress.
 func (p *planner) stateless(j *Job) bool {
 	if floor := j.Floor(); floor != nil {
 		return floor.durable() && p.required(j) == floor.Cursor
@@ -49,19 +54,21 @@ func (p *planner) stateless(j *Job) bool {
 	return p.required(j) == Cursor{}
 }
 
-// continues reports whether one of the workers has the state of j, or there is none yet.
+// continues reports whether one of the workers holds an up-to-date training state of j, or j has no training state yet.
 func (p *planner) continues(j *Job, workers []Worker) bool {
 	return j.Floor() == nil && p.stateless(j) || slices.ContainsFunc(workers, func(w Worker) bool { return p.holds(j, w) })
 }
 
-// advanced reports whether some workers have a state of j that is as advanced as any that all have.
+// advanced reports whether the subset some of the workers all includes a worker whose training state of j is at most
+// one step behind the best state in all.
 func advanced(j *Job, some, all []Worker) bool {
 	best := newest(j, all)
 	return slices.ContainsFunc(some, func(w Worker) bool { return w.Held[j.Key].Compare(best) >= 0 })
 }
 
-// lendable returns the workers of a waiting job that another job may take: all but one that
-// holds a state which would be lost. For that one the job must be suspended.
+// lendable returns the workers that another job may take from the waiting job from. If progress beyond the last
+// checkpoint would be lost, one worker that holds this progress is left out. Taking that worker requires suspending the
+// job, which saves a checkpoint.
 func (p *planner) lendable(from *Job) []Worker {
 	workers := p.workersOf(from)
 	i := slices.IndexFunc(workers, func(w Worker) bool { return p.holds(from, w) && !barred(from, w) })

@@ -5,16 +5,19 @@ import (
 	"slices"
 )
 
-// Former ids that no cluster has drawn.
+// These placeholders can appear among the former ids of a cluster. No cluster has one of them as its own id.
 const (
-	// unnamedID is the cluster of those who have joined under a release without ids; see secure.ClusterOf.
+	// unnamedID is the cluster id of users and workers that joined under a release in which clusters had no id; see
+	// secure.ClusterOf.
 	unnamedID = "unnamed"
-	// anyID stands for all. A backup without ids may be of a cluster that has one: old commands leave it out.
+	// anyID matches every cluster id. It stands in for the id of a backup that records none. The backed-up cluster may
+	// still have had an id, because old versions of the backup command left it out.
 	anyID = "*"
 )
 
-// SetID gives the cluster its id, unless it has one. It is the first command of a new cluster, so a state
-// that is not empty comes from an earlier release.
+// SetID gives the cluster its id, unless it already has one. SetID is the first command of every new cluster. If the
+// state is not empty, the cluster dates from a release without ids, and keeps admitting the users and workers that
+// joined then.
 type SetID struct {
 	ID string `json:"id"`
 }
@@ -34,7 +37,7 @@ func (o *SetID) apply(s *State, _ Command) (string, error) {
 	return "", nil
 }
 
-// IDs has the id of a cluster, followed by those of the clusters from which it was restored.
+// IDs lists the id of a cluster, followed by the ids of the clusters from whose backups it was restored.
 type IDs []string
 
 // IDs returns the ids of the cluster, or none before SetID. The caller must not change them.
@@ -48,11 +51,12 @@ func (ids IDs) Own() string {
 	return ids[0]
 }
 
-// Admit reports whether those who have joined the cluster with this id are members of this one.
+// Admit reports whether this cluster accepts the users and workers that joined the cluster with the given id.
 func (ids IDs) Admit(id string) bool { return slices.Contains(ids, id) || slices.Contains(ids, anyID) }
 
-// Succeeds reports whether this cluster takes the place of another: it is that one, or was restored from it or from
-// the same cluster as it. A cluster that was restored from this one, such as a copy for tests, does not count.
+// Succeeds reports whether this cluster takes the place of the cluster other. That is true if both are the same
+// cluster, if this cluster was restored from other, or if both were restored from a common cluster. It is false if
+// other was restored from this cluster, as a copy for testing would be.
 func (ids IDs) Succeeds(other IDs) bool {
 	return other.Own() == ids.Own() || !slices.Contains(other, ids.Own()) && ids.share(other)
 }
@@ -62,7 +66,7 @@ func (ids IDs) share(other IDs) bool {
 	return slices.ContainsFunc(other, func(id string) bool { return id != anyID && id != unnamedID && slices.Contains(ids, id) })
 }
 
-// inherit returns the ids after the restore of a backup.
+// inherit returns the ids that the cluster has after restoring a backup: its own ids, followed by the backup's.
 func (ids IDs) inherit(backup IDs) IDs {
 	if len(ids) == 0 {
 		return backup

@@ -8,30 +8,33 @@ import (
 )
 
 const (
-	// maxIdentities bounds the identities that the state keeps. Workers renew theirs every month, so those that
-	// go first belong to containers that are gone. A worker that is dropped reports itself again within an hour.
+	// maxIdentities limits the number of identities in the state. Workers renew their identities every month, so the
+	// oldest ones, which are dropped first, belong to containers that no longer exist. If a live worker is dropped, it
+	// reports itself again within an hour.
 	maxIdentities = 10_000
-	// maxSpare bounds Identity.Spare; the oldest go first.
+	// maxSpare limits the length of Identity.Spare. The oldest entries are dropped first.
 	maxSpare   = 8
 	workerRole = "worker"
 )
 
-// Identity is a user or worker that has joined the cluster. Name and Role are its key: a user with
-// certificates of two roles has two identities.
+// Identity is a user or worker that has joined the cluster. Identities are keyed by Name and Role, so a user with
+// certificates for two roles has two identities.
 type Identity struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
-	// Joined is when it last joined. Revocations take its certificate as issued then, even after renewals.
+	// Joined is when the user or worker last joined. For the purpose of revocation, its certificate counts as issued at
+	// this time, even after renewals.
 	Joined time.Time `json:"joined"`
-	// Token is the ID of the token with which it joined; empty if it needed none, or that is not known.
+	// Token is the ID of the join token that was used. It is empty if no token was needed, or if the token is unknown.
 	Token string `json:"token,omitempty"`
-	// Spare has the IDs of further tokens that a worker has had.
+	// Spare lists the IDs of other join tokens that a worker has held.
 	Spare []string `json:"spare,omitempty"`
-	// Expires is the end of its newest certificate.
+	// Expires is when the identity's newest certificate expires.
 	Expires time.Time `json:"expires"`
 }
 
-// merge returns what id and other, which have the same key, say together.
+// merge combines two records of the same identity. It keeps the later join, the later expiry and, for a worker, the
+// tokens of both records.
 func (id Identity) merge(other Identity) Identity {
 	tokens := slices.Concat([]string{id.Token}, id.Spare, []string{other.Token}, other.Spare)
 	switch {
@@ -57,7 +60,7 @@ func indexOfIdentity(all []Identity, id Identity) int {
 	return slices.IndexFunc(all, func(known Identity) bool { return known.Name == id.Name && known.Role == id.Role })
 }
 
-// Knows reports whether a PutIdentity of id would add nothing.
+// Knows reports whether the state already has all the information in id, so that a [PutIdentity] would add nothing.
 func (s *State) Knows(id Identity) bool {
 	i := indexOfIdentity(s.identities, id)
 	if i < 0 {
@@ -67,8 +70,8 @@ func (s *State) Knows(id Identity) bool {
 	return a.Joined.Equal(b.Joined) && a.Expires.Equal(b.Expires) && a.Token == b.Token && slices.Equal(a.Spare, b.Spare)
 }
 
-// PutIdentity adds an identity, or merges it into the known one. It forgets those whose certificates expired
-// keepExpired ago, and those beyond maxIdentities.
+// PutIdentity adds an identity, or merges it into the existing record with the same name and role. It also drops
+// identities whose certificates expired more than keepExpired ago, and the oldest identities beyond maxIdentities.
 type PutIdentity struct {
 	Identity Identity `json:"identity"`
 }
@@ -91,27 +94,29 @@ func (o *PutIdentity) apply(s *State, c Command) (string, error) {
 			all = append(all, known)
 		}
 	}
-	for len(all) >= maxIdentities { // workers go before users
+	for len(all) >= maxIdentities { // To stay within the limit, drop workers before users.
 		i := max(0, slices.IndexFunc(all, func(known Identity) bool { return known.Role == workerRole }))
 		all = slices.Delete(all, i, i+1)
 	}
 	s.identities = append(all, id.merge(o.Identity))
 	s.joined = slices.DeleteFunc(slices.Clone(s.joined), func(w JoinedWorker) bool { return expired[w.Name] })
-	if i := slices.IndexFunc(s.joined, func(w JoinedWorker) bool { return w.Name == id.Name }); i >= 0 { // its name is now the last to go
+	// Move the worker's name reservation to the end of the list, so that it is evicted last.
+	if i := slices.IndexFunc(s.joined, func(w JoinedWorker) bool { return w.Name == id.Name }); i >= 0 {
 		w := s.joined[i]
 		s.joined = append(slices.Delete(s.joined, i, i+1), w)
 	}
 	return "", nil
 }
 
-// Standing is an identity with the time at which it was revoked, or the zero time.
+// Standing is an identity together with the time at which it was revoked. Revoked is zero if the identity is not
+// revoked.
 type Standing struct {
 	Identity
 	Revoked time.Time
 }
 
-// Identities returns the users and workers that have joined, by name and role. A worker that has joined under
-// release 0.4 and has not been back has only these two.
+// Identities returns the users and workers that have joined, sorted by name and role. For a worker that joined under
+// release 0.4 and has not connected since, only Name and Role are set.
 func (s *State) Identities() []Standing {
 	all, listed := make([]Standing, 0, len(s.identities)), map[string]bool{}
 	for _, id := range s.identities {

@@ -9,35 +9,37 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// How workers join a job without stopping it.
+// This file lets workers join a running job without stopping it.
 //
 //	        Invite             Worker.Ready             Start
 //	free ----------> invited ---------------> ready -----------> member
 //	  ^                 |                       |
 //	  +-----------------+-----------------------+  lost, failed, or no longer needed
 //
-// An invited worker is reserved for the job. It fetches the data and the frozen weights while the
-// members train on. A job that cannot run without a worker takes it at once, unless that must first
-// finish a long step of another job.
+// An invited worker, also called a guest, is reserved for the job. It fetches the data and the frozen weights while the
+// members keep training. A job that cannot run without a worker skips the invitation and takes the worker at once,
+// unless the worker must first finish a long step of another job.
 
 const (
-	// growAfter is the minimum age of a generation before other workers join.
+	// growAfter is how long a job must have run on its current set of workers before more workers may join.
 	growAfter = time.Second
-	// A worker that is ready waits for the other invited ones for as long as it took to get ready,
-	// within these bounds.
+	// An invited worker that is ready waits for the other invited workers, so that they can join together. It waits for
+	// as long as it took to get ready itself, within these bounds.
 	minGather, maxGather = 2 * time.Second, time.Minute
-	// smallState is the size of a state, in bytes, whose copy is not worth any waiting.
+	// smallState is the size in bytes below which a training state is cheap to copy. Such a job admits new workers
+	// without waiting for more of them to arrive.
 	smallState = 4 << 20
-	// longStep is the time of a step from which a job does not wait in its ring for a worker that finishes one.
+	// longStep is the step duration from which a job does not wait for a worker that is still finishing a step of
+	// another job. The worker is invited instead, and joins later.
 	longStep = 5 * time.Second
 )
 
-// Invitation reserves a worker for a job, which it prepares.
+// Invitation reserves a worker for a job while the worker fetches the job's data and prepares to join.
 type Invitation struct {
 	Worker      string    `json:"worker"`
 	Incarnation string    `json:"incarnation"`
 	At          time.Time `json:"at"`
-	// Busy is how long after At the worker may still compute a step of the job that gave it up.
+	// Busy is how long after At the worker may still be computing a step of its previous job.
 	Busy time.Duration `json:"busy,omitempty"`
 }
 
@@ -53,7 +55,7 @@ func (j *Job) Invitation(id string) *Invitation {
 type Invite struct {
 	Job     string       `json:"job"`
 	Workers []Invitation `json:"workers,omitempty"`
-	// Died lists the former invitations whose workers have died.
+	// Died lists the earlier invitations whose worker processes have died.
 	Died []Invitation `json:"died,omitempty"`
 }
 
@@ -87,12 +89,12 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// uninvite withdraws the invitations of some workers.
+// uninvite withdraws the job's invitations to the given workers.
 func (j *Job) uninvite(workers map[string]bool) {
 	j.Invited = append([]Invitation(nil), slices.DeleteFunc(slices.Clone(j.Invited), func(i Invitation) bool { return workers[i.Worker] })...)
 }
 
-// invitation returns the invitation that this process of a worker has for j, or nil.
+// invitation returns j's invitation to w, or nil if there is none or the worker has restarted since it was invited.
 func invitation(j *Job, w Worker) *Invitation {
 	if i := j.Invitation(w.ID); i != nil && i.Incarnation == w.Incarnation {
 		return i
@@ -100,16 +102,16 @@ func invitation(j *Job, w Worker) *Invitation {
 	return nil
 }
 
-// ready reports whether w has answered its invitation to j.
+// ready reports whether w is invited to j and has finished preparing the job.
 func ready(j *Job, w Worker) bool { return w.Ready == j.Key && invitation(j, w) != nil }
 
-// serves reports whether this process of a worker is a member of j.
+// serves reports whether w is a member of the running or waiting job j, and has not restarted since it joined.
 func serves(j *Job, w Worker) bool {
 	m := j.Member(w.ID)
 	return m != nil && j.Phase.Holds() && m.Incarnation == w.Incarnation
 }
 
-// finishing reports whether w, which j is to get, may still compute a long step of another job.
+// finishing reports whether w, which was chosen for j, may still be computing a long step of another job.
 func (p *planner) finishing(j *Job, w Worker) bool {
 	if i := invitation(j, w); i != nil {
 		return !ready(j, w) && since(p.now, i.At) < i.Busy
@@ -117,8 +119,8 @@ func (p *planner) finishing(j *Job, w Worker) bool {
 	return p.leaving[w.ID] > 0
 }
 
-// gathered reports whether the ready ones among the workers need not wait any longer for those that
-// prepare j, so that a burst of newcomers costs the job few changes.
+// gathered reports whether the invited workers that are ready should stop waiting for those that are still preparing j.
+// They wait for a while so that a burst of new workers joins together, which costs the job few restarts of its ring.
 func (p *planner) gathered(j *Job, workers []Worker) bool {
 	prepared, others := split(workers, func(w Worker) bool { return ready(j, w) })
 	return !slices.ContainsFunc(others, func(w Worker) bool { return !serves(j, w) }) || slices.ContainsFunc(prepared, func(w Worker) bool {
@@ -127,8 +129,9 @@ func (p *planner) gathered(j *Job, workers []Worker) bool {
 	})
 }
 
-// starters returns those of the chosen workers with which j, which has no intact generation, starts now; the
-// others are invited. It returns nil if j must wait for them.
+// starters returns the subset of the chosen workers with which j starts right now. The caller invites the others. j
+// must not have an intact ring. starters returns nil if j has to wait for workers that are still finishing a step of
+// another job.
 func (p *planner) starters(j *Job, chosen []Worker) []Worker {
 	present, _ := split(chosen, func(w Worker) bool { return serves(j, w) || ready(j, w) })
 	if j.Phase == Running && p.suffice(j, present) && advanced(j, present, chosen) {
@@ -144,7 +147,7 @@ func (p *planner) starters(j *Job, chosen []Worker) []Worker {
 	return nil
 }
 
-// join starts a generation with the invited workers that are ready.
+// join restarts j's ring with the invited workers that are ready, unless it is better to wait for more workers first.
 func (p *planner) join(j *Job) {
 	if len(j.Invited) == 0 || !p.rested(j, growAfter) {
 		return
@@ -159,9 +162,9 @@ func (p *planner) join(j *Job) {
 	}
 }
 
-// expectsMore reports whether further newcomers may follow those that j has invited. Each change costs the job
-// a copy of its state, so it trains on for about that long after the last invitation, and for at most maxGather
-// after the first.
+// expectsMore reports whether j should delay admitting its invited workers, because more workers may arrive soon. Each
+// change of the members costs the job one copy of its training state. The job therefore waits about as long as such a
+// copy takes after the latest invitation, but no longer than maxGather after the first.
 func (p *planner) expectsMore(j *Job) bool {
 	if j.Cost.StateBytes < smallState || len(j.Members)+len(j.Invited) >= j.ceiling(p.now) {
 		return false
@@ -171,8 +174,10 @@ func (p *planner) expectsMore(j *Job) bool {
 	return since(p.now, first.At) < maxGather && since(p.now, last.At).Seconds() < max(p.priced(j).CopySeconds(), minGather.Seconds())
 }
 
-// grow invites workers to a running job: up to its share if fair is set, which other jobs may have to
-// give up, and otherwise all that are free and make it faster. It withdraws invitations that it no longer needs.
+// grow invites more workers to the running job j, and withdraws the invitations that j no longer needs.
+//
+// If fair is set, j grows up to its fair share, and may take workers from other jobs for that. Otherwise j gets all
+// free workers that make it faster.
 func (p *planner) grow(j *Job, fair bool) {
 	have := len(p.owned[j.ID])
 	most := min(j.ceiling(p.now), p.allowed(j))
@@ -182,6 +187,7 @@ func (p *planner) grow(j *Job, fair bool) {
 	if more := have < most && (fair || len(p.owned[""]) > 0); !more && (fair || len(j.Invited) == 0) {
 		return
 	}
+	// Collect the candidates, and let package placement choose those that make the job faster.
 	members, guests := p.membersAndGuests(j)
 	others := slices.Concat(slices.DeleteFunc(guests, func(w Worker) bool { return w.Connected && !p.usable(j, w) }), p.free(j))
 	others = others[:min(len(others), max(p.allowed(j)-len(members), 0))]
@@ -198,8 +204,8 @@ func (p *planner) grow(j *Job, fair bool) {
 	p.keep(j, chosen)
 }
 
-// membersAndGuests returns the workers that j has reserved: its members, and the others, which are invited.
-// Both are sorted by speed, but guests that are ready come first.
+// membersAndGuests returns the workers that j has reserved, split into its members and its invited workers (guests).
+// Both lists are sorted fastest first, except that guests that are ready to join come before the other guests.
 func (p *planner) membersAndGuests(j *Job) (members, guests []Worker) {
 	list := j.Members
 	if op := p.started[j.ID]; op != nil {
@@ -216,7 +222,8 @@ func (p *planner) membersAndGuests(j *Job) (members, guests []Worker) {
 	return members, append(prepared, others...)
 }
 
-// keep invites those of the workers that are not members of j, and withdraws all other invitations.
+// keep reserves the given workers for j, and releases all other workers that j has invited. The method invite later
+// turns these reservations into a decision.
 func (p *planner) keep(j *Job, workers []Worker) {
 	_, guests := p.membersAndGuests(j)
 	for _, w := range guests {
@@ -228,8 +235,8 @@ func (p *planner) keep(j *Job, workers []Worker) {
 	}
 }
 
-// invite decides on the invitations of j if they have changed. It follows all decisions to start, because a
-// worker must have left its job before another invites it.
+// invite adds an [Invite] decision if the set of workers invited to j has changed. It must run after all [Start]
+// decisions, because a worker has to leave its old job before another job can invite it.
 func (p *planner) invite(j *Job) {
 	if len(j.Invited) == 0 && len(p.owned[j.ID]) == 0 {
 		return

@@ -7,172 +7,194 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// Job is one training job. A *Job that State returned never changes, because
-// Apply replaces it by a changed copy. So readers need no lock, and notice a
-// change by comparing pointers.
+// Job is one training job. A *Job that State has returned never changes, because Apply replaces it with a modified
+// copy. Readers therefore need no lock, and can detect a change by comparing pointers.
 type Job struct {
 	ID string `json:"id"`
-	// Key names the job in messages to workers and on their disks. Unlike ID, no other
-	// cluster uses it, not even one that started from an old copy of this state. Jobs of
-	// the first version have none in the log, and use their ID.
+	// Key identifies the job in messages to workers and on their disks. Unlike ID, it is unique across clusters, even
+	// if one cluster was started from an old copy of another's state. Jobs from log version 1 were recorded without a
+	// key, and use their ID.
 	Key      string `json:"key,omitempty"`
 	Name     string `json:"name"`
-	Number   uint64 `json:"number"` // counts submissions from 1
+	Number   uint64 `json:"number"` // the job's sequence number in the cluster, counted from 1
 	Priority int    `json:"priority"`
-	// RequestID is chosen by the client: a request that is sent again queues no second job.
+	// RequestID is chosen by the client to make submitting idempotent: a request that is sent again does not queue a
+	// second job.
 	RequestID string `json:"request_id,omitempty"`
-	// AttachKey is not empty if a later request of the owner with the same key may take the job over.
+	// AttachKey, if it is not empty, lets a later request with the same owner and the same key take this job over
+	// instead of queueing a new one.
 	AttachKey string `json:"attach_key,omitzero" log:"5"`
-	// Call says which client owns the job.
+	// Call records which client program currently owns the job.
 	Call Call `json:"call,omitzero" log:"6"`
-	// Follows is set if it continues another job, and Followed if another continues it.
+	// Follows is set if this job continues the training of an earlier job. Followed is set if a later job continues
+	// this one.
 	Follows  Follows `json:"follows,omitzero" log:"7"`
 	Followed bool    `json:"followed,omitzero" log:"7"`
-	// Owner is the user who submitted it; empty if unknown.
+	// Owner is the user who submitted the job. It is empty if the user is unknown.
 	Owner string `json:"owner,omitempty"`
-	// Search is the id of the search that the job is a trial of, if any.
+	// Search is the id of the hyperparameter search in which this job is a trial, if any.
 	Search string `json:"search,omitempty"`
-	// Supervised means that it waits for its client after each epoch. That client leaves when the job ends, so Resume clears it,
-	// unless the job is fed.
+	// Supervised means that the job pauses after each epoch until its client lets it continue. The client exits when
+	// the job ends, so [Resume] clears this field, unless the job also gets its batches from a client.
 	Supervised bool `json:"supervised,omitempty"`
-	// Callbacks belong to its client. They make it wait only while it is Supervised.
+	// Callbacks specifies the steps after which the client's callbacks run. The job pauses for them only while
+	// Supervised is set.
 	Callbacks Callbacks `json:"callbacks,omitzero" log:"6"`
-	// WithOptimizer means that its client wants the optimizer's state. Resume clears it too.
+	// WithOptimizer means that the client has asked for the optimizer's final state. [Resume] clears it together with
+	// Supervised.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
-	// Fed means that its client sends the batches while it trains. Feed has those that the coordinators keep.
+	// Fed means that the job's client sends the batches during training. Feed lists the batches that the coordinators
+	// are buffering.
 	Fed  bool `json:"fed,omitzero" log:"5"`
 	Feed Feed `json:"feed,omitzero" log:"5"`
 
-	// What was asked for; fixed at Submit.
+	// The following fields describe what the user asked for. They are set by Submit.
 
 	Spec []byte `json:"spec"` // canonical YAML
-	// Settings are the fields of the job file that were replaced, each "path=value".
+	// Settings lists the overrides that were applied to the job file, each in the form "path=value".
 	Settings []string `json:"settings,omitempty"`
 
-	// Data is the DataRef of the named dataset that the job uses, if any.
+	// Data identifies the version of the named dataset that the job uses, such as "clothes@2". It is empty for other
+	// data.
 	Data          string `json:"data,omitempty"`
 	DataRoot      string `json:"data_root"`
 	TrainManifest []byte `json:"train_manifest"`
 	TestManifest  []byte `json:"test_manifest,omitempty"`
 	// ValidationManifest is empty if the job has no validation data.
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
-	// Shards is as in Submit. It is empty for jobs of earlier releases.
+	// Shards is the id of the list of the job's data shards in the blob store. It is empty if the shards are not stored
+	// there, as for jobs of earlier releases.
 	Shards string `json:"shards,omitempty"`
-	// Rules is as in Submit.
+	// Rules is the version of the rules by which the job's data were read; see Submit.Rules.
 	Rules int `json:"rules,omitempty"`
-	// Baseline holds the metrics of a trivial prediction for other data than time series.
+	// Baseline holds the metrics of a trivial predictor, for comparison with the model. Time series use Naive instead.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
-	// About describes the network and the data for users, as JSON; empty for jobs of earlier releases.
+	// About is a JSON description of the network and the data, for display to users. It is empty for jobs of earlier
+	// releases.
 	About []byte `json:"about,omitempty"`
-	// Texts names those of Spec, About and the manifests that are in the blob stores instead.
+	// Texts refers to the blobs that hold Spec, About or the manifests, if those are too large to keep in the
+	// replicated state.
 	Texts Texts `json:"texts,omitzero"`
 
-	// Labels lists those that its workers must have, separated by commas: OwnLabels and those of its dataset.
+	// Labels is the comma-separated list of labels that the job's workers must have. It is the union of OwnLabels,
+	// which the job itself requires, and the labels of its dataset.
 	Labels    string `json:"labels,omitempty"`
 	OwnLabels string `json:"own_labels,omitempty"`
-	// MinEdition is as in Submit.
+	// MinEdition is the edition (the version of the numerics) that the job's workers must support. Zero stands for
+	// View.Edition.
 	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
 
-	Lanes         int   `json:"lanes"`
-	MinWorkers    int   `json:"min_workers"`
-	MaxWorkers    int   `json:"max_workers"`
-	PreferWorkers int   `json:"prefer_workers,omitempty"` // taken if free, even if fewer are faster
+	Lanes      int `json:"lanes"`
+	MinWorkers int `json:"min_workers"`
+	MaxWorkers int `json:"max_workers"`
+	// The job takes this many workers if they are free, even if fewer would be faster.
+	PreferWorkers int   `json:"prefer_workers,omitempty"`
 	Epochs        int   `json:"epochs"`
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
 	Parameters    int64 `json:"parameters"`
-	// ModelBytes, Base, Cost, Verifies and MemoryAdvice are as in Submit.
+	// ModelBytes, Base, Cost, Verifies and MemoryAdvice describe the job's demand for storage, computation and memory.
+	// They are copied from [Submit], which documents them.
 	ModelBytes   int64    `json:"model_bytes,omitempty"`
 	Base         Base     `json:"base,omitzero"`
 	Cost         cost.Job `json:"cost,omitzero"`
 	Verifies     bool     `json:"verifies,omitempty"`
 	MemoryAdvice string   `json:"memory_advice,omitempty"`
 
-	// How far it has come.
+	// The following fields describe the job's scheduling state and its progress.
 
 	Phase  Phase  `json:"phase"`
-	Reason string `json:"reason"`                 // why it is in this phase, in words
-	Cause  Cause  `json:"cause,omitzero" log:"6"` // read it with Why
-	// Generation is the last one started; 0 before the first.
+	Reason string `json:"reason"`                 // why the job is in this phase, as text for users
+	Cause  Cause  `json:"cause,omitzero" log:"6"` // the machine-readable form of Reason; read it with Why
+	// Generation is the number of the job's latest generation, which is a fixed set of workers that train together. It
+	// is 0 before the job first starts.
 	Generation   uint64    `json:"generation"`
 	GenerationAt time.Time `json:"generation_at,omitzero"`
-	// Edition is the edition in which the last generation trained; 0 if it was not recorded.
-	// EditionSince is the first generation that trained with it.
+	// Edition is the version of the numerics with which the job last trained, or 0 if that was not recorded.
+	// EditionSince is the number of the first generation (set of workers) that used this version.
 	Edition      uint32 `json:"edition,omitempty"`
 	EditionSince uint64 `json:"edition_since,omitempty"`
-	// Members belong to the last generation. They are reserved for the job while
-	// Phase.Holds.
+	// Members lists the workers that train the job, or that trained it last. They are reserved for the job while it is
+	// running or waiting.
 	Members []Member `json:"members,omitempty"`
-	// Invited lists the workers that prepare the job in order to join it. They are reserved for it too.
+	// Invited lists the workers that are preparing to join the job. Like the members, they are reserved for it.
 	Invited []Invitation `json:"invited,omitempty"`
-	// Orderly means that the generation before the last one was intact; see Start.
+	// Orderly means that the ring was intact when the job's members last changed, so the old members first finish their
+	// step.
 	Orderly bool `json:"orderly,omitempty"`
 	// Turn records when the job was last started and suspended.
 	Turn Turn `json:"turn,omitzero"`
-	// Timing and Calibration hold what was measured of the job's speed.
+	// Timing and Calibration hold measurements of the job's speed.
 	Timing      Timing      `json:"timing,omitzero"`
 	Calibration Calibration `json:"calibration,omitzero"`
-	// Restore means that the first member must fetch the copy of the newest checkpoint.
+	// Restore means that no member has the job's training state, so the first member must fetch the durable copy of the
+	// newest checkpoint.
 	Restore bool `json:"restore,omitempty"`
-	// Blames holds the reports that the ring of the current generation broke.
+	// Blames holds the members' reports that the current ring has broken. BrokenAt is the time of the first report.
 	Blames   []Blame   `json:"blames,omitempty"`
 	BrokenAt time.Time `json:"broken_at,omitzero"`
-	// Attempts counts the generations started since the job last made progress.
+	// Attempts counts how often the job has been started on a set of workers since it last made progress.
 	Attempts int `json:"attempts,omitempty"`
-	// Crashes is the last streak of deaths among its workers, or nil.
+	// Crashes is the latest streak of worker crashes without lasting progress, or nil.
 	Crashes *Crashes `json:"crashes,omitempty"`
-	// GuestDeaths records the workers that have died lately, as guests or as members, and their backoff: see deaths.go.
+	// GuestDeaths records the workers whose processes have died recently, and how long each must stay out of the job.
+	// Despite its name it covers members as well as invited workers; see deaths.go.
 	GuestDeaths map[string]Suspension `json:"guest_deaths,omitempty"`
-	// Balanced counts the generations in a row that were started to rearrange the same members.
+	// Balanced counts the consecutive restarts of the ring that only rearranged the same workers.
 	Balanced int `json:"balanced,omitempty"`
-	// Suspended maps workers to the time until which they are kept out.
+	// Suspended maps worker ids to the time until which those workers are kept out of the job.
 	Suspended map[string]time.Time `json:"suspended,omitempty"`
-	// Suspensions remembers how often each worker was suspended lately.
+	// Suspensions records how often each worker was recently kept out of the job, for exponential backoff.
 	Suspensions map[string]Suspension `json:"suspensions,omitempty"`
-	// Trial is the trial of the job without a worker whose network seems to slow it.
+	// Trial records an experiment in which the job runs without a worker whose network seems to slow it down. Only the
+	// logs of releases up to 0.6 contain such experiments.
 	Trial Trial `json:"trial,omitzero"`
-	// Excluded maps workers whose disk or data failed to the incarnation in which that
-	// happened. They are kept out until they restart.
+	// Excluded maps the ids of workers that had an error with their disk or data to the process (incarnation) that had
+	// the error. These workers are kept out of the job until they restart.
 	Excluded map[string]string `json:"excluded,omitempty"`
-	// Warnings holds the problems that workers have now, and the lasting ones.
+	// Warnings holds the current problems that workers have reported, and the lasting problems of the model.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// HeldAt is when the job began to wait for its present cause; zero while it runs.
+	// HeldAt is when the job began to wait for its current cause. It is zero while the job is running.
 	HeldAt time.Time `json:"held_at,omitzero"`
-	// Abandoned is the newest checkpoint that a Rewind gave up, or nil.
+	// Abandoned is the newest checkpoint that the job gave up because no live worker had it (see [Rewind]), or nil.
 	Abandoned *Checkpoint `json:"abandoned,omitempty"`
-	// Model is the model file once a quorum of the coordinators has it.
+	// Model identifies the model file. It is set once a quorum of the coordinators has stored the model.
 	Model Blob `json:"model,omitzero"`
-	// ModelParts are the files that they have instead, if any: its delta, and then its base, which other jobs may share.
+	// ModelParts is set if the coordinators store the model in parts instead of as one file. The first part is the
+	// job's own delta. The others are the base weights, which other jobs may share.
 	ModelParts []Blob `json:"model_parts,omitempty"`
-	// ModelLost means that all their copies were found damaged or missing.
+	// ModelLost means that all of the coordinators' copies of the model were found to be damaged or missing.
 	ModelLost bool `json:"model_lost,omitempty"`
-	// Optimizer is the optimizer's last state, until a client with a lease collects it. OptimizerLost is like ModelLost.
+	// Optimizer identifies the file with the optimizer's final state, which is kept until the client collects it.
+	// OptimizerLost means that all copies of that file were found to be damaged or missing.
 	Optimizer     Blob `json:"optimizer,omitzero" log:"6"`
 	OptimizerLost bool `json:"optimizer_lost,omitzero" log:"6"`
-	// Provenance records which workers have affected which states.
+	// Provenance records which workers have contributed to which checkpoints, so that the job can be rolled back if a
+	// worker computes wrong results.
 	Provenance Provenance `json:"provenance,omitzero"`
-	// ExcludedFor is the error of the worker that was excluded last.
+	// ExcludedFor is the error of the worker that was most recently excluded from the job.
 	ExcludedFor Blame `json:"excluded_for,omitzero"`
 
-	Cursor      Cursor        `json:"cursor"`  // the highest reported
-	Reached     Cursor        `json:"reached"` // the last reported
+	Cursor      Cursor        `json:"cursor"`  // the furthest position that the workers have ever reported
+	Reached     Cursor        `json:"reached"` // the position that the workers reported most recently
 	History     []EpochResult `json:"history,omitempty"`
-	Checkpoints []Checkpoint  `json:"checkpoints,omitempty"` // by cursor, ascending
+	Checkpoints []Checkpoint  `json:"checkpoints,omitempty"` // sorted by position, oldest first
 	WeightsSHA  string        `json:"weights_sha256,omitempty"`
 	Error       string        `json:"error,omitempty"`
 	Events      []Event       `json:"events,omitempty"` // the most recent, oldest first
-	Logged      int64         `json:"logged"`           // counts all events, including dropped ones
+	Logged      int64         `json:"logged"`           // the total number of events, including those dropped from Events
 
 	SubmittedAt time.Time `json:"submitted_at"`
-	QueuedAt    time.Time `json:"queued_at,omitzero" log:"7"` // zero if it had no submission
-	StartedAt   time.Time `json:"started_at,omitzero"`
-	EndedAt     time.Time `json:"ended_at,omitzero"`
-	// EndedAfter is the time that leaders had counted when it ended (see Pass).
+	// when uploading and preparing ended; zero if the job was queued directly
+	QueuedAt  time.Time `json:"queued_at,omitzero" log:"7"`
+	StartedAt time.Time `json:"started_at,omitzero"`
+	EndedAt   time.Time `json:"ended_at,omitzero"`
+	// EndedAfter is the value of the cluster's elapsed-time counter (see [Pass]) when the job ended.
 	EndedAfter time.Duration `json:"ended_after,omitempty"`
-	// Archived means that only its model, job file and final results are left (see Archive). Recommender
-	// keeps the result of HoldsRecords if the state lacks the manifest.
+	// Archived means that only the job's model, job file and final results are left (see [Archive]). Recommender caches
+	// the result of HoldsRecords for when the training manifest is not in the state.
 	Archived    bool `json:"archived,omitempty"`
 	Recommender bool `json:"recommender,omitempty"`
 }
@@ -185,8 +207,7 @@ func (j *Job) Member(id string) *Member {
 	return nil
 }
 
-// Floor returns the newest complete checkpoint, or nil. No generation may start
-// from an earlier state.
+// Floor returns the newest complete checkpoint, or nil. The job must not restart from an earlier training state.
 func (j *Job) Floor() *Checkpoint {
 	for i := len(j.Checkpoints) - 1; i >= 0; i-- {
 		if j.Checkpoints[i].Complete {
@@ -199,7 +220,7 @@ func (j *Job) Floor() *Checkpoint {
 // maxMembers returns the largest number of workers that the job can use.
 func (j *Job) maxMembers() int { return min(j.MaxWorkers, j.Lanes) }
 
-// end moves the job to p, one of the phases that have Ended.
+// end moves the job to the final phase p, which is Succeeded, Failed or Cancelled, and clears its scheduling state.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.enter(p, reason)
 	j.EndedAt = c.At

@@ -10,30 +10,32 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// What the jobs of one user may take together.
+// This file implements per-user limits on workers, jobs and priority.
 
-// ErrLimit means that the owner of a job may not have more: tell the user.
+// ErrLimit means that the operation would exceed a limit of the user or of the cluster. The caller should report it to
+// the user.
 var ErrLimit = errors.New("limit reached")
 
-// Limit bounds the jobs of one user. A field that is nil bounds nothing.
+// Limit restricts the jobs of one user. A nil field imposes no limit.
 type Limit struct {
-	// Workers is the number of workers that may train their jobs at once.
+	// Workers is the maximum number of workers that may train the user's jobs at the same time.
 	Workers *int `json:"workers,omitempty"`
-	// Jobs is the number of their jobs that have not ended.
+	// Jobs is the maximum number of unfinished jobs that the user may have.
 	Jobs *int `json:"jobs,omitempty"`
-	// Priority is the highest that their jobs may have. Jobs that were submitted with a higher one are served at this one.
+	// Priority is the highest priority that the user's jobs may have. Jobs that were already submitted with a higher
+	// priority are scheduled at this one.
 	Priority *int `json:"priority,omitempty"`
 }
 
-// Lifted as a field of Restrict.Limit lifts that limit.
+// Lifted is the value for a field of Restrict.Limit that removes the limit.
 const Lifted = -1
 
-// Restrict changes the limits of a user, or of all who have none of their own if User is empty.
-// Fields of Limit that are nil stay as they are.
+// Restrict changes the limits of a user. If User is empty, it changes the default limits, which apply to users without
+// their own. Limits whose field in Limit is nil stay unchanged.
 type Restrict struct {
 	User  string `json:"user,omitempty"`
 	Limit Limit  `json:"limit,omitzero"`
-	// Remove forgets the limits of the user instead.
+	// Remove deletes all of the user's own limits instead.
 	Remove bool `json:"remove,omitempty"`
 }
 
@@ -45,7 +47,7 @@ func (o *Restrict) apply(s *State, _ Command) (string, error) {
 			return "", fmt.Errorf("%w: a limit of %d", ErrInvalid, *n)
 		}
 	}
-	limits := maps.Clone(s.limits) // clones of s share the map
+	limits := maps.Clone(s.limits) // Change a copy, because clones of s share the map.
 	if limits == nil {
 		limits = map[string]Limit{}
 	}
@@ -63,7 +65,7 @@ func (o *Restrict) apply(s *State, _ Command) (string, error) {
 	return "", nil
 }
 
-// or returns l with the fields of other where l has none.
+// or returns l with its nil fields filled in from other.
 func (l Limit) or(other Limit) Limit {
 	if l.Workers == nil {
 		l.Workers = other.Workers
@@ -77,7 +79,8 @@ func (l Limit) or(other Limit) Limit {
 	return l
 }
 
-// limitOf returns the limits that count for a user. Jobs without an owner have none.
+// limitOf returns the limits that apply to a user: the user's own limits, or else the defaults. Jobs without an owner
+// have no limits.
 func (s *State) limitOf(user string) Limit {
 	if user == "" {
 		return Limit{}
@@ -85,15 +88,15 @@ func (s *State) limitOf(user string) Limit {
 	return s.limits[user].or(s.limits[""])
 }
 
-// Usage says what the jobs of a user take now, and what they may.
+// Usage reports a user's limits, and how many workers and jobs the user currently has.
 type Usage struct {
-	User    string // empty for the limits of all who have none of their own
-	Limit   Limit  // without those that hold for all
-	Workers int    // that train their jobs
-	Jobs    int    // that have not ended
+	User    string // empty in the entry for the default limits
+	Limit   Limit  // the user's own limits, without the defaults
+	Workers int    // the number of workers that the user's running jobs hold
+	Jobs    int    // the number of the user's unfinished jobs
 }
 
-// Users lists all users with limits or jobs that have not ended, by name.
+// Users lists all users who have limits or unfinished jobs, sorted by name.
 func (s *State) Users() []Usage {
 	all := map[string]*Usage{}
 	of := func(user string) *Usage {
@@ -127,8 +130,9 @@ func (s *State) Users() []Usage {
 	return out
 }
 
-// Admits returns ErrLimit if a user may not have one more job, which needs this many workers, so that
-// nobody sends and checks data in vain. A request that was admitted before is fine.
+// Admits returns ErrLimit if the user may not submit another job that needs the given number of workers. Callers check
+// this early, so that no data are uploaded and checked in vain. A request that was already admitted under the same
+// requestID always passes.
 func (s *State) Admits(user, requestID string, workers int) error {
 	if u := s.submission(user, requestID); u != nil && !u.Phase.Ended() || s.hasQueued(requestID) {
 		return nil
@@ -136,7 +140,7 @@ func (s *State) Admits(user, requestID string, workers int) error {
 	return s.admits(user, workers)
 }
 
-// admits returns ErrLimit if a user may not have one more job, which needs this many workers.
+// admits returns ErrLimit if the user may not have another job that needs the given number of workers.
 func (s *State) admits(user string, workers int) error {
 	if len(s.jobs)+len(s.archive) >= MaxJobs {
 		return fmt.Errorf("%w: the cluster keeps %d jobs, and deletes no model unasked: `lockstep delete` some, or ask the operator to set --keep-for", ErrLimit, MaxJobs)
@@ -166,7 +170,7 @@ func (s *State) admits(user string, workers int) error {
 		ErrLimit, user, count(jobs, "unfinished job"), *limit.Jobs, instead(*limit.Jobs, "cancel one or wait for its end"))
 }
 
-// admitsWorkers returns ErrLimit if no job of a user may need this many workers.
+// admitsWorkers returns ErrLimit if the given number of workers exceeds the user's worker limit.
 func (s *State) admitsWorkers(user string, workers int) error {
 	if n := s.limitOf(user).Workers; n != nil && workers > *n {
 		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, instead(*n, "lower workers.min"))
@@ -182,7 +186,8 @@ func (s *State) AllowsPriority(user string, priority int) error {
 	return nil
 }
 
-// instead says what the owner of a refused job can do. Below a limit of 0 no job fits.
+// instead returns advice for a user whose job was rejected by a limit. If the limit is 0, no change to the job can
+// help, so the advice omits remedy.
 func instead(limit int, remedy string) string {
 	const ask = "ask an administrator for more (lockstep cluster limit)"
 	if limit == 0 {
@@ -206,19 +211,21 @@ func (p *planner) quota(user string) int {
 	return never
 }
 
-// allowed returns how many workers j may have: those that its owner may have at once, less those
-// of their other jobs.
+// allowed returns how many workers j may have under its owner's quota, after subtracting the workers of the owner's
+// other jobs.
 func (p *planner) allowed(j *Job) int {
 	n := p.quota(j.Owner) - p.busy[j.Owner]
 	if p.active[j.ID] {
 		n += len(p.owned[j.ID])
-	} else if p.share[j.ID] == 0 { // enforceQuotas would suspend it again
+	} else if p.share[j.ID] == 0 {
+		// Leave the workers that the owner's other jobs are entitled to. Otherwise enforceQuotas would suspend j again.
 		n -= p.promised[j.Owner]
 	}
 	return max(n, 0)
 }
 
-// permitted returns as many of the workers as j may have, one that holds its state among them.
+// permitted trims the candidate workers in from to the number that the quota of j's owner allows. It keeps a worker
+// that holds j's training state, if there is one. It may reorder from.
 func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	n := p.allowed(j)
 	if n >= len(from) {
@@ -230,6 +237,7 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	if n == 0 || placement.RoomOf(from[:n], j.capacity).Holds(j.limits()) {
 		return from[:n]
 	}
+	// The first n workers have too little memory for the job, so look for larger ones.
 	var holder []Worker
 	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 && !p.stateless(j) {
 		holder = []Worker{from[i]}
@@ -241,7 +249,8 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	return from[:n]
 }
 
-// limited says why j, which has too few workers, must wait although others may be free, or returns "".
+// limited returns a message if j must wait because of its owner's worker quota, even though workers may be free.
+// Otherwise it returns "".
 func (p *planner) limited(j *Job) string {
 	limit, need := p.quota(j.Owner), p.need(j)
 	if p.allowed(j) >= need || limit == never {

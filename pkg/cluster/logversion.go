@@ -9,20 +9,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// Coordinators of two releases share one log, and decode its entries and snapshots strictly. So the cluster has
-// a log version of its own, which Upgrade raises once all coordinators read a newer one. To add something in version N:
+// During a rolling upgrade, coordinators of two releases share one Raft log, and they reject entries and snapshots with
+// unknown fields. The cluster therefore has a log version, which Upgrade raises once all coordinators can read a newer
+// one. To add something in version N:
 //
 //	a field of an operation or of the state   tag it with log:"N", and omit it from JSON while it is zero
 //	an operation                              give it the method logVersion
 //	another effect of an existing operation   make it depend on State.Writes(N), also in the text of an event
 //
-// Whoever proposes something new asks State.Writes first. State.Allows keeps it out of the log otherwise, and
-// State.Snapshot off the disk. TestLogSchema finds fields and operations that lack their mark.
+// Code that proposes something new must check State.Writes first. As a safety net, State.Allows keeps newer content out
+// of the log, and State.Snapshot keeps it off the disk. TestLogSchema finds fields and operations that are not marked
+// with their version.
 
-// ErrLogVersion means that some coordinators could not read the operation: upgrade them.
+// ErrLogVersion means that some coordinators would be unable to read the operation. The operator must upgrade them
+// first.
 var ErrLogVersion = errors.New("not all coordinators are upgraded")
 
-// Upgrade raises the log version of the cluster. Programs that do not read it can no longer be coordinators.
+// Upgrade raises the version of the cluster's Raft log format. Releases that cannot read the new version can no longer
+// run as coordinators of this cluster.
 type Upgrade struct {
 	LogVersion uint32 `json:"log_version"`
 }
@@ -45,13 +49,14 @@ func newerLog(version uint32) error {
 	return fmt.Errorf("log version %d is newer than the %d of lockstep %s: install the release that wrote it", version, buildinfo.LogVersion, buildinfo.Number)
 }
 
-// LogVersion returns the newest version of log entries that the cluster may write. It never falls.
+// LogVersion returns the newest version of log entries that the cluster may write. It never decreases.
 func (s *State) LogVersion() uint32 { return max(s.logVersion, buildinfo.BaseLogVersion) }
 
 // Writes reports whether the operations, fields and effects of a log version may be used.
 func (s *State) Writes(version uint32) bool { return version <= s.LogVersion() }
 
-// Allows returns ErrLogVersion if op must not be proposed yet.
+// Allows returns ErrLogVersion if op needs a newer log version than the cluster has, and therefore must not be proposed
+// yet.
 func (s *State) Allows(op Op) error {
 	if _, raises := op.(*Upgrade); raises {
 		return nil
@@ -70,7 +75,8 @@ func (s *State) checkVersion(name string, value any) error {
 	return nil
 }
 
-// Trim clears the fields of op that the cluster may not write yet, except in the values of maps.
+// Trim clears the fields of op that need a newer log version than the cluster has. It cannot clear fields inside map
+// values.
 func (s *State) Trim(op Op) {
 	taggedFields(reflect.ValueOf(op), func(field reflect.Value, version uint32) {
 		if !s.Writes(version) && field.CanSet() {
@@ -79,10 +85,12 @@ func (s *State) Trim(op Op) {
 	})
 }
 
-// newerOp is an operation that the base version lacks.
+// newerOp is implemented by operations that were added after the base version of the log format. logVersion returns the
+// version that introduced the operation.
 type newerOp interface{ logVersion() uint32 }
 
-// versionOf returns the oldest log version, from the base version on, that can hold an operation or a snapshot.
+// versionOf returns the oldest log version that can represent value, which is an operation or a snapshot. The result is
+// at least the base version.
 func versionOf(value any) uint32 {
 	needed := uint32(buildinfo.BaseLogVersion)
 	if op, ok := value.(newerOp); ok {
@@ -93,13 +101,14 @@ func versionOf(value any) uint32 {
 	return needed
 }
 
-// taggedFields visits the fields within v that have the tag log and are not zero.
+// taggedFields calls visit for every nonzero struct field within v that has a log:"N" tag, and passes N as the version.
 func taggedFields(v reflect.Value, visit func(field reflect.Value, version uint32)) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		taggedFields(v.Elem(), visit)
 	case reflect.Slice, reflect.Array:
-		if v.Type().Elem().Kind() == reflect.Uint8 { // manifests have megabytes
+		// Skip byte slices: they have no tags, and a manifest can take megabytes.
+		if v.Type().Elem().Kind() == reflect.Uint8 {
 			return
 		}
 		for i := range v.Len() {
@@ -115,7 +124,8 @@ func taggedFields(v reflect.Value, visit func(field reflect.Value, version uint3
 				continue
 			}
 			if tag := field.Tag.Get("log"); tag != "" {
-				version, _ := strconv.ParseUint(tag, 10, 32) // TestLogSchema checks the tags
+				// Ignore the error: TestLogSchema verifies that all tags are valid.
+				version, _ := strconv.ParseUint(tag, 10, 32)
 				visit(value, uint32(version))
 			}
 			taggedFields(value, visit)
@@ -123,7 +133,7 @@ func taggedFields(v reflect.Value, visit func(field reflect.Value, version uint3
 	}
 }
 
-// encoded reports whether encoding/json looks at a field.
+// encoded reports whether encoding/json includes the struct field.
 func encoded(field reflect.StructField) bool {
 	return (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// Which workers become members of a job's next generation.
+// This file chooses the workers for a job's next generation, which is the fixed set of workers that train it together.
 
-// soleAccuserAttempts is the number of failed attempts after which one accuser is enough. If the
-// worker was suspended lately, one attempt is enough.
+// soleAccuserAttempts is the number of restarts without progress after which one member's complaint is enough to keep a
+// worker out of a job. Before that, two members must blame the worker. If the worker was recently kept out already, one
+// restart is enough.
 const soleAccuserAttempts = 3
 
-// choose picks the members of the next generation from the candidates. If that is
-// impossible, it returns nil and what the job waits for.
+// choose picks the workers for j's next ring from the candidates in from, which are in order of preference. If the job
+// cannot run on them, choose returns nil and an explanation of what the job is waiting for.
 func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanation) {
 	need := p.need(j)
 	if why := p.unsuitable(j); why != "" {
@@ -32,27 +33,31 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 		}
 		return nil, p.tooFew(j, len(from))
 	}
-	// Workers that waiting jobs have reserved are taken only to reach the minimum.
+	// Take workers that other waiting jobs have reserved only as far as they are needed to reach the job's minimum.
 	n := len(from)
 	for n > need && p.borrowed(j, from[n-1]) {
 		n--
 	}
 	n = min(n, j.maxMembers(), max(p.share[j.ID], need))
+	// The ring must include a worker that holds the training state, unless the job can start without one.
 	var holder []Worker
 	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 {
 		holder, from = from[i:i+1], slices.Delete(slices.Clone(from), i, i+1)
 	} else if !p.stateless(j) {
 		return nil, p.missing(j)
 	}
-	if chosen = j.fit(holder, from, n); chosen == nil && p.stateless(j) { // the holder may be too small
+	// The worker with the state may have too little memory, so try without it.
+	if chosen = j.fit(holder, from, n); chosen == nil && p.stateless(j) {
 		chosen = j.fit(nil, from, n)
 	}
 	if chosen == nil {
 		return nil, p.tooFew(j, len(holder)+len(from))
 	}
+	// Prefer workers whose currently free memory is enough, unless that takes more of them.
 	if roomy := placement.Fit(j.limits(), holder, from, n, j.freeCapacity); roomy != nil && len(roomy) <= n {
 		chosen = roomy
 	}
+	// Let package placement pick the subset that trains fastest.
 	members, others := split(chosen, func(w Worker) bool { return serves(j, w) })
 	ring := p.describeRing(j, slices.Concat(members, others))
 	o := placement.Offer{Members: ring[:len(members)], Others: ring[len(members):], Most: len(chosen)}
@@ -63,7 +68,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 	return chosen, explain(workersReady, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need))
 }
 
-// tooFew says what j waits for if the workers that are free for it are not enough.
+// tooFew explains that j is waiting for workers, because the free workers that it could use are too few or too small.
 func (p *planner) tooFew(j *Job, free int) explanation {
 	needed := fmt.Sprint(p.need(j), " needed")
 	if free >= p.need(j) {
@@ -86,7 +91,7 @@ func (p *planner) tooFew(j *Job, free int) explanation {
 	return explanation{cause, text + p.excluded(j) + p.quarantineNote()}
 }
 
-// missing says what j waits for if none of the workers that it may get has its state.
+// missing explains what j is waiting for when none of the workers available to it holds its training state.
 func (p *planner) missing(j *Job) explanation {
 	k := j.Floor()
 	if at := p.required(j); at != j.floorCursor() {
@@ -115,8 +120,9 @@ func (p *planner) missing(j *Job) explanation {
 	return explain(awaitsCheckpoint, fmt.Sprintf("waiting for a worker that has the checkpoint at %s: %s, or resume the job to continue %s", k.Cursor, remedy, j.remaining()))
 }
 
-// candidates lists the workers available to j, most preferred first: its members, those that it has invited,
-// free ones, and those that other jobs only wait with, if they are behind it in the queue or have waited long.
+// candidates lists the workers available to j, most preferred first: its members, the workers that it has invited, and
+// free workers. Last come workers that other waiting jobs have reserved, if those jobs are behind j in the queue or
+// have waited for a long time.
 func (p *planner) candidates(j *Job) []Worker {
 	members, guests := p.membersAndGuests(j)
 	running, restarted := split(members, func(w Worker) bool { return serves(j, w) })
@@ -133,8 +139,9 @@ func (p *planner) candidates(j *Job) []Worker {
 	return out
 }
 
-// free lists the free workers that j can use: those that hold its state, then the fastest others. It
-// stops at as many as j could take, unless their memory differs.
+// free lists the free workers that j can use: first those that hold its training state, then the others, fastest first.
+// The list ends once it has as many workers as j could take. If differences in the workers' memory matter for j, it
+// lists all of them.
 func (p *planner) free(j *Job) (out []Worker) {
 	if len(p.owned[""]) == 0 {
 		return nil
@@ -160,7 +167,8 @@ func (p *planner) free(j *Job) (out []Worker) {
 	return out
 }
 
-// usable reports whether the worker may be a member of the job's next generation.
+// usable reports whether worker w may be chosen to train j. It must be connected and eligible, must not be kept out of
+// the job, and must not be promised to another job.
 func (p *planner) usable(j *Job, w Worker) bool {
 	if other := p.claimed[w.ID]; other != nil && other != j && p.owner[w.ID] != j {
 		return false
@@ -168,30 +176,33 @@ func (p *planner) usable(j *Job, w Worker) bool {
 	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.lastResort(j, w))
 }
 
-// lastResort reports whether j takes w only if it cannot run otherwise.
+// lastResort reports whether j should take w only if it cannot run otherwise. That applies to a worker that is
+// temporarily kept out, keeps dying, or has too little free memory.
 func (p *planner) lastResort(j *Job, w Worker) bool {
 	return p.suspended(j, w) || p.keepsDying(j, w) || j.freeCapacity(w) == 0
 }
 
-// barred reports whether this process of a worker can never train j: it had an error, or has too little memory.
+// barred reports whether the current process of worker w can never train j, because it had an error in this job or has
+// too little memory.
 func barred(j *Job, w Worker) bool {
 	return j.Excluded[w.ID] == w.Incarnation && w.Incarnation != "" || j.capacity(w) == 0
 }
 
-// borrowed reports whether another job, which waits, has reserved the worker.
+// borrowed reports whether w is reserved by another job that is waiting rather than running.
 func (p *planner) borrowed(j *Job, w Worker) bool {
 	owner := p.owner[w.ID]
 	return owner != nil && owner != j && !p.active[owner.ID]
 }
 
-// unrecoverable reports whether errors of their own keep all workers from j, or all that have its state.
-// A worker that is lost may still return and continue the job.
+// unrecoverable reports whether j can never continue, because all workers, or all workers that hold its training state,
+// were excluded after errors of their own. It returns false while a member is merely lost, because that worker may
+// still return and continue the job.
 func (p *planner) unrecoverable(j *Job) bool {
 	if j.ExcludedFor.Worker == "" {
 		return false
 	}
 	if len(p.alive) < j.MinWorkers && slices.Contains(p.faulty, j.ExcludedFor.Worker) && len(j.Members) == 0 {
-		return j.Phase.Holds() // too few workers are left after a rollback
+		return j.Phase.Holds() // A faulty worker caused a rollback, and too few other workers are left.
 	}
 	for _, m := range j.Members {
 		if _, ok := p.alive[m.Worker]; !ok {
@@ -209,8 +220,8 @@ func (p *planner) unrecoverable(j *Job) bool {
 	return j.Phase.Holds() && len(p.alive) > 0
 }
 
-// excluded returns a note that names the workers that are alive but excluded from
-// the job, or "".
+// excluded returns a suffix for j's status message that lists the live workers which were excluded from the job after
+// an error. It returns "" if there are none.
 func (p *planner) excluded(j *Job) string {
 	var out []string
 	for _, id := range slices.Sorted(maps.Keys(j.Excluded)) {
@@ -224,8 +235,9 @@ func (p *planner) excluded(j *Job) string {
 	return fmt.Sprintf("; excluded after an error: %s; see the job's log, then repair and restart them, or resume the job", strings.Join(out, ", "))
 }
 
-// suspects returns the members to leave out for a while: the accused ones, unless only they have the job's
-// state. If that keeps the ring broken, the members that lack the state leave instead.
+// suspects returns the members that should be kept out of j for a while after its ring broke. Normally these are the
+// members that others blame. If only the blamed members hold the job's training state, they stay. If the ring then
+// keeps breaking, the members that lack the state are kept out instead.
 func (p *planner) suspects(j *Job) (out []string) {
 	if out = p.accused(j); len(out) == 0 {
 		return nil
@@ -244,10 +256,11 @@ func (p *planner) suspects(j *Job) (out []string) {
 	return out
 }
 
-// accused returns the members that two others blame. After
-// soleAccuserAttempts attempts without progress, one accuser is enough; if two workers cannot reach each
-// other and both complain, one of them must leave. Processes that have ended are none: if such a
-// worker returns, nothing is wrong with it.
+// accused returns the members that at least two other members blame for breaking the ring.
+//
+// After soleAccuserAttempts restarts without progress, one accuser is enough, because if two workers cannot reach each
+// other, one of them has to leave. Complaints about a process that has since ended are ignored: if that worker returns,
+// nothing is wrong with it.
 func (p *planner) accused(j *Job) []string {
 	accusers := map[string]int{}
 	for _, b := range j.Blames {
@@ -266,6 +279,7 @@ func (p *planner) accused(j *Job) []string {
 	if len(out) > 0 || len(accused) == 0 {
 		return out
 	}
+	// No member has two accusers. Consider the one that was kept out most often before.
 	times := func(w string) int { return j.strikes(p.now, w) }
 	worst := slices.MaxFunc(accused, func(a, b string) int { return cmp.Or(cmp.Compare(times(a), times(b)), cmp.Compare(a, b)) })
 	if j.Attempts >= soleAccuserAttempts || j.Attempts >= 1 && times(worst) > 0 {
@@ -274,14 +288,15 @@ func (p *planner) accused(j *Job) []string {
 	return nil
 }
 
-// relayMayHaveFailed reports whether a blame may be due to the loss of a coordinator that relayed between the two
-// workers. That does not explain repeated failures.
+// relayMayHaveFailed reports whether the complaint b could be caused by the loss of a coordinator that relayed traffic
+// between the two workers, rather than by either worker. That explanation is no longer accepted after repeated
+// failures.
 func (j *Job) relayMayHaveFailed(b Blame) bool {
 	accuser, suspect := j.Member(b.Worker), j.Member(b.Suspect)
 	return accuser != nil && accuser.Origin != "" && suspect.Origin != "" && j.Attempts < soleAccuserAttempts
 }
 
-// giveUp fails a hopeless job.
+// giveUp decides to fail j, because no worker is left that could continue it.
 func (p *planner) giveUp(j *Job) {
 	why, remedy := j.ExcludedFor, "every worker that could continue the job had an error of its own: repair them"
 	if slices.Contains(p.faulty, why.Worker) {

@@ -9,18 +9,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// How many lanes the memory of a worker can hold, and how many workers a job needs therefore.
+// This file computes how many lanes (slices of the global batch) fit into a worker's memory, and from that how many
+// workers a job needs.
 
-// LacksMemory begins the reason of a job that the memory of all present workers together cannot hold.
+// LacksMemory is the prefix of Job.Reason for a job that does not fit into the combined memory of all live workers.
 const LacksMemory = "waiting for memory: "
 
-// capacity returns the number of lanes of j that fit into the memory of w.
+// capacity returns how many of j's lanes (slices of the global batch) fit into the memory of worker w.
 func (j *Job) capacity(w Worker) int {
 	return placement.Capacity(j.Cost.Memory, j.Lanes, w.Memory, w.Threads)
 }
 
-// freeCapacity is capacity for the memory that other programs leave w. That changes, and the system may find more than
-// it reports, so it only steers the choice of workers and lanes: no job waits for it, and a member may keep its lanes.
+// freeCapacity is like capacity, but counts only the memory that other programs currently leave free on w.
+//
+// That amount fluctuates, and the operating system may be able to provide more than it reports. The result therefore
+// only guides the choice of workers and lanes. No job waits because of it, and a member may always keep the lanes that
+// it has.
 func (j *Job) freeCapacity(w Worker) int {
 	lanes := placement.Capacity(j.Cost.Memory, j.Lanes, w.AvailableMemory, w.Threads)
 	if serves(j, w) {
@@ -33,21 +37,25 @@ func (j *Job) limits() placement.Limits {
 	return placement.Limits{Lanes: j.Lanes, Min: j.MinWorkers, Max: j.maxMembers(), Verifies: j.Verifies}
 }
 
-// fit implements [placement.Fit] for j.
+// fit calls [placement.Fit] with j's limits and memory needs. It extends base with workers from others, and returns nil
+// if they cannot hold the job.
 func (j *Job) fit(base, others []Worker, n int) []Worker {
 	return placement.Fit(j.limits(), base, others, n, j.capacity)
 }
 
-// suffice reports whether j can run on the workers: they are enough, and one has its state.
+// suffice reports whether j can run on the given workers. There must be enough of them, with enough memory, and one of
+// them must hold the job's training state if it has any.
 func (p *planner) suffice(j *Job, workers []Worker) bool {
 	return placement.RoomOf(workers, j.capacity).Holds(j.limits()) && p.continues(j, workers)
 }
 
-// never stands for a number of workers that a job cannot get.
+// never is a number of workers that is larger than any cluster. It stands for an impossible need, or for an unlimited
+// quota.
 const never = math.MaxInt32
 
-// need returns the fewest workers with which j can run: workers.min, or more for its memory. It counts on those
-// that the job has if they are enough, otherwise on the largest. It is never if all together are too small.
+// need returns the smallest number of workers on which j can run. That is workers.min, or more if the job needs their
+// memory. It assumes the job's current workers if they are enough, and otherwise the workers with the most memory. It
+// returns never if the job does not fit even on all of the workers.
 func (p *planner) need(j *Job) int {
 	if least := j.capacity(p.smallest); least*j.MinWorkers >= j.Lanes {
 		return j.MinWorkers
@@ -64,7 +72,7 @@ func (p *planner) need(j *Job) int {
 			}
 		}
 	}
-	if n == 0 { // perhaps with those that have fewer threads
+	if n == 0 { // The job may still fit on workers with fewer threads, which need less memory.
 		welcome, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) })
 		if n = cmp.Or(len(j.fit(nil, welcome, 0)), never); len(welcome) < j.MinWorkers {
 			n = j.MinWorkers
@@ -74,7 +82,8 @@ func (p *planner) need(j *Job) int {
 	return n
 }
 
-// measureMemory sets largest, smallest and ample.
+// measureMemory sorts the workers by memory into p.largest. It also sets p.smallest and p.ample, two imaginary workers
+// that bound the capacity of every real worker from below and from above.
 func (p *planner) measureMemory() {
 	memory := func(rank int) int64 { return cmp.Or(p.ranked[rank].Memory, math.MaxInt64) }
 	p.largest, p.smallest, p.ample = make([]int, len(p.ranked)), Worker{Memory: math.MaxInt64, AvailableMemory: math.MaxInt64}, Worker{Threads: math.MaxInt32}
@@ -87,7 +96,8 @@ func (p *planner) measureMemory() {
 	slices.SortStableFunc(p.largest, func(a, b int) int { return cmp.Compare(memory(b), memory(a)) })
 }
 
-// lacksMemory says why the present workers cannot hold j, and what to do.
+// lacksMemory returns a message that explains why j does not fit into the memory of the live workers, and what the user
+// can do.
 func (p *planner) lacksMemory(j *Job) string {
 	w := p.ranked[p.largest[slices.IndexFunc(p.largest, func(rank int) bool { return p.welcome(j, p.ranked[rank]) })]]
 	workers, has := j.maxMembers(), gigabytes(float64(w.Memory))

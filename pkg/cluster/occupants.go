@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// maxNamed is the number of users, and of jobs of each, that Occupants names.
+// maxNamed is the maximum number of users, and of jobs per user, that Occupants lists by name.
 const maxNamed = 3
 
-// Occupants says who holds the workers, given the recent jobs. It changes too often to be part of the stored reasons
-// of all waiting jobs: see WithOccupants.
+// Occupants returns a summary of which users and jobs hold workers, given the jobs that are not archived. The summary
+// changes too often to be stored in the Reason of every waiting job, so [Job.WithOccupants] adds it when a reason is
+// displayed.
 func Occupants(jobs []*Job) string {
 	workers, ids := map[string]int{}, map[string][]string{}
 	for _, j := range jobs {
@@ -39,8 +40,9 @@ func firstOf(all []string, separator string) string {
 	return strings.Join(all, separator)
 }
 
-// WithOccupants returns the reason of a job. If it waits for the workers of other jobs, that includes the result of occupants.
-// It leaves out how many workers were free when a running job started, which is soon untrue.
+// WithOccupants returns the job's Reason for display. If the job is waiting for workers that other jobs hold, it
+// includes the summary that occupants returns. For a running job it omits how many workers were free at the start,
+// because that number soon becomes outdated.
 func (j *Job) WithOccupants(occupants func() string) string {
 	why := j.Why()
 	if j.Phase == Running && why.Kind == workersReady {

@@ -13,53 +13,55 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
-// The register of named datasets. It says which files a name stands for; package blobstore keeps
-// the files themselves.
+// This file implements the registry of named datasets. The registry records which files each name and version stands
+// for. The files themselves are kept by package blobstore.
 
 const (
-	// MaxDataVersions is the number of versions of all datasets together.
+	// MaxDataVersions is the maximum total number of versions of all named datasets.
 	MaxDataVersions = 1000
-	// maxRemovedData is the number of removed names whose last version is remembered.
+	// maxRemovedData is the maximum number of removed datasets whose last version number the state remembers.
 	maxRemovedData = 1000
 )
 
-// ErrNoData means that no dataset has this name or version: look at the list of datasets.
+// ErrNoData means that no dataset has the given name or version. The user should check the list of datasets.
 var ErrNoData = errors.New("no such dataset")
 
-// ErrOwner means that the name of a dataset is another user's: choose another one.
+// ErrOwner means that the dataset name belongs to another user. The user should choose a different name.
 var ErrOwner = errors.New("only they and administrators may add versions; choose another name")
 
-// DataSet is a named dataset. Like a *Job, a *DataSet that State returned never changes.
+// DataSet is a named dataset with its versions. Like a *Job, a *DataSet that State has returned never changes.
 type DataSet struct {
 	Name string `json:"name"`
-	// Last is the highest number that a version ever had. Numbers are not used again, so that a
-	// job file that names one never gets other data.
+	// Last is the highest version number that the dataset has ever had. Numbers are never reused, so that a job file
+	// that refers to a version never gets different data.
 	Last int `json:"last"`
-	// Labels lists those that workers must have to train on any version, separated by commas.
+	// Labels is the comma-separated list of labels that a worker must have to train on any version of the dataset.
 	Labels string `json:"labels,omitempty"`
-	// Versions is empty if the dataset was removed, which happened at RemovedAt.
+	// Versions is empty if the dataset was removed. RemovedAt is then the time of the removal.
 	Versions  []DataVersion `json:"versions,omitempty"` // by number, ascending
 	RemovedAt time.Time     `json:"removed_at,omitzero"`
-	// Skipped has the numbers up to Last that forgotten versions may have had, in ascending order.
+	// Skipped lists, in ascending order, the version numbers up to Last that were skipped because versions that the
+	// cluster has forgotten may have used them.
 	Skipped []numberRange `json:"skipped,omitzero" log:"5"`
 }
 
 // DataVersion is one version of a named dataset.
 type DataVersion struct {
 	Number int `json:"number"`
-	// Root is the data root of the jobs that use it: the id of a list of files.
+	// Root is the id of the version's list of files in the blob store. Jobs that use the version have it as their data
+	// root.
 	Root  string `json:"root"`
 	Files int64  `json:"files"`
 	Bytes int64  `json:"bytes"`
 
 	AddedAt time.Time `json:"added_at"`
-	By      string    `json:"by,omitempty"` // the user who added it, if known
+	By      string    `json:"by,omitempty"` // the user who added the version, if known
 }
 
-// DataRef names a version of a dataset as Job.Data does, such as "clothes@2".
+// DataRef returns the reference to a dataset version in the form that Job.Data uses, such as "clothes@2".
 func DataRef(name string, version int) string { return fmt.Sprintf("%s@%d", name, version) }
 
-// DataSets returns the datasets that have versions, by name.
+// DataSets returns the datasets that have at least one version, sorted by name.
 func (s *State) DataSets() []*DataSet {
 	return slices.SortedFunc(func(yield func(*DataSet) bool) {
 		for _, d := range s.data {
@@ -70,7 +72,8 @@ func (s *State) DataSets() []*DataSet {
 	}, func(a, b *DataSet) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// DataVersion returns a version of a dataset, the newest if version is 0, or ErrNoData.
+// DataVersion returns the given version of a dataset, or its newest version if version is 0. It returns ErrNoData if
+// there is no such version.
 func (s *State) DataVersion(name string, version int) (DataVersion, error) {
 	if d := s.data[name]; d != nil && len(d.Versions) > 0 {
 		if version == 0 {
@@ -86,7 +89,7 @@ func (s *State) DataVersion(name string, version int) (DataVersion, error) {
 	return DataVersion{}, fmt.Errorf("%s: %w", name, ErrNoData)
 }
 
-// DataRemoved reports whether a version, named as DataRef does, was there and was removed.
+// DataRemoved reports whether the dataset version ref, such as "clothes@2", once existed and was removed.
 func (s *State) DataRemoved(ref string) bool {
 	name, number, _ := strings.Cut(ref, "@")
 	version, err := strconv.Atoi(number)
@@ -97,8 +100,8 @@ func (s *State) DataRemoved(ref string) bool {
 	return err != nil
 }
 
-// DataUsers returns the ids of the jobs, then of the searches and the submissions, that have not ended and use a version,
-// oldest first.
+// DataUsers returns the ids of the unfinished jobs, searches and submissions that use the dataset version ref. The
+// three groups are in that order, and each is sorted oldest first.
 func (s *State) DataUsers(ref string) (ids []string) {
 	for _, j := range s.Recent() {
 		if j.Data == ref && !j.Phase.Ended() {
@@ -118,17 +121,18 @@ func (s *State) DataUsers(ref string) (ids []string) {
 	return ids
 }
 
-// AddData registers files as the newest version of a dataset. If they are the newest already,
-// only the labels change. Apply returns the version's DataRef.
+// AddData registers a list of files as the newest version of a dataset. If the newest version already has those files,
+// only the labels change. Apply returns the version's reference, such as "clothes@2".
 type AddData struct {
 	Name  string `json:"name"`
 	Root  string `json:"root"`
 	Files int64  `json:"files"`
 	Bytes int64  `json:"bytes"`
 	By    string `json:"by,omitempty"`
-	// Own refuses to add a version to a name that another user added first, with ErrOwner.
+	// Own makes the operation fail with ErrOwner if another user created the dataset.
 	Own bool `json:"own,omitempty"`
-	// Labels, if not nil, replaces those of the dataset, also in the jobs that use it.
+	// Labels, if it is not nil, replaces the worker labels that the dataset requires. The change also applies to
+	// existing jobs that use the dataset.
 	Labels *string `json:"labels,omitempty"`
 }
 
@@ -161,7 +165,7 @@ func (o *AddData) apply(s *State, c Command) (string, error) {
 	return DataRef(o.Name, d.Last), nil
 }
 
-// relabel gives the dataset and its jobs the labels of o.
+// relabel sets the dataset's required labels to o.Labels, and updates the jobs that use the dataset.
 func (o *AddData) relabel(s *State) {
 	if o.Labels == nil {
 		return
@@ -177,7 +181,8 @@ func (o *AddData) relabel(s *State) {
 	}
 }
 
-// DataLabels returns the labels that the dataset with this name or DataRef requires.
+// DataLabels returns the worker labels that a dataset requires. ref is the dataset's name, with or without a version
+// suffix such as "@2".
 func (s *State) DataLabels(ref string) string {
 	name, _, _ := strings.Cut(ref, "@")
 	if d := s.data[name]; d != nil {
@@ -186,7 +191,8 @@ func (s *State) DataLabels(ref string) string {
 	return ""
 }
 
-// Allowed returns why another version may not be added, whatever its files are.
+// Allowed returns an error if o may not add a version, whatever its files are. That is the case if the cluster has too
+// many versions, or if the dataset belongs to another user.
 func (o *AddData) Allowed(s *State) error {
 	all := 0
 	for _, d := range s.data {
@@ -198,7 +204,7 @@ func (o *AddData) Allowed(s *State) error {
 	return o.owns(s)
 }
 
-// owns returns ErrOwner if the dataset is another user's.
+// owns returns ErrOwner if o.Own is set and the dataset belongs to another user.
 func (o *AddData) owns(s *State) error {
 	d := s.data[o.Name]
 	if !o.Own || d == nil || len(d.Versions) == 0 {
@@ -210,8 +216,8 @@ func (o *AddData) owns(s *State) error {
 	return nil
 }
 
-// RemoveData forgets a version of a dataset, or with Version 0 all of them. It is refused while
-// a job that has not ended uses one.
+// RemoveData removes one version of a dataset, or all of its versions if Version is 0. It fails while an unfinished job
+// uses any of these versions.
 type RemoveData struct {
 	Name    string `json:"name"`
 	Version int    `json:"version,omitempty"`
@@ -243,7 +249,7 @@ func (o *RemoveData) apply(s *State, c Command) (string, error) {
 	return o.Name, nil
 }
 
-// usedBy names the first of some jobs.
+// usedBy returns a phrase for an error message that lists the first few jobs that use a dataset.
 func usedBy(jobs []string) string {
 	const most = 3
 	if len(jobs) == 1 {
@@ -256,7 +262,8 @@ func usedBy(jobs []string) string {
 	return "jobs " + strings.Join(jobs[:min(len(jobs), most)], ", ") + more + " use it"
 }
 
-// forgetData drops the name that was removed first if there are more than maxRemovedData.
+// forgetData drops the record of the earliest removed dataset if the state remembers more than maxRemovedData removed
+// datasets.
 func (s *State) forgetData() {
 	var removed []*DataSet
 	for _, d := range s.data {
@@ -275,12 +282,13 @@ func (s *State) forgetData() {
 	}
 }
 
-// allData returns the register for a snapshot: with the names that were removed.
+// allData returns all datasets sorted by name, including the removed ones, which a snapshot must also keep.
 func (s *State) allData() []*DataSet {
 	return slices.SortedFunc(maps.Values(s.data), func(a, b *DataSet) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// hasData returns ErrNoData if a job names a version that was removed since it was looked up.
+// hasData returns ErrNoData if the dataset version ref does not exist. A version can be removed after the leader has
+// looked it up for a job, but before the job is queued.
 func (s *State) hasData(ref string) error {
 	name, number, ok := strings.Cut(ref, "@")
 	if !ok {

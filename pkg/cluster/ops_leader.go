@@ -7,39 +7,42 @@ import (
 	"time"
 )
 
-// The operations that the leader decides on (see Plan).
+// This file holds operations that the leader proposes on its own initiative; see Plan.
 
-// Start begins the next generation of a job.
+// Start begins the next generation of a job. A generation is a fixed set of workers that train together, each with its
+// lanes (slices of the global batch).
 type Start struct {
 	Job string `json:"job"`
-	// Generation is the job's last plus one, or more if workers already know a later one
-	// because the coordinators were restored from a backup.
+	// Generation numbers the new set of workers, and is normally the job's previous number plus one. It is higher if
+	// the coordinators were restored from a backup, and the workers have already seen a higher number.
 	Generation uint64 `json:"generation"`
-	// Edition is the edition in which the members train; 0 if it was not recorded.
+	// Edition is the version of the numerics with which the members train. It is 0 if it was not recorded.
 	Edition uint32   `json:"edition,omitempty"`
 	Members []Member `json:"members"`
 	Reason  string   `json:"reason"`
 	Cause   Cause    `json:"cause,omitzero" log:"6"`
-	// Suspend lists workers to keep out until SuspendUntil.
+	// Suspend lists workers that are kept out of the job until SuspendUntil.
 	Suspend      []string  `json:"suspend,omitempty"`
 	SuspendUntil time.Time `json:"suspend_until,omitzero"`
-	// Lost lists members of the last generation whose connection was lost. One that returns
-	// without a restart, again and again, stays out for ever longer pauses.
+	// Lost lists the previous members whose connection was lost. A worker that repeatedly loses its connection and
+	// returns without having restarted is kept out with exponential backoff.
 	Lost []string `json:"lost,omitempty"`
-	// Died lists members of the last generation whose processes have ended without notice.
+	// Died lists the previous members whose processes have ended without notice.
 	Died []string `json:"died,omitzero" log:"7"`
-	// Balance means that the last generation was intact, but its lanes had to be rebalanced.
+	// Balance means that the previous ring was intact, and is restarted only to rebalance the work among the same
+	// workers.
 	Balance bool `json:"balance,omitempty"`
-	// Restore means that no member has a state, so that the first must fetch the copy of the
+	// Restore means that no member has the job's training state, so the first member must fetch the durable copy of the
 	// newest checkpoint.
 	Restore bool `json:"restore,omitempty"`
-	// Orderly means that the last generation is intact: its members first finish their step.
+	// Orderly means that the previous ring is intact, so its members first finish their current step.
 	Orderly bool `json:"orderly,omitempty"`
-	// Try begins a trial without a worker, which stays out at most until SuspendUntil.
+	// Try begins an experiment in which the job runs without one worker, at most until SuspendUntil. Only the logs of
+	// releases up to 0.6 use it; see [Trial].
 	Try *Trial `json:"try,omitempty"`
-	// Turn begins a turn, with its Due and Overdue.
+	// Turn is set if the job begins a new time slice. Only its fields Due and Overdue are used.
 	Turn *Turn `json:"turn,omitempty"`
-	// Crashes, unless it is nil, replaces Job.Crashes: a member of the last generation has died.
+	// Crashes is set if one of the previous members has died. It replaces Job.Crashes.
 	Crashes *Crashes `json:"crashes,omitempty"`
 }
 
@@ -67,7 +70,8 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// check returns an error if the members cannot form a generation of j.
+// check returns an error if o.Members is not a valid set of workers for j. Their number must be within the job's
+// limits, each lane must have exactly one owner, and no worker may be training another job.
 func (o *Start) check(s *State, j *Job) error {
 	if n := len(o.Members); n < j.MinWorkers || n > j.maxMembers() {
 		return fmt.Errorf("%w: %d members, the job takes %d to %d", ErrInvalid, n, j.MinWorkers, j.maxMembers())
@@ -98,8 +102,9 @@ func (o *Start) check(s *State, j *Job) error {
 	return nil
 }
 
-// begin makes o the current generation of the job.
+// begin updates the job to run on the new members in o.
 func (j *Job) begin(s *State, c Command, o *Start) {
+	// Update the records about workers first, because they compare the old members with the new ones.
 	j.crashed(c, o.Crashes)
 	j.recordStartFloor()
 	j.recordMemberDeaths(s, c, o)
@@ -113,6 +118,7 @@ func (j *Job) begin(s *State, c Command, o *Start) {
 	if j.Turn.Saving, j.Turn.Stalled = false, (time.Time{}); o.Turn != nil {
 		j.Turn.begin(c.At, *o.Turn)
 	}
+	// Switch to the new generation.
 	j.enter(Running, o.Reason)
 	j.Cause = o.Cause
 	j.Generation, j.GenerationAt = o.Generation, c.At
@@ -140,8 +146,8 @@ func (j *Job) begin(s *State, c Command, o *Start) {
 	}
 }
 
-// suspend keeps the workers that o names out of the job for a while, and forgets suspensions
-// that are over.
+// suspend records which workers o keeps out of the job, and until when. It also drops the records of earlier
+// suspensions that have expired.
 func (j *Job) suspend(c Command, o *Start) {
 	until, past := map[string]time.Time{}, map[string]Suspension{}
 	for w, t := range j.Suspended {
@@ -170,8 +176,9 @@ func (j *Job) suspend(c Command, o *Start) {
 	j.Suspended, j.Suspensions = until, past
 }
 
-// Pass counts time that a leader saw pass. The age of an ended job is the sum since its end: clocks may
-// be wrong, and a job that is deleted too early is lost.
+// Pass advances the cluster's elapsed-time counter by time that a leader has observed. The age of an ended job is
+// measured with this counter instead of with timestamps, because a wrong clock could otherwise cause the job to be
+// deleted too early.
 type Pass struct {
 	Time time.Duration `json:"time"`
 }
@@ -186,15 +193,14 @@ func (o *Pass) apply(s *State, _ Command) (string, error) {
 	return "", nil
 }
 
-// Hold records why a job does not run now. A running job becomes a waiting one,
-// whose members keep their state.
+// Hold records why a job cannot run now. A running job becomes a waiting job, whose members keep its training state.
 type Hold struct {
 	Job string `json:"job"`
-	// Generation must be the job's last.
+	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
 	Cause      Cause  `json:"cause,omitzero" log:"6"`
-	// Crashes, unless it is nil, replaces Job.Crashes: a member of the last generation has died.
+	// Crashes is set if one of the job's members has died. It replaces Job.Crashes.
 	Crashes *Crashes `json:"crashes,omitempty"`
 }
 
@@ -216,6 +222,8 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 			j.Phase = Waiting
 		}
 
+		// Restart the waiting time if the job now waits for something else. Older log versions have no Cause, so there
+		// any change of the text counts.
 		reworded := j.Reason != o.Reason
 		if j.HeldAt.IsZero() || !o.Cause.continues(j.Cause) || reworded && !s.Writes(callsVersion) {
 			j.HeldAt = c.At

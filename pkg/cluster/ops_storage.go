@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// The operations that record what the coordinators' blob stores hold.
+// This file holds the operations that record which files the coordinators' blob stores hold.
 
-// Blob is a file in the blob stores. The zero Blob is none.
+// Blob identifies a file in the coordinators' blob stores. The zero Blob means that there is no file.
 type Blob struct {
 	SHA256 string `json:"sha256"` // hex
 	Size   int64  `json:"size"`   // bytes
@@ -17,9 +17,10 @@ func (k Checkpoint) blob() Blob { return Blob{k.SHA256, k.Bytes} }
 
 // Base describes the frozen weights that the model of a job is expected to share with other jobs.
 type Base struct {
-	ID    string `json:"id,omitempty"`    // equal for jobs that start from the same files
-	Bytes int64  `json:"bytes,omitempty"` // at least
-	// InPlace means that the coordinators read these files where the workers do, and keep no copy.
+	ID    string `json:"id,omitempty"`    // the same for all jobs that start from the same files
+	Bytes int64  `json:"bytes,omitempty"` // a lower bound on the size of the weights
+	// InPlace means that the coordinators read the weight files from the same location as the workers do, and keep no
+	// copy of their own.
 	InPlace bool `json:"in_place,omitempty"`
 }
 
@@ -31,10 +32,12 @@ func (j *Job) ModelBlobs() []Blob {
 	return []Blob{j.Model}
 }
 
-// BaseBlobs returns those of ModelBlobs that other jobs may share.
+// BaseBlobs returns the model's files that hold frozen base weights, which other jobs may share. They are a subset of
+// ModelBlobs.
 func (j *Job) BaseBlobs() []Blob { return j.ModelParts[min(len(j.ModelParts), 1):] }
 
-// Blobs returns the files of the model, the optimizer's state, the checkpoints and the batches that every coordinator must keep for the job.
+// Blobs returns the files that every coordinator must keep for the job: the model, the optimizer's state, the
+// checkpoints and the buffered batches.
 func (j *Job) Blobs() []Blob {
 	all := slices.Clone(j.ModelBlobs())
 	if j.HasOptimizer() {
@@ -49,8 +52,9 @@ func (j *Job) Blobs() []Blob {
 	return append(all, j.Feed.blobs()...)
 }
 
-// Expendable returns the checkpoints that may make room for a newer one, or for the model, in the
-// order in which to delete them.
+// Expendable returns the job's stored checkpoints that may be deleted to free disk space, in the order in which to
+// delete them. The newest checkpoint is included only if forModel is set, which means that the space is needed for the
+// final model rather than for another checkpoint.
 func (j *Job) Expendable(forModel bool) (all []Blob) {
 	k := j.stored()
 	for _, f := range j.Provenance.Fallbacks {
@@ -64,16 +68,16 @@ func (j *Job) Expendable(forModel bool) (all []Blob) {
 	return slices.Compact(all)
 }
 
-// LacksModel reports whether the job has succeeded, but the coordinators do not have its model: an
-// older version left it on workers, or the job comes from a backup.
+// LacksModel reports whether the job has succeeded but the coordinators do not have its model. That happens if an older
+// release left the model on the workers, or if the job was restored from a backup.
 func (j *Job) LacksModel() bool { return j.Phase == Succeeded && (j.Model == Blob{} || j.ModelLost) }
 
-// HasOptimizer reports whether the coordinators have the optimizer's last state.
+// HasOptimizer reports whether the coordinators have the optimizer's final state.
 func (j *Job) HasOptimizer() bool { return j.Optimizer != Blob{} && !j.OptimizerLost }
 
 func (j *Job) dropOptimizer() { j.Optimizer, j.OptimizerLost = Blob{}, false }
 
-// stored returns the checkpoint that the coordinators have, or nil.
+// stored returns the checkpoint that the coordinators keep in their blob stores, or nil.
 func (j *Job) stored() *Checkpoint {
 	if i := slices.IndexFunc(j.Checkpoints, func(k Checkpoint) bool { return k.Stored }); i >= 0 {
 		return &j.Checkpoints[i]
@@ -81,7 +85,7 @@ func (j *Job) stored() *Checkpoint {
 	return nil
 }
 
-// unstore lets the coordinators delete the stored checkpoint.
+// unstore marks the checkpoint in the coordinators' blob stores as no longer needed, so that they may delete it.
 func (j *Job) unstore() {
 	j.Checkpoints = slices.Clone(j.Checkpoints)
 	if k := j.stored(); k != nil {
@@ -89,23 +93,23 @@ func (j *Job) unstore() {
 	}
 }
 
-// Stored records that a quorum of the coordinators has a checkpoint or the model of a job.
+// Stored records that a quorum of the coordinators has stored a job's checkpoint, model or optimizer state.
 type Stored struct {
 	Job string `json:"job"`
-	// Key must be the job's key, which changes with a rollback.
+	// Key must equal Job.Key. A rollback changes the key, so files from before the rollback are rejected.
 	Key  string `json:"key"`
 	Blob Blob   `json:"blob"`
-	// Parts, unless it is nil, becomes Job.ModelParts. It is a pointer so that Stored is comparable.
+	// Parts, if it is not nil, becomes Job.ModelParts. It is a pointer so that Stored values can be compared with ==.
 	Parts *[]Blob `json:"parts,omitempty"`
-	// Cursor is nil for the model.
+	// Cursor is the training position of the checkpoint. It is nil if the file is not a checkpoint.
 	Cursor *Cursor `json:"cursor,omitempty"`
-	// Optimizer means that the file is the optimizer's last state instead.
+	// Optimizer means that the file is the optimizer's final state, rather than a checkpoint or the model.
 	Optimizer bool `json:"optimizer,omitzero" log:"6"`
 }
 
 func (*Stored) kind() string { return "stored" }
 
-// Wanted returns an error if j has no use for the file.
+// Wanted returns an error if j does not need the file, for example because a newer checkpoint is already stored.
 func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
@@ -140,6 +144,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 			}
 			return nil
 		}
+		// The file is a checkpoint. It replaces the stored one, and makes the buffered batches before it unnecessary.
 		j.unstore()
 		saved := &Saved{Cursor: *o.Cursor, SHA256: o.Blob.SHA256, Bytes: o.Blob.Size}
 		i, found := saved.find(j.Checkpoints)
@@ -162,7 +167,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 type Lost struct {
 	Job  string `json:"job"`
 	Blob Blob   `json:"blob"`
-	// Evicted means that the file is a checkpoint that was given up to make room.
+	// Evicted means that the file is a checkpoint that was deleted on purpose to free disk space.
 	Evicted bool `json:"evicted,omitempty"`
 }
 
@@ -197,11 +202,11 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Rewind gives up the checkpoints that only workers had, so that the job continues from a durable
-// one, or from its beginning.
+// Rewind gives up the checkpoints that exist only on workers' disks, because no live worker has them. The job then
+// continues from a durable checkpoint, or from the beginning.
 type Rewind struct {
 	Job string `json:"job"`
-	// Generation must be the job's last.
+	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 }
 
@@ -222,7 +227,7 @@ func (o *Rewind) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Reclaim undoes a Rewind, because a worker has returned with the checkpoint.
+// Reclaim undoes a [Rewind], because a worker has come back with the checkpoint that the job had given up.
 type Reclaim struct {
 	Job string `json:"job"`
 }
@@ -243,7 +248,7 @@ func (o *Reclaim) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// floorCursor returns the cursor of the Floor, or the first one.
+// floorCursor returns the position of the newest complete checkpoint, or the start of training if there is none.
 func (j *Job) floorCursor() Cursor {
 	if k := j.Floor(); k != nil {
 		return k.Cursor

@@ -10,93 +10,107 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// The operations that users ask for.
+// This file holds the operations that users request.
 
-// Submit queues a job that has passed its checks. If a job with the same request
-// id exists, nothing is queued and Apply returns the id of that job, or ErrInvalid if
-// its owner, job file or data differ.
+// Submit queues a job that has passed validation.
+//
+// If a job with the same request id exists, nothing is queued and Apply returns the id of that job. If that job has a
+// different owner, job file or data, Apply returns ErrInvalid.
 type Submit struct {
 	RequestID string `json:"request_id,omitempty"`
-	// AttachKey is as in Job.
+	// AttachKey, if it is not empty, lets a later request with the same owner and the same key take the job over
+	// instead of queueing a new one.
 	AttachKey string `json:"attach_key,omitzero" log:"5"`
-	// Call describes the client, with Leased, Digest and Scale.
+	// Call describes the client program that submits the job. The client's lease is assigned when the operation is
+	// applied.
 	Call Call `json:"call,omitzero" log:"6"`
-	// Resumes, if not nil, names a cancelled job with the same input that continues in place of a new one.
+	// Resumes, if it is not nil, refers to a cancelled job with the same job file and data. That job is resumed instead
+	// of queueing a new one.
 	Resumes *Resume `json:"resumes,omitzero" log:"5"`
-	// Follows has Job, Epochs and Steps if the job continues another.
+	// Follows is set if the job continues the training of an earlier job. Only its fields Job, Epochs and Steps are
+	// used.
 	Follows Follows `json:"follows,omitzero" log:"7"`
 	// Owner is the user who submits the job; empty if unknown.
 	Owner string `json:"owner,omitempty"`
-	// Token is a few random letters that make the job's key unique. The first token of a
-	// cluster also marks the keys of all later jobs.
+	// Token is a short random string that makes Job.Key unique. The first token that a cluster receives also becomes
+	// part of the keys of all its later jobs.
 	Token    string `json:"token,omitempty"`
 	Name     string `json:"name"`
 	Priority int    `json:"priority"`
 	Spec     []byte `json:"spec"`
-	// Data is the DataRef of the named dataset that the job uses, if any.
+	// Data identifies the version of the named dataset that the job uses, such as "clothes@2". It is empty for other
+	// data.
 	Data          string `json:"data,omitempty"`
 	DataRoot      string `json:"data_root"`
 	TrainManifest []byte `json:"train_manifest"`
 	TestManifest  []byte `json:"test_manifest,omitempty"`
 	// ValidationManifest is empty if the job has no validation data.
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
-	// Shards is the id of the list of the manifests' shards in the blob store; empty if they are not there.
+	// Shards is the id of the list of the job's data shards in the blob store. It is empty if the shards are not stored
+	// there.
 	Shards string `json:"shards,omitempty"`
-	// Rules is the version of the rules by which the data were read; 0 if their format has none, and before release 0.5.
+	// Rules is the version of the rules by which the job's data were read. It is 0 if the data format has no versioned
+	// rules, and in jobs from before release 0.5.
 	Rules int `json:"rules,omitempty"`
-	// Baseline holds the metrics of a trivial prediction for other data than time series.
+	// Baseline holds the metrics of a trivial predictor, for comparison with the model. Time series use Naive instead.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
 
-	// Labels lists those that its workers must have, separated by commas.
+	// Labels is the comma-separated list of labels that the job's workers must have.
 	Labels string `json:"labels,omitempty"`
-	// MinEdition is the edition of the job, which its workers must compute; 0 stands for View.Edition.
+	// MinEdition is the job's edition (the version of the numerics), which its workers must support. Zero stands for
+	// View.Edition.
 	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
 
-	Lanes         int   `json:"lanes"`
-	MinWorkers    int   `json:"min_workers"`
-	MaxWorkers    int   `json:"max_workers"`
-	PreferWorkers int   `json:"prefer_workers,omitempty"` // taken if free, even if fewer are faster
+	Lanes      int `json:"lanes"`
+	MinWorkers int `json:"min_workers"`
+	MaxWorkers int `json:"max_workers"`
+	// The job takes this many workers if they are free, even if fewer would be faster.
+	PreferWorkers int   `json:"prefer_workers,omitempty"`
 	Epochs        int   `json:"epochs"`
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
 	Parameters    int64 `json:"parameters"`
-	// ModelBytes is the room that the model and its base will take in a blob store; 0 if it is unknown.
+	// ModelBytes is the disk space that the model, including its frozen base weights, will take in a blob store. It is
+	// 0 if it is unknown.
 	ModelBytes int64 `json:"model_bytes,omitempty"`
-	// Base is zero unless most parameters are frozen, and come from files.
+	// Base describes the frozen weights that the model may share with other jobs. It is set only if most parameters are
+	// frozen and are loaded from files.
 	Base Base `json:"base,omitzero"`
-	// Settings are the fields of the job file that were replaced, each "path=value".
+	// Settings lists the overrides that were applied to the job file, each in the form "path=value".
 	Settings []string `json:"settings,omitempty"`
-	// Supervised is as in Job.
+	// Supervised means that the job pauses after each epoch until its client lets it continue.
 	Supervised bool `json:"supervised,omitempty"`
-	// Callbacks is as in Job.
+	// Callbacks specifies the steps after which a supervised job also pauses for its client.
 	Callbacks Callbacks `json:"callbacks,omitzero" log:"6"`
-	// WithOptimizer is as in Job.
+	// WithOptimizer means that the client has asked for the optimizer's final state.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
-	// Fed is as in Job.
+	// Fed means that the client sends the batches during training.
 	Fed bool `json:"fed,omitzero" log:"5"`
-	// VerifyAll means that a second worker recomputes every lane.
+	// VerifyAll means that a second worker recomputes every lane (slice of the batch), to detect faulty hardware.
 	VerifyAll bool `json:"verify_all,omitempty"`
-	// Memory is about how many bytes each worker needs if there are MaxWorkers.
+	// Memory is the approximate number of bytes that each worker needs if the job runs on MaxWorkers workers.
 	Memory float64 `json:"memory,omitempty"`
-	// MemoryAdvice says how the job can need less.
+	// MemoryAdvice is advice for the user on how to reduce the job's memory use.
 	MemoryAdvice string `json:"memory_advice,omitempty"`
-	// Cost describes the job's work, communication and memory. It is zero for jobs of earlier releases,
-	// which take all workers that they may have.
+	// Cost describes the job's computation, communication and memory use. It is zero for jobs of earlier releases,
+	// which take as many workers as they are allowed.
 	Cost cost.Job `json:"cost,omitzero"`
-	// Verifies means that workers recompute their neighbours' lanes in some steps, and need the memory for that.
+	// Verifies means that in some steps each worker recomputes its neighbor's part of the batch, and needs extra memory
+	// for that.
 	Verifies bool `json:"verifies,omitempty"`
 	// About describes the network and the data, as JSON.
 	About []byte `json:"about,omitempty"`
-	// Texts names those of Spec, About and the manifests that are in the blob stores instead.
+	// Texts refers to the blobs that hold Spec, About or the manifests, if those are too large to keep in the
+	// replicated state.
 	Texts Texts `json:"texts,omitzero"`
-	// Recommender is as in Job.
+	// Recommender means that the model will contain records of the training data; see [Job.HoldsRecords].
 	Recommender bool `json:"recommender,omitempty"`
-	// Notes are lines for the job's log about what the checks found.
+	// Notes holds findings from validating the job. They are added to the job's event log.
 	Notes []string `json:"notes,omitempty"`
-	// Search and Trial name the trial that the job trains, if any. If that has a job already,
-	// nothing is queued and Apply returns its id.
+	// Search and Trial identify the trial of a hyperparameter search that the job trains, if any. If that trial already
+	// has a job, nothing is queued and Apply returns the id of that job.
 	Search string `json:"search,omitempty"`
 	Trial  int    `json:"trial,omitempty"`
 }
@@ -135,7 +149,7 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 	return o.queue(s, c)
 }
 
-// queue adds the job, if its data exist and its owner may have it.
+// queue adds a new job to the state, provided that its dataset still exists and its owner's limits allow it.
 func (o *Submit) queue(s *State, c Command) (string, error) {
 	if err := s.hasData(o.Data); err != nil {
 		return "", err
@@ -143,7 +157,8 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	if err := s.admits(o.Owner, o.MinWorkers); err != nil {
 		return "", err
 	}
-	if err := s.AllowsPriority(o.Owner, o.Priority); err != nil && o.Search == "" { // trials of a search go on at the limit
+	// A trial of a running search is not rejected. It is scheduled at the owner's highest allowed priority.
+	if err := s.AllowsPriority(o.Owner, o.Priority); err != nil && o.Search == "" {
 		return "", err
 	}
 	number := s.takeNumber(c.submission)
@@ -179,7 +194,8 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	return j.ID, nil
 }
 
-// repeat answers a request whose id has already queued j.
+// repeat handles a request whose id has already queued the job j. It returns j's id if the request is the same, and an
+// error otherwise.
 func (o *Submit) repeat(j *Job) (string, error) {
 	if o.Owner == j.Owner && o.sameInput(j) {
 		return j.ID, nil
@@ -188,13 +204,14 @@ func (o *Submit) repeat(j *Job) (string, error) {
 		ErrInvalid, o.RequestID, j.ID)
 }
 
-// Cancel ends a job, or a search with its jobs. Cancelling it again is not an error, but one that
-// succeeded or failed cannot be cancelled.
+// Cancel ends a job, or a hyperparameter search together with its jobs. Cancelling the same job twice is not an error,
+// but a job that has succeeded or failed cannot be cancelled.
 type Cancel struct {
 	Job string `json:"job"`
 	// Reason is empty if the user cancels the job.
 	Reason string `json:"reason,omitempty"`
-	// Lease is set if the job's client stops it, and nil for a command.
+	// Lease is the client's fencing token if the job's own client stops the job. It is nil if a user cancels the job
+	// with a command.
 	Lease *uint64 `json:"lease,omitzero" log:"6"`
 }
 
@@ -223,16 +240,16 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Resume queues a cancelled or failed job again. It readmits all suspended and
-// excluded workers. If a queued or waiting job has enough workers and lacks only a
-// checkpoint, Resume drops the checkpoints that no present worker has, so that a
-// lost disk does not block the job for ever. Resuming a running job changes nothing.
+// Resume queues a cancelled or failed job again, and readmits all workers that were kept out of the job.
+//
+// Resume also unblocks a queued or waiting job that has enough workers but lacks a checkpoint. It drops the checkpoints
+// that no live worker has, so that a lost disk does not block the job forever. Resuming a running job changes nothing.
 type Resume struct {
 	Job string `json:"job"`
 	// Present lists the workers that are alive.
 	Present []string `json:"present,omitempty"`
-	// Held holds the state that each of them has. A worker may have saved a checkpoint and
-	// returned without its disk. Nil means unknown.
+	// Held maps each live worker to the position of its training state for this job. It is needed because a worker may
+	// have saved a checkpoint and then come back without its disk. A nil map means that the positions are unknown.
 	Held map[string]Cursor `json:"held,omitzero"`
 }
 
@@ -275,7 +292,7 @@ func (o *Resume) resume(s *State, j *Job, c Command) error {
 		j.enter(Queued, "queued: resumed")
 		j.Error, j.EndedAt = "", time.Time{}
 		j.dropOptimizer()
-		if !j.Fed { // a fed job needs its client again
+		if !j.Fed { // A job that gets its batches from a client needs a client again, so it keeps these settings.
 			j.Supervised, j.WithOptimizer = false, false
 		}
 		j.log(c.At, c.Node, "resumed")
@@ -285,8 +302,8 @@ func (o *Resume) resume(s *State, j *Job, c Command) error {
 	return nil
 }
 
-// forget drops the checkpoints that no present worker has, and of which there is no copy. If the job
-// has too few workers anyway it keeps them, because those still to come may have the files.
+// forget drops the checkpoints that no live worker has and that have no durable copy. It does nothing while the job has
+// too few workers anyway, because the workers that are still to come may have the files.
 func (j *Job) forget(c Command, o *Resume) {
 	if len(o.Present) < j.MinWorkers {
 		return
@@ -306,11 +323,11 @@ func (j *Job) forget(c Command, o *Resume) {
 	j.Checkpoints = kept
 }
 
-// Delete forgets a job or a search that has ended. Workers then delete its files. Deleting it again is not an
-// error, because the leader may fail before it has answered.
+// Delete removes a job or a search that has ended. The workers then delete its files. Deleting the same job twice is
+// not an error, because a request may be retried if the leader fails before it has answered.
 type Delete struct {
 	Job string `json:"job"`
-	// KeepBest deletes a search with only those of its jobs that have lost it.
+	// KeepBest applies to a search. It deletes only the jobs of the losing trials, and keeps the job of the best trial.
 	KeepBest bool `json:"keep_best,omitempty"`
 }
 
@@ -342,9 +359,10 @@ type Note struct {
 	Job     string `json:"job"`
 	Worker  string `json:"worker"`
 	Message string `json:"message"`
-	// Topic makes the message a Warning, or withdraws that if Message is empty.
+	// Topic, if it is set, also makes the message a [Warning] about this topic. An empty Message withdraws the worker's
+	// warning about the topic.
 	Topic string `json:"topic,omitempty"`
-	// Lasting sets Warning.Lasting.
+	// Lasting marks the warning as a problem of the model, which stays after the worker has left and the job has ended.
 	Lasting bool `json:"lasting,omitempty"`
 }
 

@@ -11,9 +11,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
 )
 
-// The operations that carry reports of workers.
+// This file holds the operations that record reports from workers.
 
-// current returns ErrStale unless generation is the job's current one.
+// current returns ErrStale if a report from the given generation (set of workers) is outdated, because the job has
+// since moved to another generation or is neither running nor waiting.
 func (j *Job) current(generation uint64) error {
 	if !j.Phase.Holds() || generation != j.Generation {
 		return fmt.Errorf("%w: report of generation %d, the job is %s at generation %d", ErrStale, generation, j.Phase, j.Generation)
@@ -21,14 +22,15 @@ func (j *Job) current(generation uint64) error {
 	return nil
 }
 
-// Progress reports how far a generation has come.
+// Progress reports how far a job's workers have trained.
 type Progress struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
 	Cursor     Cursor `json:"cursor"`
-	// History holds the epochs that were finished since the last report, or earlier ones too.
+	// History holds the results of the epochs that were finished since the last report. It may also repeat earlier
+	// epochs.
 	History []EpochResult `json:"history,omitempty"`
-	// Waited is how long the generation has waited for its client since the last report.
+	// Waited is how long the workers have waited for the job's client since the last report.
 	Waited time.Duration `json:"waited,omitzero" log:"5"`
 }
 
@@ -50,7 +52,8 @@ func (o *Progress) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// advance records the cursor of a report.
+// advance records the training position that the workers have reported. Any movement resets the count of failed
+// attempts.
 func (j *Job) advance(to Cursor) {
 	if to != j.Reached {
 		j.Attempts = 0
@@ -64,7 +67,8 @@ func (j *Job) advance(to Cursor) {
 // extend adds the results of new epochs.
 func (j *Job) extend(history []EpochResult) { j.History = Continue(j.History, history) }
 
-// Epochs returns the number of epochs that a history covers, including those left out of it.
+// Epochs returns the number of epochs that a history covers, including epochs that were dropped from it by
+// downsampling.
 func Epochs(history []EpochResult) int {
 	if len(history) == 0 {
 		return 0
@@ -81,7 +85,8 @@ func Since(history []EpochResult, n int) []EpochResult {
 	return history[i:]
 }
 
-// Continue returns history with the later epochs of more. Of very long jobs only some epochs stay.
+// Continue returns history extended by those epochs of more that come after its end. The history of a very long job is
+// downsampled, so only some of its epochs are kept.
 func Continue(history, more []EpochResult) []EpochResult {
 	later := Since(more, Epochs(history))
 	if len(later) == 0 {
@@ -90,8 +95,9 @@ func Continue(history, more []EpochResult) []EpochResult {
 	return downsample.Epochs(append(slices.Clip(history), later...), func(e EpochResult) (int, bool) { return int(e.Epoch), e.Kept })
 }
 
-// addTestResults adds the test results, which a job with validation data measures
-// only at its end, and the results of a calibrated model. Those of the start come with the last epoch.
+// addTestResults copies results that are measured only at the end of training into the job's existing history. These
+// are the test results of a job with validation data, the results of a calibrated model, and the evaluation of the
+// initial weights, which is attached to the last epoch.
 func (j *Job) addTestResults(history []EpochResult) {
 	own := slices.Clone(j.History)
 	for _, e := range history {
@@ -116,9 +122,10 @@ type Saved struct {
 	Cursor Cursor `json:"cursor"`
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
-	// Copied means that the worker has also made a copy that outlives its disk.
+	// Copied means that the worker has also copied the checkpoint to storage that survives the loss of its disk.
 	Copied bool `json:"copied,omitempty"`
-	// Key, if set, must be the job's key, which changes with a rollback.
+	// Key, if it is set, must equal Job.Key. A rollback changes the key, so reports from before the rollback are
+	// ignored.
 	Key string `json:"key,omitempty"`
 }
 
@@ -132,6 +139,8 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if o.Known(j) || o.Key != "" && o.Key != j.Key {
 			return nil
 		}
+		// Workers must produce identical files at the same position. A different checksum is legitimate only after the
+		// job has switched to another version of the numerics.
 		points := slices.Clone(j.Checkpoints)
 		i, found := o.find(points)
 		switch {
@@ -148,7 +157,8 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if !slices.Contains(k.Workers, o.Worker) {
 			k.Workers = append(slices.Clone(k.Workers), o.Worker)
 		}
-		if !k.Complete && (k.heldByAll(j.Members) || j.Turn.Saving) { // members may stop a step apart
+		// While a job is being suspended, one report is enough, because its members may stop one step apart.
+		if !k.Complete && (k.heldByAll(j.Members) || j.Turn.Saving) {
 			k.Complete = true
 			j.append(Event{At: c.At, Node: c.Node, Routine: true,
 				Message: fmt.Sprintf("checkpoint at %s registered, sha256 %.12s, %d bytes", k.Cursor, k.SHA256, k.Bytes)})
@@ -161,17 +171,19 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// find returns where the checkpoint that o reports is in points, or belongs.
+// find returns the index in points of the checkpoint that o reports. If it is not there, find returns the index at
+// which to insert it.
 func (o *Saved) find(points []Checkpoint) (i int, found bool) {
 	return slices.BinarySearchFunc(points, o.Cursor, func(k Checkpoint, at Cursor) int { return k.Cursor.Compare(at) })
 }
 
-// Known reports whether o tells nothing new about j, so that applying it would change nothing.
+// Known reports whether j already has all the information in o, so that applying o would change nothing.
 func (o *Saved) Known(j *Job) bool {
 	i, found := o.find(j.Checkpoints)
 	copyKnown := !o.Copied || slices.ContainsFunc(j.Checkpoints[i:], Checkpoint.hasCopy)
 	if !found {
-		return i == 0 && len(j.Checkpoints) == MaxCheckpoints && copyKnown // older than all those kept
+		// The checkpoint is older than all that are kept, so it would be dropped at once.
+		return i == 0 && len(j.Checkpoints) == MaxCheckpoints && copyKnown
 	}
 	k := j.Checkpoints[i]
 	return k.SHA256 == o.SHA256 && slices.Contains(k.Workers, o.Worker) && copyKnown
@@ -182,8 +194,8 @@ func (o *Saved) checkpoint(j *Job) Checkpoint {
 	return Checkpoint{Cursor: o.Cursor, SHA256: o.SHA256, Bytes: o.Bytes, Since: j.EditionSince}
 }
 
-// trim drops the oldest checkpoints beyond MaxCheckpoints, but never the newest complete one, nor
-// a durable one.
+// trim drops the oldest checkpoints until at most MaxCheckpoints remain. It never drops the newest complete checkpoint,
+// or a durable one.
 func trim(points []Checkpoint) []Checkpoint {
 	for len(points) > MaxCheckpoints {
 		drop := 0
@@ -203,7 +215,7 @@ func (k *Checkpoint) heldByAll(members []Member) bool {
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m Member) bool { return !slices.Contains(k.Workers, m.Worker) })
 }
 
-// Broken reports that the ring of the current generation broke.
+// Broken reports that the all-reduce ring of a job's current workers has broken.
 type Broken struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
@@ -250,7 +262,7 @@ func (*Done) kind() string { return "done" }
 func (o *Done) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase == Succeeded && o.Generation == j.Generation {
-			return nil // reported again
+			return nil // This is a duplicate report.
 		}
 		if err := j.current(o.Generation); err != nil {
 			return err
@@ -277,16 +289,18 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Fail reports that a job cannot continue, or not with this worker. The generation of an invited worker
-// does not matter.
+// Fail reports that a job cannot continue, or that it cannot continue with one particular worker. If that worker is
+// only invited to the job, Generation is ignored.
 type Fail struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
 	Worker     string `json:"worker"` // empty if the leader itself ends the job
 	Error      string `json:"error"`
-	// WorkerOnly lets the job continue without the worker, until that restarts.
+	// WorkerOnly means that only this worker has failed. The job continues without the worker until the worker
+	// restarts.
 	WorkerOnly bool `json:"worker_only,omitempty"`
-	// History holds the epochs that were finished before the failure. The pointer keeps Fail comparable.
+	// History holds the results of the epochs that were finished before the failure. It is a pointer so that Fail
+	// values can be compared with ==.
 	History *[]EpochResult `json:"history,omitempty"`
 }
 
@@ -295,7 +309,8 @@ func (*Fail) kind() string { return "fail" }
 func (o *Fail) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		text := strings.ToValidUTF8(o.Error[:min(len(o.Error), maxMessage)], "")
-		if i := j.Invitation(o.Worker); i != nil { // whatever its error is, the members do not have it
+		// An error of an invited worker never fails the job, because the members are training without that error.
+		if i := j.Invitation(o.Worker); i != nil {
 			j.exclude(c, o.Worker, i.Incarnation, text)
 			j.uninvite(map[string]bool{o.Worker: true})
 			return nil
@@ -323,7 +338,8 @@ func (o *Fail) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// exclude keeps a process of a worker out of the job, because of an error of its own.
+// exclude keeps a worker out of the job because of an error on that worker. The exclusion applies only to the given
+// process (incarnation), so it ends when the worker restarts.
 func (j *Job) exclude(c Command, worker, incarnation, text string) {
 	excluded := map[string]string{}
 	maps.Copy(excluded, j.Excluded)

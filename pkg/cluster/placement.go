@@ -9,47 +9,51 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// The scheduler decides which workers a job may have, and when. Package placement decides which of them it should have.
+// This file connects the scheduler to package placement. The scheduler decides which workers a job is allowed to have,
+// and when. Package placement estimates which of those workers make the job fastest.
 
-// reviewAfter and reviewSteps are the minimum age of a generation before its measurements change it. For a change
-// that only rearranges the members, they double with every such change in a row.
+// A job must run on the same workers for at least reviewAfter and reviewSteps steps before measurements may change its
+// ring. For changes that only rearrange the same workers, both values double with every consecutive change.
 const reviewAfter, reviewSteps = 10 * time.Second, 2
 
-// Pace is the speed at which a worker computes its lanes of a job, not counting the time
-// that it waits for others.
+// Pace is the throughput at which a worker computes its part of a job's batches, excluding the time that it waits for
+// other workers.
 type Pace struct {
 	Job        string
-	Generation uint64  // when it was measured
-	Records    float64 // records per second; texts count by their length, relative to the mean
+	Generation uint64  // the job's generation (set of workers) at the time of the measurement
+	Records    float64 // records per second; each text is weighted by its length relative to the mean length
 }
 
-// Network holds what a worker measured during several seconds of training. Evaluations and
-// checkpoints do not count.
+// Network holds a worker's measurements of step time and communication, taken over several seconds of training. The
+// time spent on evaluations and checkpoints is excluded.
 type Network struct {
 	Job        string
 	Generation uint64
 	Steps      int
 	Time       time.Duration
-	// Waiting is the part of Time in which the worker only waited for sums.
+	// Waiting is the part of Time in which the worker did nothing but wait for the all-reduce.
 	Waiting time.Duration
-	// Probes maps other workers to the time of a small transfer to them: a short one of several.
+	// Probes maps the ids of other workers to the duration of a small test transfer to them. Each value is one of the
+	// shorter durations among several probes.
 	Probes map[string]time.Duration
-	// Tuning means that the ring still tuned itself in some of the steps, so later ones may be faster.
+	// Tuning means that the all-reduce was still tuning itself during some of the measured steps, so later steps may be
+	// faster.
 	Tuning bool
 }
 
-// priced describes j to package placement.
+// priced converts j to the form in which package placement estimates its speed on different workers.
 func (p *planner) priced(j *Job) *placement.Job {
 	out := &placement.Job{Cost: j.Cost, Limits: j.limits(), Prefer: j.PreferWorkers, Link: placement.AssumedLink(j.Cost.Plan),
 		Slowdown: j.Calibration.Compute, Done: j.stepsBetween(Cursor{}, j.Reached), StepTime: j.Timing.Step(), Age: p.now.Sub(j.GenerationAt) - j.Timing.Startup}
 	out.Link.BitsPerSecond, _ = j.link(p.now, p.clusterLink)
-	if out.Prefer == 0 && j.Provenance.VerifyAll { // a job of release 0.5 or older
+	// Jobs of release 0.5 or older recorded no preference. They need enough workers to outvote a faulty one.
+	if out.Prefer == 0 && j.Provenance.VerifyAll {
 		out.Prefer = toOutvote
 	}
 	return out
 }
 
-// describe describes workers to package placement, with what they have measured of j.
+// describe converts workers to the form that package placement uses, including their measurements of job j.
 func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 	out, fresh := make([]placement.Worker, len(workers)), p.continues(j, nil)
 	for i, w := range workers {
@@ -75,7 +79,8 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 	return out
 }
 
-// describeRing is describe for workers that are to train j together. If their free memory holds the job, it limits their lanes.
+// describeRing is like describe, but for workers that will train j together. If the job fits into their currently free
+// memory, each worker's capacity is limited to its free memory.
 func (p *planner) describeRing(j *Job, workers []Worker) []placement.Worker {
 	ring := p.describe(j, workers)
 	if placement.RoomOf(workers, j.freeCapacity).Holds(j.limits()) {
@@ -86,7 +91,8 @@ func (p *planner) describeRing(j *Job, workers []Worker) []placement.Worker {
 	return ring
 }
 
-// contenders returns the free workers that could run j alone, without those that an earlier one matches in every respect.
+// contenders returns the free workers that could run j alone. It omits a worker if one that is already in the list is
+// at least as good in every respect.
 func (p *planner) contenders(j *Job) []placement.Worker {
 	if p.machines <= 1 || j.Cost.Forward == 0 || p.need(j) > 1 {
 		return nil
@@ -105,7 +111,8 @@ func (p *planner) contenders(j *Job) []placement.Worker {
 	return p.describe(j, out)
 }
 
-// most returns how many workers j can profit from, if it gets the fastest of all besides its own.
+// most returns the largest number of workers from which j would benefit, assuming that it could add the cluster's
+// fastest workers to its own.
 func (p *planner) most(j *Job) int {
 	most := max(j.ceiling(p.now), len(j.Members))
 	if p.machines <= 1 || j.Cost.Forward == 0 || len(j.Members) == most && j.Phase == Running {
@@ -121,13 +128,14 @@ func (p *planner) most(j *Job) int {
 	return cmp.Or(len(chosen), len(members)+len(others))
 }
 
-// review records what the members of a running job have measured, and changes its ring if that pays. Members that
-// leave stay out with backoff.
+// review records the measurements of a running job's workers, and changes the job's ring if that makes it faster.
+// Workers that are removed from the ring are kept out with exponential backoff.
 func (p *planner) review(j *Job) {
 	members := p.ring(j)
 	if !p.rested(j, j.atLeast(reviewAfter, reviewSteps)) || slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) {
 		return
 	}
+	// A job that is at its maximum size cannot grow, but may be faster on a single other worker.
 	var spare []placement.Worker
 	if len(members) > 1 && len(members) == min(j.maxMembers(), p.allowed(j)) {
 		spare = p.contenders(j)
@@ -141,6 +149,8 @@ func (p *planner) review(j *Job) {
 	}
 	if p.machines > 1 && j.Cost.Forward > 0 && measured.Settled(ring) && (change == nil || !change.Links) {
 		rate := measured.Link.BitsPerSecond
+		// A rate that is not exact is only a lower bound. Record it only if it is higher than a rate that was merely
+		// assumed.
 		if counted, source := j.link(p.now, p.clusterLink); !exact && (rate <= counted || source == measuredLink) {
 			rate = 0
 		}
@@ -150,12 +160,14 @@ func (p *planner) review(j *Job) {
 		return
 	}
 	kept := slices.DeleteFunc(members, func(w Worker) bool { return slices.Contains(change.Leave, w.ID) })
+	// Count a rearrangement toward the backoff only if the previous change was recent.
 	recurs := since(p.now, j.GenerationAt) < j.atLeast(suspensionReset, 2*maxSuspensionSteps)
 	p.start(j, kept, change.Leave, change.Reason).Balance = rearranges && recurs
 }
 
-// Slow maps the ids of the running jobs that are far slower than their estimate to the machine or link that is the
-// cause. The estimate counts on the speeds that the workers measured when they started, and on the planned link or 1 Gbit/s.
+// Slow finds the running jobs that are far slower than estimated. It maps each job's id to a description of the machine
+// or network link that is responsible. The estimate assumes the speeds that the workers measured when they started, and
+// the planned bandwidth or else 1 Gbit/s.
 func Slow(s *State, v View) map[string]string {
 	p, slow := newPlanner(s, v), map[string]string{}
 	for _, j := range p.jobs {

@@ -12,63 +12,74 @@ import (
 type Worker struct {
 	ID, Address, Incarnation string
 	// Origin is empty if the worker is reachable at its Address. Otherwise it is the IP address from which the worker
-	// connects, which tells equal private addresses apart.
+	// connects, which distinguishes workers that have the same private address.
 	Origin string
-	// Connected is false if its stream broke a moment ago: it may still reconnect.
+	// Connected is false if the worker's stream to the leader broke a moment ago. The worker may still reconnect.
 	Connected bool
-	// Held maps the key of each job to the most advanced state of it that the worker has.
+	// Held maps each job's key to the position of the most advanced training state that the worker has for that job.
 	Held map[string]Cursor
-	// Joined maps the keys of jobs to the last generation that the worker was in.
+	// Joined maps each job's key to the number of the last generation (set of workers) of that job in which the worker
+	// took part.
 	Joined map[string]uint64
-	// Pace is the last one that the worker reported; zero if unknown or outdated.
+	// Pace is the throughput that the worker last reported. It is zero if it is unknown or outdated.
 	Pace Pace
-	// Network is the last one that the worker reported; zero if unknown or outdated.
+	// Network holds the communication measurements that the worker last reported. It is zero if they are unknown or
+	// outdated.
 	Network Network
-	// Ready is the key of the job whose invitation it has answered, at ReadyAt.
+	// Ready is the key of the job that the worker was invited to and has finished preparing. ReadyAt is when it
+	// finished.
 	Ready   string
 	ReadyAt time.Time
-	// Vacated is the key of the suspended job that it has saved and left, in VacatedGeneration.
+	// Vacated is the key of the suspended job whose checkpoint the worker has saved before leaving it.
+	// VacatedGeneration is the value that Job.Generation had then.
 	Vacated           string
 	VacatedGeneration uint64
-	// Labels lists its labels, separated by commas.
+	// Labels is the comma-separated list of the worker's labels.
 	Labels string
-	// Release is the release of its program, such as 0.8, and Edition the newest edition that it computes.
+	// Release is the worker's lockstep release, such as 0.8. Edition is the newest version of the numerics that it
+	// supports.
 	Release string
 	Edition uint32
-	// Memory is the bytes that it may use, and Speed the operations per second of each of its Threads.
-	// Each is 0 if unknown.
+	// Memory is the number of bytes that the worker may use. Speed is the number of operations per second on each of
+	// its Threads. Each of these fields is 0 if it is unknown.
 	Memory  int64
 	Speed   float64
 	Threads int
-	// AvailableMemory is the bytes that it uses or could get now, beside other programs; 0 if unknown.
+	// AvailableMemory is the number of bytes that the worker uses or could allocate now, given what other programs use.
+	// It is 0 if it is unknown.
 	AvailableMemory int64
-	// Throttled is the fraction of the time in which a CPU quota stops its threads. Speed includes that.
+	// Throttled is the fraction of the time for which a CPU quota stops the worker's threads. Speed already accounts
+	// for this.
 	Throttled float64
-	// The speeds of tensor's GemmInt8, GemmInt8Mixed and GemmMixed, divided by Speed; 0 if unknown.
+	// These fields are the speeds of the kernels GemmInt8, GemmInt8Mixed and GemmMixed of package tensor, relative to
+	// Speed. Each is 0 if it is unknown.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
-// View holds what the leader knows besides the state.
+// View holds the information that the leader has in addition to the replicated state, such as the time and the live
+// workers.
 type View struct {
 	Now time.Time
-	// Edition is the edition of jobs without a MinEdition. All workers compute it.
+	// Edition is the version of the numerics for jobs that have no MinEdition. All workers support it.
 	Edition uint32
-	// Settled is false just after an election, while workers look for the new
-	// leader: those that seem absent may be alive.
+	// Settled is false just after an election, while the workers are still reconnecting to the new leader. Workers that
+	// seem absent may then be alive, so Plan makes no decisions.
 	Settled bool
-	// Workers lists those that are alive; all others are lost.
+	// Workers lists the live workers. All other workers count as lost.
 	Workers []Worker
-	// Draining lists the workers that stop, and may still hand over a state.
+	// Draining lists the workers that are shutting down, and may still be handing over a job's training state.
 	Draining []string
-	// Stopped maps workers to their last incarnation that announced its stop.
+	// Stopped maps each worker id to the last of its processes (incarnations) that announced its shutdown. That
+	// distinguishes an orderly stop from a crash.
 	Stopped map[string]string
-	// Incompatible lists the workers that were refused for their protocol.
+	// Incompatible lists the workers that were rejected because of their protocol version.
 	Incompatible []string
-	// KeepFor is how long jobs are kept after they have ended; 0 keeps those that have succeeded for ever.
+	// KeepFor is how long jobs are kept after they have ended. If it is 0, jobs that have succeeded are kept forever.
 	KeepFor time.Duration
-	// TimeSlice is the length of a turn; 0 means DefaultTimeSlice.
+	// TimeSlice is how long a job may run before it yields to a waiting job with an equal claim. Zero means
+	// DefaultTimeSlice.
 	TimeSlice time.Duration
-	// Clients has the jobs that wait for their clients, by id.
+	// Clients holds, by job id, the jobs that are waiting for their client programs.
 	Clients map[string]ClientWait
 }
 
@@ -93,28 +104,33 @@ func (d Decision) String() string {
 	return b.String() + ": " + d.Reason
 }
 
-// Plan decides what to do now. Jobs are served by priority, then users take turns, then age counts (see order):
+// Plan is the scheduler. It returns the operations that the leader should propose now. The same state and view always
+// give the same decisions. Once they have been applied, and if nothing else has changed, Plan returns no more.
 //
-//  1. A running job keeps its members while all are alive and welcome, and its ring is intact. Otherwise its
-//     next generation consists of the remaining members, and of free workers if it needs them.
-//  2. A queued or waiting job starts when enough workers are free for workers.min and its memory.
-//     It prefers its old members, then workers that hold its state, then the fastest others, and
-//     last those that a waiting job further down the queue, or one that has waited long, has reserved.
-//  3. Users with jobs of the same priority share the workers equally, and jobs of higher priority get all that they
-//     can use (see shares). Running jobs give workers up for them, or are suspended (see makeRoom).
-//     Workers that are still free go to jobs without a share, or are invited to running jobs that they
-//     make faster (see grow), and join when they are ready.
-//  4. A running job gets other lanes, another order or fewer members if its measurements say that this pays (see review).
+// Jobs are served by priority. Within a priority the users take turns, and older jobs come first (see turns.go). The
+// rules are:
 //
-// An intact generation changes only after it has made progress (see rested). A job that kills its workers fails (see Crashes).
-// A job that waits for its client yields its workers (see idle).
+//  1. A running job keeps its workers while all of them are alive and eligible, and its ring is intact. Otherwise
+//     it restarts on the remaining workers, plus free workers if it needs them.
+//  2. A queued or waiting job starts when enough workers are free for workers.min and for its memory. It prefers
+//     its previous members, then workers that hold its training state, then the fastest others. Last, it takes
+//     workers reserved by a waiting job that is further down the queue or has waited for a long time.
+//  3. Jobs of higher priority get all the workers that they can use, and users with jobs of the same priority
+//     share the workers equally (see shares). To make that possible, running jobs give up workers or are suspended
+//     (see makeRoom). Workers that are still free go to jobs without a share, or are invited to running jobs that
+//     they make faster (see grow). Invited workers join when they are ready.
+//  4. A running job's work is redistributed, its ring is reordered, or some of its workers are removed, if
+//     measurements show that this makes it faster (see review).
 //
-// Jobs and searches that have ended are archived or deleted (see retain), by the time that leaders counted (see Pass).
+// An intact ring is changed only after it has made progress (see rested). A job that keeps killing its workers
+// fails (see [Crashes]). A job that waits for its client yields its workers (see idle).
 //
-// A job with a complete checkpoint starts only with a worker whose state is at
-// least as advanced, or from a durable copy. If neither turns up, it goes back to an older one (see Rewind).
-// The same state and view give the same decisions. Once they
-// have been applied, and if nothing else changed, Plan returns none.
+// A job that has a complete checkpoint starts only with a worker whose training state is at least as advanced, or from
+// a durable copy of the checkpoint. If neither becomes available, the job goes back to an older checkpoint (see
+// [Rewind]).
+//
+// Jobs and searches that have ended are archived or deleted (see retain). Their age is measured with the counter that
+// [Pass] advances.
 func Plan(s *State, v View) []Decision {
 	if !v.Settled {
 		return nil
@@ -123,6 +139,8 @@ func Plan(s *State, v View) []Decision {
 	p.decisions = retain(s, p.jobs, v.KeepFor)
 	queue := p.order()
 	p.share = p.shares(queue)
+	// Sort the jobs into groups: those that run with an intact ring, those that need workers and are entitled to them,
+	// and the others. Special cases are decided right away.
 	var entitled, others []*Job
 	for _, j := range queue {
 		if j.Phase.Holds() && len(p.owned[j.ID]) > 0 {
@@ -134,7 +152,8 @@ func Plan(s *State, v View) []Decision {
 			p.vacate(j)
 		case p.shedsWorkers(j):
 			p.holdForClient(j)
-		case j.Phase == Running && p.reclaims(j): // before another job gets the worker
+		// Return at once, before another job is given the worker that has the checkpoint.
+		case j.Phase == Running && p.reclaims(j):
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
 			p.intact, p.sound[j.ID] = append(p.intact, j), true
@@ -146,23 +165,27 @@ func Plan(s *State, v View) []Decision {
 			others = append(others, j)
 		}
 	}
+	// Take away the workers that running jobs may no longer have.
 	p.waiting = slices.DeleteFunc(slices.Clone(p.occupants), func(j *Job) bool { return j.Phase != Waiting || p.saving[j.ID] })
 	p.donors = slices.Clone(p.intact)
 	for _, j := range p.intact {
 		p.evict(j)
 	}
 	p.enforceQuotas(queue)
+	// First bring every job up to its fair share. Then hand out the workers that are still free.
 	p.placeAll(entitled)
 	p.promise(entitled)
 	p.growAll(true)
 	p.placeAll(others)
 	p.growAll(false)
+	// Let invited workers join, and adjust the rings to their measured speeds.
 	for _, j := range p.intact {
 		if !p.saving[j.ID] && !p.waitsForClient(j) {
 			p.join(j)
 			p.review(j)
 		}
 	}
+	// Invitations come last, because a worker must leave its old job before another job can invite it.
 	for _, j := range queue {
 		if !p.saving[j.ID] {
 			p.invite(j)
@@ -171,7 +194,7 @@ func Plan(s *State, v View) []Decision {
 	return p.decisions
 }
 
-// placeAll decides on jobs that have no intact generation.
+// placeAll tries to start each of the jobs, none of which has an intact ring. It skips jobs that are being suspended.
 func (p *planner) placeAll(jobs []*Job) {
 	for _, j := range jobs {
 		if !p.saving[j.ID] {
@@ -180,7 +203,8 @@ func (p *planner) placeAll(jobs []*Job) {
 	}
 }
 
-// promise counts the workers that jobs with a share still wait for.
+// promise records in p.promised how many workers each user's jobs are entitled to but still waiting for. The user's
+// other jobs must leave that part of the quota unused.
 func (p *planner) promise(jobs []*Job) {
 	for _, j := range jobs {
 		if !p.active[j.ID] && p.share[j.ID] > 0 {
@@ -189,7 +213,8 @@ func (p *planner) promise(jobs []*Job) {
 	}
 }
 
-// growAll offers workers to the running jobs, first to those of the users who have the fewest; see grow.
+// growAll offers more workers to the running jobs. Within each priority it begins with the jobs of the users who have
+// the fewest workers. See grow for the meaning of fair.
 func (p *planner) growAll(fair bool) {
 	poorest := slices.Clone(p.intact)
 	slices.SortStableFunc(poorest, func(a, b *Job) int { return cmp.Or(p.byPriority(a, b), cmp.Compare(p.busy[a.Owner], p.busy[b.Owner])) })
@@ -207,42 +232,42 @@ func (p *planner) growAll(fair bool) {
 type planner struct {
 	pool
 	state       *State
-	jobs        []*Job // those that are not archived, oldest first
+	jobs        []*Job // the jobs that are not archived, oldest first
 	now         time.Time
-	slice       time.Duration // see View.TimeSlice
+	slice       time.Duration // the length of a time slice; see View.TimeSlice
 	edition     uint32
-	draining    []string          // see View
-	stopped     map[string]string // see View
-	refused     string            // see incompatibleNote
-	faulty      []string          // quarantined workers, which do not count as alive
-	clusterLink float64           // see highestLink
+	draining    []string          // the workers that are shutting down
+	stopped     map[string]string // worker id -> its last process that announced its shutdown
+	refused     string            // a message suffix that lists the workers rejected for their protocol version
+	faulty      []string          // workers that computed wrong results; they do not count as alive
+	clusterLink float64           // the highest network bandwidth that any job has measured recently
 
-	clients map[string]ClientWait // see View
+	clients map[string]ClientWait // the jobs that are waiting for their clients, by id
 
-	largest         []int                // the ranks of the workers, by memory
-	smallest, ample Worker               // can hold no more, and no fewer, lanes than any worker
-	needs           map[string]int       // caches need
-	requires        map[string]Cursor    // caches required
-	welcomed        map[requirements]int // caches suitable
+	largest         []int                // indexes into ranked, sorted by the workers' memory, largest first
+	smallest, ample Worker               // imaginary workers whose capacities are a lower and an upper bound for all real workers
+	needs           map[string]int       // caches the results of need, by job id
+	requires        map[string]Cursor    // caches the results of required, by job id
+	welcomed        map[requirements]int // caches the results of suitable
 
-	standings map[*Job]*standing // of the jobs that have not ended
-	share     map[string]int     // job -> the workers that it should have
-	promised  map[string]int     // user -> the workers that their jobs with a share wait for
-	intact    []*Job             // running jobs without a fault, in the order of the queue
-	sound     map[string]bool    // the same as a set
-	donors    []*Job             // those of them that may have more than their share
+	standings map[*Job]*standing // the queue position of each unfinished job
+	share     map[string]int     // job id -> the job's fair share of the workers
+	promised  map[string]int     // user -> the number of workers that the user's jobs are entitled to but still waiting for
+	intact    []*Job             // the running jobs whose rings have no fault, in queue order
+	sound     map[string]bool    // the ids of the jobs in intact, as a set
+	donors    []*Job             // the jobs in intact that may have more workers than their fair share
 
-	occupants []*Job          // running and waiting jobs with workers, in the order of the queue
-	waiting   []*Job          // those of them that wait
-	saving    map[string]bool // those that are being suspended
-	claimed   map[string]*Job // worker -> the job that waits for it; see makeRoom
+	occupants []*Job          // the running and waiting jobs that hold workers, in queue order
+	waiting   []*Job          // the jobs in occupants that are waiting
+	saving    map[string]bool // the ids of the jobs that are saving a checkpoint in order to be suspended
+	claimed   map[string]*Job // worker id -> the job that will get the worker once it is free; see makeRoom
 
-	started   map[string]*Start        // job -> its new generation
-	placed    map[string]bool          // the members of those generations
-	giving    map[string]int           // job -> the index of the decision by which it gives workers up
-	leaving   map[string]time.Duration // worker -> how long it may take to finish a step of the job that it leaves
+	started   map[string]*Start        // job id -> the Start that this call of Plan has decided on for the job
+	placed    map[string]bool          // the ids of the workers that are members in any of those Start operations
+	giving    map[string]int           // job id -> the index of the decision in which the job gives up workers
+	leaving   map[string]time.Duration // worker id -> how long the worker may take to finish a step of its old job
 	decisions []Decision
-	lenient   bool // workers of last resort are usable
+	lenient   bool // If set, workers that a job normally avoids are usable too; see lastResort.
 }
 
 func newPlanner(s *State, v View) *planner {
@@ -267,7 +292,8 @@ func newPlanner(s *State, v View) *planner {
 	return p
 }
 
-// fault returns why a running job needs a new generation, or "" if it does not.
+// fault returns the reason why the ring of the running job j must be restarted, such as a lost worker. It returns "" if
+// the ring is intact.
 func (p *planner) fault(j *Job) string {
 	var lost []string
 	for _, m := range j.Members {

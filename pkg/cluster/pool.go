@@ -10,22 +10,25 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// pool tracks which job has reserved which worker, as a member or by an invitation, during one call of Plan.
+// pool tracks, during one call of Plan, which job has reserved which worker. A job reserves its members and the workers
+// that it has invited.
 type pool struct {
 	alive    map[string]Worker
-	ranked   []Worker                   // all that are alive, fastest first
-	rank     map[string]int             // worker -> its index in ranked
-	machines int                        // counts the machines of those workers
-	owner    map[string]*Job            // worker -> the job that has reserved it
-	owned    map[string][]int           // job -> the ranks of its workers, ascending; "" has the free ones
-	holders  map[string]map[string]bool // key of a job -> the workers that have a state of it; see holding
-	active   map[string]bool            // jobs whose workers count for their owner; see activate
-	busy     map[string]int             // user -> the workers of their active jobs
+	ranked   []Worker        // all live workers, fastest first
+	rank     map[string]int  // worker id -> the worker's index in ranked
+	machines int             // the number of distinct machines on which the workers run
+	owner    map[string]*Job // worker id -> the job that has reserved the worker
+	// job id -> the indexes in ranked of the job's workers, ascending; the key "" lists the free workers
+	owned map[string][]int
+	// job key -> the set of workers that have a training state of the job; filled by holding
+	holders map[string]map[string]bool
+	active  map[string]bool // the ids of the jobs whose workers count against their owner's quota
+	busy    map[string]int  // user -> the number of workers that count against the user's quota
 
-	commonEdition uint32 // the newest edition that all of the workers compute
+	commonEdition uint32 // the newest version of the numerics that all workers support
 }
 
-// newPool returns a pool in which all workers are free. It owns the slice.
+// newPool returns a pool in which all workers are free. It takes ownership of the slice.
 func newPool(workers []Worker) pool {
 	p := pool{
 		alive: make(map[string]Worker, len(workers)), rank: make(map[string]int, len(workers)), owner: make(map[string]*Job, len(workers)),
@@ -41,9 +44,11 @@ func newPool(workers []Worker) pool {
 	return p
 }
 
-// fastestFirst sorts workers by speed, and counts their machines. Those of similar speed are sorted by machine,
-// so that a small job stays on one, and then by id. All workers of a machine get the highest speed that one of
-// them has measured, because they disturb each other's measurements. Their CPU quotas still tell them apart.
+// fastestFirst sorts workers by speed, and counts the machines on which they run. Workers of similar speed are sorted
+// by machine, so that a small job stays on one machine, and then by id.
+//
+// Workers on the same machine disturb each other's speed measurements. They therefore all get the highest speed that
+// any of them has measured, reduced by each worker's own CPU throttling.
 func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 	type host struct {
 		first string
@@ -54,6 +59,7 @@ func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 		*host
 		total float64
 	}
+	// Find the highest unthrottled speed on each machine.
 	hosts, entries := map[string]*host{}, make([]entry, len(workers))
 	for i, w := range workers {
 		h := hosts[machine(w)]
@@ -68,6 +74,7 @@ func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 		e.Speed = cmp.Or(e.speed, cost.TypicalSpeed) * (1 - e.Throttled)
 		entries[i].total = e.Speed * float64(max(e.Threads, 1))
 	}
+	// Give workers of similar speed the same sort key, so that the second sort groups them by machine.
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(b.total, a.total) })
 	for i := 1; i < len(entries); i++ {
 		if before := entries[i-1].total; entries[i].total >= placement.SimilarSpeed*before {
@@ -84,7 +91,8 @@ func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 	return sorted, len(hosts)
 }
 
-// machine names the machine of a worker by its address and its origin. All loopback addresses have one name.
+// machine returns a name for the machine on which a worker runs, made from the worker's host address and its Origin.
+// All loopback addresses yield the same name.
 func machine(w Worker) string {
 	name := w.Address
 	if i := strings.LastIndexByte(name, ':'); i >= 0 {
@@ -104,7 +112,8 @@ func machine(w Worker) string {
 	return name
 }
 
-// enroll reserves the members and the invited workers of the jobs. All other workers are free.
+// enroll fills the pool from the jobs: it marks their members and invited workers as reserved, and all other workers as
+// free.
 func (p *pool) enroll(jobs []*Job) {
 	for _, j := range jobs {
 		for _, m := range j.Members {
@@ -136,7 +145,8 @@ func idOrNone(j *Job) string {
 	return j.ID
 }
 
-// activate lets the workers of j count for its owner. Those that a job only waits with do not.
+// activate makes j's workers count against its owner's quota. Workers that a job merely holds while it waits do not
+// count.
 func (p *pool) activate(j *Job) {
 	if !p.active[j.ID] {
 		p.active[j.ID] = true
@@ -152,7 +162,7 @@ func (p *pool) deactivate(j *Job) {
 	}
 }
 
-// reserve gives a worker to a job, or frees it if j is nil.
+// reserve assigns worker w to job j, or frees the worker if j is nil.
 func (p *pool) reserve(w Worker, j *Job) {
 	old, rank := p.owner[w.ID], p.rank[w.ID]
 	if old == j {
@@ -180,7 +190,7 @@ func (p *pool) workersOf(j *Job) []Worker {
 	return out
 }
 
-// ring returns the members of a job by rank. All must be alive.
+// ring returns j's members in ring order. All of them must be alive.
 func (p *pool) ring(j *Job) (out []Worker) {
 	for _, m := range j.Members {
 		out = append(out, p.alive[m.Worker])
@@ -188,7 +198,7 @@ func (p *pool) ring(j *Job) (out []Worker) {
 	return out
 }
 
-// lookup returns the workers that package placement has chosen.
+// lookup converts the workers that package placement has chosen back to this package's Worker type.
 func (p *pool) lookup(chosen []placement.Worker) (out []Worker) {
 	for _, w := range chosen {
 		out = append(out, p.alive[w.ID])
@@ -196,7 +206,7 @@ func (p *pool) lookup(chosen []placement.Worker) (out []Worker) {
 	return out
 }
 
-// holding returns the set of workers that have any state of j.
+// holding returns the ids of the workers that have any training state of j, however old.
 func (p *pool) holding(j *Job) map[string]bool {
 	if p.holders == nil {
 		p.holders = map[string]map[string]bool{}
@@ -227,7 +237,7 @@ func split(workers []Worker, f func(Worker) bool) (yes, no []Worker) {
 	return yes, no
 }
 
-// names lists the ids of workers in alphabetical order.
+// names returns the workers' ids in alphabetical order, separated by commas.
 func names(workers []Worker) string {
 	ids := make([]string, len(workers))
 	for i, w := range workers {

@@ -8,17 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// Which jobs are suspended for others. A job is displaced if it has workers but no share. It runs on until a job
-// with a share needs its workers, or its owner exceeds the quota.
+// This file decides which jobs are suspended to free workers for other jobs. A job is displaced if it has workers
+// although its fair share is zero. A displaced job keeps running until a job with a share needs its workers, or until
+// its owner exceeds the quota.
 
-// makeRoom suspends the jobs that keep j from starting although it has a share. The workers that j is waiting for
-// are claimed, so that no job behind it takes them.
+// makeRoom suspends other jobs so that j, which is entitled to workers, can start. It marks the workers that j is
+// waiting for as claimed, so that no job further down the queue takes them.
 func (p *planner) makeRoom(j *Job) {
 	if p.share[j.ID] == 0 {
 		return
 	}
 	workers := p.obtainable(j)
 	chosen, _ := p.choose(j, workers)
+	// Add the workers of one job after another, until j could start.
 	var victims []*Job
 	for _, other := range p.victims(j) {
 		if chosen != nil {
@@ -31,6 +33,8 @@ func (p *planner) makeRoom(j *Job) {
 	for _, w := range chosen {
 		p.claimed[w.ID] = j
 	}
+	// Spare the jobs whose workers were not chosen after all. Suspend the others only if all of them may be suspended
+	// now.
 	victims = slices.DeleteFunc(victims, func(other *Job) bool {
 		return !slices.ContainsFunc(chosen, func(w Worker) bool { return p.owner[w.ID] == other })
 	})
@@ -45,13 +49,13 @@ func contains(workers []Worker, w Worker) bool {
 	return slices.ContainsFunc(workers, func(other Worker) bool { return other.ID == w.ID })
 }
 
-// usableOf returns the workers of a job that another job can use.
+// usableOf returns those workers of the job from that the job to can use.
 func (p *planner) usableOf(from, to *Job) []Worker {
 	return slices.DeleteFunc(p.workersOf(from), func(w Worker) bool { return !p.usable(to, w) })
 }
 
-// obtainable returns the workers that j gets without suspending a job, if it waits a little: its candidates, those of
-// jobs that are saving, and those that running jobs can spare.
+// obtainable returns the workers that j can get soon without any further job being suspended. These are its usual
+// candidates, the workers of jobs that are already being suspended, and workers that running jobs can spare.
 func (p *planner) obtainable(j *Job) []Worker {
 	workers := p.candidates(j)
 	for _, other := range p.occupants {
@@ -67,14 +71,16 @@ func (p *planner) obtainable(j *Job) []Worker {
 	return workers
 }
 
-// victims lists the jobs that may be suspended for j, the first to go first: those on a worker that has the only
-// state of j, displaced ones, and then others behind j.
+// victims lists the jobs that may be suspended in favor of j, in the order in which to suspend them. First come jobs
+// that occupy a worker with the training state that j needs. Then come jobs whose fair share is zero, and then other
+// jobs that are behind j in the queue.
 func (p *planner) victims(j *Job) (all []*Job) {
 	own := p.standings[j]
 	for _, other := range slices.Backward(p.occupants) {
 		s := p.standings[other]
 		yields := s.place > own.place && (own.overdue || s.priority < own.priority || !p.inTurn(other))
-		displaced := p.share[other.ID] == 0 && (s.place > own.place || !p.inTurn(other) || !s.feasible) // else it may get its share back by waiting
+		// Spare a job that is ahead of j and still in its time slice, because it may get its share back by waiting.
+		displaced := p.share[other.ID] == 0 && (s.place > own.place || !p.inTurn(other) || !s.feasible)
 		if other != j && !p.saving[other.ID] && (displaced || yields) && len(p.usableOf(other, j)) > 0 {
 			all = append(all, other)
 		}
@@ -88,7 +94,7 @@ func (p *planner) victims(j *Job) (all []*Job) {
 	return all
 }
 
-// inFavourOf says why a job is suspended for j.
+// inFavourOf returns the explanation for users of why victim is suspended in favor of j.
 func (p *planner) inFavourOf(j, victim *Job) string {
 	a, b := p.standings[j], p.standings[victim]
 	switch {
@@ -108,8 +114,9 @@ func (p *planner) inFavourOf(j, victim *Job) string {
 	return fmt.Sprintf("for %s, because %s has more than an equal share of the workers", j.ID, cmp.Or(victim.Owner, "its owner"))
 }
 
-// makeRoomToGrow suspends displaced jobs whose workers make the running job j faster, up to its share. A job that
-// has been suspended before first finishes its turn, because j may not keep the workers.
+// makeRoomToGrow lets the running job j grow to its fair share by suspending jobs whose share is zero, if their workers
+// would make j faster. A job that has been suspended before may first finish its time slice, because j might not keep
+// the workers.
 func (p *planner) makeRoomToGrow(j *Job) {
 	if len(p.owned[j.ID]) >= p.share[j.ID] {
 		return
@@ -128,7 +135,8 @@ func (p *planner) makeRoomToGrow(j *Job) {
 	if len(o.Others) == 0 {
 		return
 	}
-	o.Others = append(p.describe(j, p.free(j)), o.Others...) // these may pay only together with the others
+	// Offer the free workers too, because they may speed j up only in combination with the others.
+	o.Others = append(p.describe(j, p.free(j)), o.Others...)
 	for _, w := range p.priced(j).Grow(o)[len(o.Members):] {
 		p.claimed[w.ID] = j
 		if other := p.owner[w.ID]; other != nil && !p.saving[other.ID] {
@@ -137,7 +145,8 @@ func (p *planner) makeRoomToGrow(j *Job) {
 	}
 }
 
-// enforceQuotas takes workers from users who have more than they may, or whose later jobs leave too few for an earlier one.
+// enforceQuotas shrinks or suspends the jobs of users who have more workers than their quota allows. It does the same
+// if a user's later jobs leave too little of the quota for an earlier job.
 func (p *planner) enforceQuotas(queue []*Job) {
 	needed := map[string]int{}
 	for _, j := range queue {
@@ -156,6 +165,7 @@ func (p *planner) enforceQuotas(queue []*Job) {
 			p.suspend(j, why)
 			continue
 		}
+		// Shrink the job to the allowed size, or to the smallest larger size at which it can run.
 		members, _ := p.membersAndGuests(j)
 		for n := max(p.allowed(j), p.share[j.ID], 1); n < len(members) && p.started[j.ID] == nil; n++ {
 			if p.suffice(j, members[:n]) {

@@ -8,36 +8,42 @@ import (
 	"time"
 )
 
-// A cluster goes back in time when it is restored, starts from a copy of a data directory, or continues after
-// --forget-others. Each time others remember what it has forgotten, and one operation adds that to the state:
+// A cluster goes back in time when it is restored from a backup, starts from a copy of a data directory, or continues
+// after --forget-others. Other parties may still remember what the cluster has forgotten. The operation Reconcile
+// merges their records into the state:
 //
-//	a backup, a former coordinator   State.Merge     all that it has
-//	a worker                         State.Memo      revocations, and the ids of the latest jobs and versions of datasets
+//	a backup, a former coordinator   State.Merge     its whole state
+//	a worker                         State.Memo      revocations, and the ids of the latest jobs and dataset versions
 //	                                 State.Receipt   a job that has succeeded, whose model the worker has
 //
-// Whatever the sources are, in any order and however often:
+// The following holds for any sources, merged in any order and any number of times:
 //
-//   - An id names one job. Numbers continue at the Unix time, above all that the forgotten state may have given.
-//     If an id was given again before the cluster noticed, the older job gets a new one (see Resolve).
-//   - A version of a dataset names one content (data_numbers.go).
-//   - Revocations only add up.
-//   - A job that has succeeded for any source has succeeded, unless it was deleted here. No job is removed.
+//   - An id refers to only one job. Job numbers continue from the Unix time, which is above all numbers that the
+//     forgotten state may have assigned. If an id was reused before the cluster noticed that it had gone back,
+//     the older job gets a new id (see Resolve).
+//   - A version of a dataset always refers to the same content (see data_numbers.go).
+//   - A revocation is never undone.
+//   - A job that has succeeded according to any source has succeeded, unless it was deleted in this cluster.
+//     Merging never removes a job.
 
-// Reconcile adds to the state what another party remembers, and records in the Recovery what was new.
+// Reconcile merges what a backup, a worker or a former coordinator remembers into a state that may have gone back in
+// time, for example through a restore. It records in the [Recovery] what was new to the state.
 type Reconcile struct {
-	// Source names that party for the operator.
+	// Source describes, for the operator, where the merged records come from.
 	Source string `json:"source"`
-	// WentBack means that the state is known to have gone back, even if nothing here is new to it.
+	// WentBack means that the state is known to have gone back in time, even if this operation adds nothing new to it.
 	WentBack bool `json:"went_back,omitempty"`
-	// Replace is set if the cluster was empty. Its deletions and limits then yield to the source.
+	// Replace is set when a backup is restored into an empty cluster. The backup then overrides the cluster's own
+	// deletions and user limits.
 	Replace bool `json:"replace,omitempty"`
-	// More means that further operations of this source follow.
+	// More means that further Reconcile operations from the same source follow.
 	More bool `json:"more,omitempty"`
-	// At is when a Memo was made. It is zero for a source that lists its Identities.
+	// At is when a worker's summary of the state (see [State.Memo]) was made. It is zero for sources such as backups,
+	// which include the list of identities.
 	At time.Time `json:"at,omitzero"`
-	// Seen has jobs of which the source knows no more.
+	// Seen lists jobs of which the source knows only that they existed.
 	Seen []JobTrace `json:"seen,omitempty"`
-	// SeenData has such versions of datasets.
+	// SeenData lists dataset versions of which the source knows only that they existed.
 	SeenData []dataTrace `json:"seen_data,omitzero" log:"5"`
 	// State is a part of the source's state.
 	State snapshot `json:"state"`
@@ -57,6 +63,7 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	if o.WentBack || from.Last > s.last {
 		m.forgot()
 	}
+	// Merge in order of dependency: a search refers to its jobs.
 	m.mergeAccess()
 	for _, j := range from.Jobs {
 		m.mergeJob(j)
@@ -70,6 +77,7 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	for _, t := range o.SeenData {
 		m.mergeDataTrace(t)
 	}
+	// The source cannot bring back the jobs in Seen, so report those that the state lacks as lost.
 	for _, t := range o.Seen {
 		if h := s.searches[t.ID]; (h == nil || !h.trace().is(t)) && m.twin(t) == nil && !m.wasRemoved(t) {
 			m.lose(t)
@@ -84,33 +92,36 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	return "", nil
 }
 
-// Lacks reports whether the state has forgotten something that o remembers.
+// Lacks reports whether o contains something that the state has forgotten. It applies o to a copy of the state to find
+// out.
 func (s *State) Lacks(o *Reconcile, now time.Time) bool {
 	after := s.Clone()
 	_, err := o.apply(after, Command{At: now})
 	return err == nil && !same(after.recovery.Findings, s.recovery.Findings)
 }
 
-// merger applies one Reconcile.
+// merger holds the working state while one Reconcile operation is applied.
 type merger struct {
 	*State
 	op *Reconcile
 	c  Command
 
-	horizon uint64          // see Recovery
-	removed map[string]bool // State.deleted, once wasRemoved has needed it
-	news    bool            // see forgot
+	horizon uint64          // the highest job number before the state went back in time; see Recovery.Horizon
+	removed map[string]bool // State.deleted as a set, built on first use
+	news    bool            // whether the operation has revealed that the state went back in time
 	found   Finding
 }
 
-// forgot notes that the state has gone back, and skips the numbers that it may have given since. They are below
-// the Unix time unless it has queued more than a job per second, on average since it last went back.
+// forgot notes that the state has gone back in time, and advances the job numbering past all numbers that the forgotten
+// state may have assigned. It skips to the current Unix time. That is high enough unless the cluster has queued more
+// than one job per second, on average, since it last went back.
 func (m *merger) forgot() {
 	m.news, m.last = true, max(m.last, m.op.State.Last, uint64(max(m.c.At.Unix(), 0)))
 	m.recovery.Skipped = m.last
 }
 
-// mergeSettings adds what is neither a job nor a permission.
+// mergeSettings merges the remaining parts of the source's state: drained and faulty workers, user limits, cluster ids
+// and the keys of deleted jobs.
 func (m *merger) mergeSettings() {
 	from := &m.op.State
 	m.mark, m.drained, m.faulty = cmp.Or(m.mark, from.Mark), union(from.Drained, m.drained), union(from.Faulty, m.faulty)
@@ -131,7 +142,8 @@ func (m *merger) mergeSettings() {
 	}
 }
 
-// union returns the entries of both maps, those of the second if both have a key. It changes neither.
+// union returns a map with the entries of both maps. If both have a key, the value in second wins. Neither map is
+// changed.
 func union[V any](first, second map[string]V) map[string]V {
 	if len(first) == 0 {
 		return second

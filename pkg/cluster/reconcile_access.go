@@ -6,10 +6,12 @@ import (
 	"time"
 )
 
-// How a Reconcile adds revocations, tokens and identities.
+// This file implements the part of Reconcile that merges revocations, join tokens and identities.
 
-// mergeAccess also undoes what the revoked have done while the cluster had forgotten them: it revokes their
-// tokens, those who have joined with a revoked token, and in turn the tokens of those.
+// mergeAccess merges the source's revocations, join tokens and identities into the state.
+//
+// A revoked user may have acted while the cluster had forgotten the revocation. To undo that, mergeAccess also revokes
+// the tokens that the user created, everyone who joined with a revoked token, and in turn their tokens.
 func (m *merger) mergeAccess() {
 	from := &m.op.State
 	own := m.identities
@@ -29,7 +31,8 @@ func (m *merger) mergeAccess() {
 	}
 }
 
-// heldByRevoked returns a test for the tokens of those who were revoked here, without the source knowing it.
+// heldByRevoked returns a predicate that reports whether a token was held by a user or worker whom this cluster has
+// revoked, but whose revocation the source has not seen.
 func (m *merger) heldByRevoked() func(Token) bool {
 	known := map[string]time.Time{}
 	for _, r := range m.op.State.Revoked {
@@ -46,7 +49,9 @@ func (m *merger) heldByRevoked() func(Token) bool {
 	}
 }
 
-// mergeToken takes a token that expired long ago only from a backup, for the reason of PutToken.Keep.
+// mergeToken merges one join token from the source into the state. A token that expired long ago is added only if the
+// source is a backup. Without its record, a token in the coordinator's settings would count as new and never expire
+// (see PutToken.Keep).
 func (m *merger) mergeToken(t Token, own []Identity) {
 	i, current := indexOfToken(m.tokens, t.ID), t.Expires.IsZero() || m.c.At.Sub(t.Expires) < keepExpired
 	if i < 0 && current {
@@ -76,11 +81,13 @@ func (m *merger) mergeIdentities() {
 	}
 }
 
-// revoke adds a revocation, unless the state has a later one of that name. own has the identities from before the merge.
+// revoke adds the revocation r, unless the state has a later revocation of the same name. own holds the identities that
+// the state had before the merge.
 func (m *merger) revoke(r Revocation, own []Identity) {
 	i, found := slices.BinarySearchFunc(m.revoked, r.Name, func(r Revocation, name string) int { return cmp.Compare(r.Name, name) })
 	rest, covered := m.revoked[i:], slices.ContainsFunc(own, r.covers)
-	// Its tokens stay if somebody else has let the name in again, or if it may belong to a new cluster's administrator.
+	// Decide whether to also revoke the tokens that this name has created. They stay valid if somebody else has
+	// admitted the name again, or if the name may belong to the administrator of a new cluster.
 	undo := r.KeepSerial == "" && (covered || !m.op.Replace) && !slices.ContainsFunc(own, func(id Identity) bool {
 		t := indexOfToken(m.tokens, id.Token)
 		return id.Name == r.Name && !r.covers(id) && (t < 0 || m.tokens[t].CreatedBy != r.Name)
@@ -88,7 +95,8 @@ func (m *merger) revoke(r Revocation, own []Identity) {
 	if found {
 		switch later := rest[0]; {
 		case r.At.After(later.At):
-		case later.KeepSerial != "" && undo && covered: // it spares a certificate that was revoked before
+		// The later revocation exempts a certificate that r had already revoked, so r must supersede it.
+		case later.KeepSerial != "" && undo && covered:
 			r.At = later.At.Add(time.Nanosecond)
 		default:
 			return
@@ -108,7 +116,8 @@ func (m *merger) revoke(r Revocation, own []Identity) {
 	}
 }
 
-// revokeToken revokes the token with an index, and those who have joined with it after the source last knew.
+// revokeToken revokes the join token m.tokens[i]. It also revokes the users and workers that joined with this token
+// after the source's records were made.
 func (m *merger) revokeToken(i int, own []Identity) {
 	if m.tokens[i].Revoked {
 		return
@@ -127,10 +136,10 @@ func (m *merger) revokeToken(i int, own []Identity) {
 	}
 }
 
-// ReturnedWorkers names the workers that the replaced state has let join with a token that s, the state of a
-// backup, has revoked.
+// ReturnedWorkers lists the workers that joined the replaced state with a token that s has revoked. s is the state of a
+// backup that is being restored.
 //
-// Deprecated: use Merge, whose operations name them in the Recovery.
+// Deprecated: use Merge, whose operations list these workers in the Recovery.
 func (s *State) ReturnedWorkers(replaced *State) (names []string) {
 	merged := replaced.withAccessOf(s)
 	for _, w := range replaced.joined {
@@ -141,9 +150,9 @@ func (s *State) ReturnedWorkers(replaced *State) (names []string) {
 	return names
 }
 
-// KeepAccess adds to s, the state of a backup, the revocations, tokens and identities in the state that it
-// replaces. What either has revoked stays revoked. It also revokes the ReturnedWorkers. The cluster keeps
-// its id, and admits the members of the backup's cluster.
+// KeepAccess copies the revocations, tokens and identities of the replaced state into s, the state of a backup that is
+// being restored. Anything that either state has revoked stays revoked, and the workers that ReturnedWorkers lists are
+// revoked too. The cluster keeps its id, and also admits the users and workers of the backup's cluster.
 //
 // Deprecated: use Merge.
 func (s *State) KeepAccess(replaced *State) {

@@ -8,9 +8,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
-// How a Reconcile adds named datasets.
+// This file implements the part of Reconcile that merges named datasets.
 
-// dataTrace records a version of a dataset in a Memo. A removed version has only its number.
+// dataTrace is the record of one dataset version that workers keep for the cluster (see [State.Memo]). For a removed
+// version it holds only the number and the time of the removal.
 type dataTrace struct {
 	Name    string      `json:"name"`
 	Version DataVersion `json:"version"`
@@ -20,7 +21,8 @@ func (v DataVersion) trace(name string) JobTrace {
 	return JobTrace{ID: DataRef(name, v.Number), Owner: v.By, SubmittedAt: v.AddedAt}
 }
 
-// dataTraces returns the versions that were added last, and the highest numbers of datasets that no longer have that version.
+// dataTraces returns records of the most recently added dataset versions. If a dataset's highest-numbered version was
+// removed, that number is included too, so that it is never reused.
 func (s *State) dataTraces() []dataTrace {
 	var present, removed []dataTrace
 	for _, d := range s.allData() {
@@ -39,7 +41,8 @@ func (s *State) dataTraces() []dataTrace {
 	return slices.Concat(latest(present), latest(removed))
 }
 
-// mergeDataTrace records a version as lost if the state has forgotten it.
+// mergeDataTrace handles a dataset version that a worker remembers. It reserves the version's number, and reports the
+// version as lost if the state has forgotten it.
 func (m *merger) mergeDataTrace(t dataTrace) {
 	if !m.Writes(skipsDataNumbers) {
 		return
@@ -53,7 +56,8 @@ func (m *merger) mergeDataTrace(t dataTrace) {
 	}
 }
 
-// reserveDataNumber keeps the state from giving a number that the source has given, even if the clock is behind.
+// reserveDataNumber ensures that the state never assigns a dataset version number that the source has already assigned,
+// even if the leader's clock is behind.
 func (m *merger) reserveDataNumber(name string, number int) {
 	if m.Writes(skipsDataNumbers) && number > m.lastDataNumber(name) {
 		m.last = max(m.last, dataEpoch+uint64(number))
@@ -61,13 +65,13 @@ func (m *merger) reserveDataNumber(name string, number int) {
 	}
 }
 
-// givenAgain reports whether the state has other files under the number of v.
+// givenAgain reports whether the state has reused the number of version v for different files.
 func (s *State) givenAgain(name string, v DataVersion) bool {
 	own, err := s.DataVersion(name, v.Number)
 	return err == nil && own.Root != v.Root
 }
 
-// mergeData adds the versions of a dataset that the state has forgotten.
+// mergeData merges the source's record of a dataset into the state, and adds the versions that the state has forgotten.
 func (m *merger) mergeData(other *DataSet) {
 	m.reserveDataNumber(other.Name, other.Last)
 
@@ -76,7 +80,8 @@ func (m *merger) mergeData(other *DataSet) {
 	case own == nil:
 	case !m.op.Replace || len(own.Versions) > 0:
 		d = *own
-	case m.Writes(skipsDataNumbers): // its removal is undone, but its numbers stay used
+	// The restore undoes the removal of the dataset, but its old version numbers must not be reused.
+	case m.Writes(skipsDataNumbers):
 		d.skipTo(own.Last)
 	}
 
@@ -96,12 +101,13 @@ func (m *merger) mergeData(other *DataSet) {
 	d.learnNumbers(other)
 	m.data[d.Name] = &d
 
-	if all := labels.Union(d.Labels, other.Labels); all != d.Labels { // in doubt the data stay private
+	// Require the labels of both records, so that the data stay private in case of doubt.
+	if all := labels.Union(d.Labels, other.Labels); all != d.Labels {
 		(&AddData{Name: d.Name, Labels: &all}).relabel(m.State)
 	}
 }
 
-// regainVersion adds a forgotten version to d.
+// regainVersion adds a version that the state had forgotten back to the dataset d, and records that for the operator.
 func (m *merger) regainVersion(d *DataSet, v DataVersion) {
 	m.forgot()
 	m.found.Data = append(m.found.Data, DataRef(d.Name, v.Number))

@@ -5,22 +5,26 @@ import (
 	"slices"
 )
 
-// How a Reconcile adds jobs and searches.
+// This file implements the part of Reconcile that merges jobs and hyperparameter searches.
 
-// mergeJob adds a job that the state has forgotten, or the success of one that it has.
+// mergeJob merges the source's record of a job into the state. It adds the job if the state has forgotten it. If the
+// state has the job but has forgotten that it succeeded, mergeJob adds the result.
 func (m *merger) mergeJob(other *Job) {
 	j, own := *other, m.twin(other.trace())
+	// Convert the end time from the source's elapsed-time counter to this cluster's.
 	j.EndedAfter += m.passed - m.op.State.Passed
 	switch {
 	case own != nil && own.Phase != Succeeded && j.Phase == Succeeded:
 		j = own.succeededAs(&j)
 		j.log(m.c.At, m.c.Node, "succeeded before the cluster went back in time, says %s: weights sha256 %s", m.op.Source, j.WeightsSHA)
-	case own != nil && own.Abridged() && !own.Archived && !j.Abridged(): // a worker's receipt came before the backup
+	// The state has only a worker's short record of the job, and the backup now supplies the details.
+	case own != nil && own.Abridged() && !own.Archived && !j.Abridged():
 		j = j.succeededAs(own)
 		if j.ID != own.ID {
 			j.ID, j.Number, j.Search = own.ID, own.Number, ""
 		}
-	case own != nil && own.lacksOptimizerOf(&j): // an older backup and a receipt came before this backup
+	// The job was rebuilt from an older backup and a worker's record. Only this backup has its optimizer state.
+	case own != nil && own.lacksOptimizerOf(&j):
 		j = *own
 		j.mergeCall(other)
 	case own != nil || m.wasRemoved(j.trace()):
@@ -29,13 +33,17 @@ func (m *merger) mergeJob(other *Job) {
 		m.lose(j.trace())
 		return
 	case m.numberTaken(j.Number):
+		// The job's number has been reused, so keep the successful job under a new id.
 		m.forgot()
 		m.last++
 		j.ID, j.Number, j.Search = fmt.Sprintf("%s-%d", j.Name, m.last), m.last, ""
 		j.log(m.c.At, m.c.Node, "this was %s, whose number was given again after the cluster went back in time", other.ID)
-	case j.Abridged() && !j.Archived: // its search does not know it, and must not delete it as a losing trial
+	// Detach the job from its search, which has no record of it and would delete it as a losing trial.
+	case j.Abridged() && !j.Archived:
 		j.Search = ""
 	}
+	// A worker can belong to only one job. If any of this job's workers is reserved already, restore the job without
+	// workers.
 	other.reservations(func(worker string) {
 		if m.reserved[worker] != "" && !j.Phase.Ended() {
 			j.enter(Waiting, "restored without its workers")
@@ -46,7 +54,7 @@ func (m *merger) mergeJob(other *Job) {
 	m.regain(other.trace(), j.ID)
 }
 
-// succeededAs returns j with the outcome of another record of the same job.
+// succeededAs returns a copy of j with the successful outcome from done, which is another record of the same job.
 func (j *Job) succeededAs(done *Job) Job {
 	out := *j
 	out.end(Command{At: done.EndedAt}, Succeeded, done.Reason)
@@ -54,23 +62,27 @@ func (j *Job) succeededAs(done *Job) Job {
 	out.Cursor, out.Reached, out.Checkpoints, out.Abandoned, out.Error = done.Cursor, done.Reached, nil, nil, ""
 	out.WeightsSHA, out.Model, out.ModelParts, out.ModelLost = done.WeightsSHA, done.Model, done.ModelParts, done.ModelLost
 	out.StartedAt, out.EndedAfter, out.Edition, out.Warnings = done.StartedAt, done.EndedAfter, done.Edition, done.Warnings
-	if j.Key != done.Key { // a rollback has voided it
+	if j.Key != done.Key { // The keys differ after a rollback, which has invalidated j's optimizer state.
 		out.dropOptimizer()
 	}
 	out.mergeCall(done)
-	if j.Phase != Succeeded && len(done.History) > 0 { // a receipt has only the final epochs
+	// A worker's record has only the final epochs, so keep j's earlier history.
+	if j.Phase != Succeeded && len(done.History) > 0 {
 		out.History = slices.Concat(j.History[:len(j.History)-len(Since(j.History, int(done.History[0].Epoch)))], done.History)
 	}
 	return out
 }
 
-// lacksOptimizerOf reports whether only another record of a waiting result names the optimizer's state.
+// lacksOptimizerOf reports whether j has an uncollected result without the optimizer's state, while other, another
+// record of the same job, has that state.
 func (j *Job) lacksOptimizerOf(other *Job) bool {
 	return j.Phase == Succeeded && !j.Archived && !j.Call.Collected && j.Optimizer == Blob{} &&
 		other.Optimizer != Blob{} && other.WeightsSHA == j.WeightsSHA
 }
 
-// mergeCall adds what another record of a job knows of its call. A receipt knows nothing, or only a restored lease.
+// mergeCall merges the information about the job's client, and the optimizer's state, from other, another record of the
+// same job. The record with the higher lease wins. A record from a worker has no such information, or only a restored
+// lease.
 func (j *Job) mergeCall(other *Job) {
 	older, newer := j.Call, other.Call
 	if newer.Lease < older.Lease {
@@ -92,13 +104,14 @@ func (j *Job) mergeCall(other *Job) {
 	}
 }
 
-// mergeSearch is mergeJob for a search, whose jobs must have come before it.
+// mergeSearch merges the source's record of a hyperparameter search into the state, as mergeJob does for a job. The
+// jobs of the search must have been merged first.
 func (m *merger) mergeSearch(other *Search) {
 	h, own, t := *other, m.searches[other.ID], other.trace()
 	known := own != nil && own.trace().is(t)
 	switch {
 	case known && own.Phase == Running && h.Phase == Succeeded:
-		_, _ = m.endSearch(m.c, h.ID, Succeeded, "") // it runs
+		_, _ = m.endSearch(m.c, h.ID, Succeeded, "") // Ignore the error: ending a running search cannot fail.
 	case known || m.wasRemoved(t):
 		return
 	case own != nil:
@@ -108,7 +121,8 @@ func (m *merger) mergeSearch(other *Search) {
 	h.EndedAfter += m.passed - m.op.State.Passed
 	h.Trials = slices.Clone(h.Trials)
 	for i, trial := range h.Trials {
-		if j := m.find(trial.Job); j != nil && j.Search != h.ID { // another job has its id
+		// The id of the trial's job now belongs to an unrelated job, so drop the reference.
+		if j := m.find(trial.Job); j != nil && j.Search != h.ID {
 			if h.Trials[i].Job = ""; h.Best == j.ID {
 				h.Best = ""
 			}
@@ -118,7 +132,8 @@ func (m *merger) mergeSearch(other *Search) {
 	m.regain(t, h.ID)
 }
 
-// twin returns the state's own record of a job, or nil.
+// twin returns the state's own record of the job that t identifies, or nil. It also finds a job that has been given a
+// new id.
 func (s *State) twin(t JobTrace) *Job {
 	for _, id := range []string{t.ID, idOf(t.Key), s.renamed[t.Key]} {
 		if j := s.find(id); j != nil && j.SubmittedAt.Equal(t.SubmittedAt) {
@@ -134,8 +149,9 @@ func (s *State) numberTaken(number uint64) bool {
 	return recent || archived
 }
 
-// wasRemoved reports whether the state lacks a job because it was deleted. Once the oldest deletions are no
-// longer on record, that holds for every job whose number was not skipped.
+// wasRemoved reports whether the job t is missing from the state because it was deleted, rather than forgotten in a
+// restore. The list of deletions is bounded. Once it is full, every job counts as deleted unless its number is in the
+// range that was skipped when the state went back in time.
 func (m *merger) wasRemoved(t JobTrace) bool {
 	return !m.op.Replace && (m.removedKeys()[t.Key] || len(m.deleted) == maxDeleted && (t.Number <= m.horizon || t.Number > m.recovery.Skipped))
 }

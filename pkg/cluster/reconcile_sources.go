@@ -7,31 +7,37 @@ import (
 	"time"
 )
 
-// What backups, former coordinators and workers remember, as operations.
+// This file builds Reconcile operations from the records that backups, former coordinators and workers keep.
 
 const (
-	// mergeBytes is the size from which on the jobs of a backup go into a further log entry.
+	// mergeBytes is the size at which Merge begins a new log entry for the remaining jobs of a backup.
 	mergeBytes = 512 << 10
-	// memoJobs is the number of the latest jobs, of searches, and of versions of datasets, that a Memo names.
+	// memoJobs is how many of the latest jobs a [State.Memo] lists. The same limit applies to searches and to dataset
+	// versions.
 	memoJobs = 100
-	// maxReceiptSpec is the size of the largest job file in a Receipt. The model file has it too.
+	// maxReceiptSpec is the size of the largest job file that [State.Receipt] includes. A larger one is left out,
+	// because the model file contains it too.
 	maxReceiptSpec = 32 << 10
 )
 
-// Empty reports whether the state has no job, search or dataset, or only a part of the backup that was to fill it.
+// Empty reports whether the state has no job, search or dataset. The state also counts as empty if it holds only part
+// of a backup, because a restore into it was interrupted.
 func (s *State) Empty() bool {
 	used := len(s.recent) > 0 && s.recent[len(s.recent)-1].Number > s.recovery.Horizon
 	return s.recovery.Unfinished && !used || len(s.recent)+len(s.archive)+len(s.searches)+len(s.DataSets()) == 0
 }
 
-// Merge returns the operations that add another state of this cluster, or of one that it replaces. They must be
-// applied in order, and may be repeated after an interruption. Revocations come first, and the members of the other
-// cluster are admitted after its jobs. For replace, see Reconcile.
+// Merge returns the operations that merge other into s. other is another state of this cluster, or the state of a
+// cluster that this one replaces. Set replace when restoring into an empty cluster; see Reconcile.Replace.
+//
+// The operations must be applied in order, and may be repeated after an interruption. Revocations come first. The other
+// cluster's users and workers are admitted only after its jobs have been added.
 func (s *State) Merge(other *State, source string, replace bool, now time.Time) ([]*Reconcile, error) {
 	if !replace && !s.related(other) {
 		return nil, fmt.Errorf("%w: the backup is of another cluster, and this one has %s and %s of its own: remove them with `lockstep delete` and "+
 			"`lockstep data remove`, or restore into a new cluster", ErrPhase, count(len(s.Jobs())+len(s.searches), "job"), count(len(s.DataSets()), "named dataset"))
 	}
+	// Split the jobs over several operations, to limit the size of each log entry.
 	parts, size := []snapshot{other.access()}, mergeBytes
 	for _, j := range other.Jobs() {
 		if size >= mergeBytes {
@@ -59,7 +65,7 @@ func (s *State) Merge(other *State, source string, replace bool, now time.Time) 
 		ops[i] = &Reconcile{Source: source, Replace: replace, More: i < len(parts)-1, State: part}
 		needed = needed || s.Lacks(ops[i], now)
 	}
-	if !needed { // an older state, whose limits may have been lifted since
+	if !needed { // The other state is merely older. Merging it could bring back limits that have been lifted since.
 		return nil, nil
 	}
 	return ops, nil
@@ -70,12 +76,14 @@ func (s *State) related(other *State) bool {
 	return s.ids.share(other.ids) || slices.ContainsFunc(other.Jobs(), func(j *Job) bool { return s.twin(j.trace()) != nil })
 }
 
-// access returns the part of the state that says who may use the cluster.
+// access returns the part of the state that determines who may use the cluster.
 func (s *State) access() snapshot {
 	return snapshot{Revoked: s.revoked, Tokens: s.tokens, Joined: s.joined, Identities: s.identities}
 }
 
-// Memo returns what every worker keeps for the cluster. The caller sets At and Source.
+// Memo returns a small summary of the state that every worker keeps, in case the cluster is later restored to an older
+// state. It lists the revocations, and the ids of the latest jobs, searches and dataset versions. The caller sets At
+// and Source.
 func (s *State) Memo() *Reconcile {
 	o := &Reconcile{State: snapshot{Last: s.last, Revoked: s.revoked}, SeenData: s.dataTraces()}
 	for _, t := range s.tokens {
@@ -92,10 +100,11 @@ func (s *State) Memo() *Reconcile {
 	return o
 }
 
-// Receipt returns what a worker keeps beside the model of a job that has succeeded. The caller sets Source.
+// Receipt returns a short record of a job that has succeeded. A worker keeps it next to the model, so that the job can
+// be recovered if the cluster is restored to an older state. The caller sets Source.
 func (s *State) Receipt(j *Job) *Reconcile {
 	kept := *j
-	kept.ModelLost = true // the leader takes the worker's copy
+	kept.ModelLost = true // This makes the leader take the model from the worker.
 	kept.abridge()
 	if kept.Members, kept.Texts = nil, (Texts{}); len(kept.Spec) > maxReceiptSpec {
 		kept.Spec = nil

@@ -8,37 +8,39 @@ import (
 	"time"
 )
 
-// Bounds of a Recovery. The oldest findings and losses go first.
+// These constants limit the size of a Recovery. The oldest entries are dropped first.
 const (
 	maxFindings = 200
 	maxLost     = 1000
-	maxListed   = 20 // jobs in one Finding
+	maxListed   = 20 // the number of job ids in one Finding
 )
 
-// Recovery records for the operator what each Reconcile has found. It is zero for a cluster that never went back.
+// Recovery is a report for the operator about what was recovered or lost after the cluster went back to an older state,
+// for example through a restore. It is zero if that has never happened.
 type Recovery struct {
 	Findings []Finding `json:"findings,omitempty"` // oldest first
-	// Lost has the jobs, searches and versions of datasets that a source has named, and none has brought back.
+	// Lost lists the jobs, searches and dataset versions that are known to have existed, but that no backup or worker
+	// has brought back.
 	Lost []JobTrace `json:"lost,omitempty"`
-	// Forgotten jobs have numbers above Horizon, up to Skipped.
+	// The jobs that the cluster may have forgotten have numbers above Horizon, and up to Skipped.
 	Horizon uint64 `json:"horizon,omitempty"`
 	Skipped uint64 `json:"skipped,omitempty"`
-	// Unfinished means that a restore into an empty cluster has begun, and not ended.
+	// Unfinished means that a restore into an empty cluster has begun but has not completed.
 	Unfinished bool `json:"unfinished,omitempty"`
 }
 
-// Finding is what one source has added to the state.
+// Finding records what was recovered from one source, such as a backup or a worker.
 type Finding struct {
 	At     time.Time `json:"at"`
 	Source string    `json:"source"`
-	// Jobs counts jobs and searches, and Named has the ids of the last ones.
+	// Jobs is the number of recovered jobs and searches. Named lists the ids of the most recent of them.
 	Jobs    int      `json:"jobs,omitempty"`
 	Named   []string `json:"named,omitempty"`
-	Data    []string `json:"data,omitempty"`    // versions of datasets
-	Revoked []string `json:"revoked,omitempty"` // users, machines and tokens
+	Data    []string `json:"data,omitempty"`    // the recovered dataset versions
+	Revoked []string `json:"revoked,omitempty"` // the users, machines and tokens that were revoked
 }
 
-// JobTrace identifies a job, also among others with its id.
+// JobTrace identifies a job uniquely, even if its id was reused after the cluster went back to an older state.
 type JobTrace struct {
 	ID          string    `json:"id"`
 	Key         string    `json:"key,omitempty"`
@@ -55,10 +57,11 @@ func (t JobTrace) is(other JobTrace) bool {
 	return t.ID == other.ID && t.SubmittedAt.Equal(other.SubmittedAt)
 }
 
-// Recovery returns the record of the times that the cluster went back. The caller must not change it.
+// Recovery returns the report of what was recovered or lost after the cluster went back to older states. The caller
+// must not change it.
 func (s *State) Recovery() Recovery { return s.recovery }
 
-// lose notes a job that cannot be added.
+// lose adds a job that cannot be recovered to the operator's list of lost jobs.
 func (m *merger) lose(t JobTrace) {
 	if lost := m.recovery.Lost; !slices.ContainsFunc(lost, t.is) {
 		m.forgot()
@@ -66,14 +69,15 @@ func (m *merger) lose(t JobTrace) {
 	}
 }
 
-// unlose undoes lose.
+// unlose removes a job from the operator's list of lost jobs.
 func (m *merger) unlose(t JobTrace) {
 	if i := slices.IndexFunc(m.recovery.Lost, t.is); i >= 0 {
 		m.recovery.Lost = slices.Concat(m.recovery.Lost[:i], m.recovery.Lost[i+1:])
 	}
 }
 
-// regain notes a job that was added under an id.
+// regain records for the operator that the job t was recovered under the given id, which may differ from its original
+// id.
 func (m *merger) regain(t JobTrace, id string) {
 	if m.forgot(); id != t.ID {
 		id = t.ID + " as " + id
@@ -85,7 +89,8 @@ func (m *merger) regain(t JobTrace, id string) {
 	}
 }
 
-// record adds the finding, if there is one. A source has one finding for all its operations within an hour.
+// record adds what this operation has recovered, if anything, to the operator's report. All operations from one source
+// within an hour share one Finding.
 func (m *merger) record() {
 	if !m.news {
 		return
@@ -103,16 +108,18 @@ func (m *merger) record() {
 
 func tail[T any](all []T, n int) []T { return all[max(len(all)-n, 0):] }
 
-// referenceMark follows the id in a Reference. No id has a slash.
+// referenceMark separates the id from the submission time in a [Reference]. It is unambiguous, because ids contain no
+// slash.
 const referenceMark = "/@"
 
-// Reference returns a name for a job or search that no other can have, even if the cluster goes back unnoticed.
+// Reference returns a unique name for a job or search, made from its id and its submission time. An id alone can be
+// reused if the cluster goes back to an older state without noticing.
 func Reference(id string, submitted time.Time) string {
 	return id + referenceMark + strconv.FormatInt(submitted.UnixNano(), 36)
 }
 
-// Resolve returns the present id of the job or search with a Reference, or ErrNotFound if the cluster has forgotten it.
-// It returns any other text unchanged.
+// Resolve returns the current id of the job or search that a [Reference] refers to, or ErrNotFound if the cluster has
+// forgotten it. A string that is not a Reference is returned unchanged.
 func (s *State) Resolve(reference string) (string, error) {
 	id, _, qualified := strings.Cut(reference, referenceMark)
 	j, h := s.find(id), s.searches[id]

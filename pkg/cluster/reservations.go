@@ -2,7 +2,7 @@ package cluster
 
 import "slices"
 
-// State.reserved finds the job of a worker without a search through all jobs.
+// This file maintains State.reserved, an index that finds a worker's job without searching all jobs.
 
 // reservations calls f with each worker that j has reserved. j may be nil.
 func (j *Job) reservations(f func(worker string)) {
@@ -19,7 +19,8 @@ func (j *Job) reservations(f func(worker string)) {
 	}
 }
 
-// put adds a job, or replaces the one with its id.
+// put adds a job to the state, or replaces the job with the same id. It keeps the indexes of renamed jobs and reserved
+// workers up to date.
 func (s *State) put(j *Job) {
 	if j.Key != j.ID && idOf(j.Key) != j.ID {
 		s.renamed = union(s.renamed, map[string]string{j.Key: j.ID})
@@ -38,7 +39,7 @@ func (s *State) put(j *Job) {
 	j.reservations(func(worker string) { s.reserved[worker] = j.ID })
 }
 
-// same reports whether two slices are the same piece of memory.
+// same reports whether two slices have the same length and refer to the same memory.
 func same[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
 // memberOf returns the running or waiting job of which a worker is a member, or nil.
@@ -49,7 +50,7 @@ func (s *State) memberOf(worker string) *Job {
 	return nil
 }
 
-// unreserve takes workers from the other jobs that have invited them or wait with them.
+// unreserve takes the given workers away from all other jobs that have invited them, or that hold them while waiting.
 func (s *State) unreserve(job string, workers map[string]bool) {
 	for worker := range workers {
 		old := s.jobs[s.reserved[worker]]

@@ -9,17 +9,19 @@ import (
 
 // Usable describes the workers that a new job may use, whether they are busy or not.
 type Usable struct {
-	// Workers lists them, the fastest first, and Machines has one of them for each machine, by id.
+	// Workers lists the usable workers, fastest first. Machines holds one of those workers for each machine, sorted by
+	// id.
 	Workers, Machines []Worker
-	// Threads is the median of their threads.
+	// Threads is the median number of threads per worker.
 	Threads int
-	// BitsPerSecond is the highest link rate that a job on all of these machines has measured lately, or 0.
+	// BitsPerSecond is the highest network bandwidth that a job on exactly these machines has measured recently, or 0.
 	BitsPerSecond float64
-	// AssumedBitsPerSecond is the rate that the scheduler counts on for a new job.
+	// AssumedBitsPerSecond is the network bandwidth that the scheduler assumes for a new job.
 	AssumedBitsPerSecond float64
 }
 
-// UsableBy returns the workers in service that have some labels, up to the limit of a user.
+// UsableBy returns the workers that a new job of the user could use: those that are not drained and have the required
+// labels, up to the user's worker limit.
 func UsableBy(s *State, v View, user, required string) Usable {
 	p := newPlanner(s, v)
 	all := slices.DeleteFunc(slices.Clone(p.ranked), func(w Worker) bool { return !s.Serves(w.ID, w.Labels, required) })
@@ -47,7 +49,8 @@ func UsableBy(s *State, v View, user, required string) Usable {
 	return u
 }
 
-// spans reports whether the last ring of j was on exactly these machines. Another ring may have another slowest link.
+// spans reports whether j last ran on exactly the given set of machines. A bandwidth measured on another set does not
+// carry over, because the slowest link may be a different one.
 func (j *Job) spans(machines map[string]bool) bool {
 	seen := map[string]bool{}
 	for _, m := range j.Members {
@@ -60,8 +63,9 @@ func (j *Job) spans(machines map[string]bool) bool {
 	return len(seen) == len(machines)
 }
 
-// Resources returns the number of workers that have some labels, the median of their threads, and the link
-// rate that a new job would count on. The number is 0 unless they are on several machines.
+// Resources returns the number of workers that have the required labels, their median number of threads, and the
+// network bandwidth that the scheduler would assume for a new job. All results are 0 unless the workers are on several
+// machines.
 //
 // Deprecated: use UsableBy.
 func Resources(s *State, v View, required string) (workers, threads int, bitsPerSecond float64) {

@@ -7,18 +7,19 @@ import (
 	"time"
 )
 
-// What happens to jobs that have ended.
+// This file decides how long jobs are kept after they have ended.
 //
 //	succeeded                         archived after MaxEnded later ones; deleted only by a user, or by View.KeepFor
-//	failed, cancelled, losing trial   the last MaxEnded are kept; those of the user with the most go first
+//	failed, cancelled, losing trial   the last MaxEnded are kept; the user who has the most loses jobs first
 
-// maxExpiries bounds the deletions in one Plan. When --keep-for is first set, all old jobs expire at once.
+// maxExpiries limits the number of expired jobs that one call of Plan deletes. The limit matters when --keep-for is
+// first set, because all old jobs then expire at once.
 const maxExpiries = 100
 
 // retention is the working state of retain.
 type retention struct {
 	state     *State
-	keep      time.Duration // see View.KeepFor
+	keep      time.Duration // how long ended jobs are kept; see View.KeepFor
 	decisions []Decision
 }
 
@@ -27,7 +28,8 @@ func retain(s *State, recent []*Job, keep time.Duration) []Decision {
 	r := &retention{state: s, keep: keep}
 	var models, expendable []*Job
 	for _, j := range recent {
-		listed := j.Search != "" && r.state.searches[j.Search] != nil // then it expires with its search
+		// A trial whose search still exists expires together with that search.
+		listed := j.Search != "" && r.state.searches[j.Search] != nil
 		switch {
 		case !j.Phase.Ended() || listed && r.state.searching(j):
 		case !listed && r.expired(j.EndedAfter):
@@ -56,14 +58,15 @@ func retain(s *State, recent []*Job, keep time.Duration) []Decision {
 
 func byEnd(a, b *Job) int { return cmp.Or(a.EndedAt.Compare(b.EndedAt), byNumber(a, b)) }
 
-// thin deletes the expendable jobs beyond MaxEnded: of the user who has the most, losing trials first, in the order
-// in which they ended.
+// thin deletes failed jobs, cancelled jobs and losing trials until only MaxEnded of them remain. It always deletes a
+// job of the user who has the most. Among a user's jobs, losing trials go first, and then the jobs that ended earliest.
 func (r *retention) thin(jobs []*Job) {
 	if len(jobs) <= MaxEnded {
 		return
 	}
 	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(falseFirst(!r.state.losing(a), !r.state.losing(b)), byEnd(a, b)) })
-	later, seen := map[*Job]int{}, map[string]int{} // job -> the jobs of its owner that go after it
+	// later counts, for each job, the same owner's jobs that would be deleted after it.
+	later, seen := map[*Job]int{}, map[string]int{}
 	for _, j := range slices.Backward(jobs) {
 		later[j] = seen[j.Owner]
 		seen[j.Owner]++
@@ -74,7 +77,7 @@ func (r *retention) thin(jobs []*Job) {
 	}
 }
 
-// falseFirst compares two booleans.
+// falseFirst compares two booleans for sorting, with false before true.
 func falseFirst(a, b bool) int {
 	switch {
 	case a == b:
@@ -85,7 +88,8 @@ func falseFirst(a, b bool) int {
 	return -1
 }
 
-// retainSearches deletes the searches that ended long enough ago, or before MaxEndedSearches others.
+// retainSearches deletes the ended searches that have expired, and the oldest ones beyond MaxEndedSearches. It keeps
+// the best job of each.
 func (r *retention) retainSearches() {
 	var ended []*Search
 	for _, h := range r.state.Searches() {
@@ -103,7 +107,8 @@ func (r *retention) expired(endedAfter time.Duration) bool {
 	return r.keep > 0 && r.state.passed-endedAfter >= r.keep
 }
 
-// expire deletes a job or a search that has ended if it is old enough, and reports whether it is.
+// expire reports whether an ended job or search is older than the retention period. If so, it also decides on the
+// deletion op, unless this call of Plan has already reached maxExpiries.
 func (r *retention) expire(op *Delete, endedAfter time.Duration) bool {
 	if !r.expired(endedAfter) {
 		return false
@@ -114,21 +119,22 @@ func (r *retention) expire(op *Delete, endedAfter time.Duration) bool {
 	return true
 }
 
-// losing reports whether j is a trial that has lost its search, and that nobody has resumed since.
+// losing reports whether j is a trial of a finished search other than the best one, and has not been resumed since.
 func (s *State) losing(j *Job) bool {
 	h := s.searches[j.Search]
 	return h != nil && h.Phase.Ended() && h.Best != j.ID && j.Phase.Ended() && !j.EndedAt.After(h.EndedAt)
 }
 
-// LosingTrials returns the jobs that have lost a search and have files on the coordinators, in the order in
-// which they ended. They are deleted when the space is needed.
+// LosingTrials returns the jobs that lost a hyperparameter search and still have files on the coordinators, in the
+// order in which they ended. They are deleted when the disk space is needed.
 func (s *State) LosingTrials() []*Job {
 	trials := slices.DeleteFunc(s.Recent(), func(j *Job) bool { return !s.losing(j) || j.StoredBytes() == 0 })
 	slices.SortFunc(trials, byEnd)
 	return trials
 }
 
-// StoredBytes returns the size of the job's Blobs, without its BaseBlobs and its batches.
+// StoredBytes returns the size of the job's files on the coordinators, excluding shared base weights and buffered
+// batches.
 func (j *Job) StoredBytes() (bytes int64) {
 	all := j.Blobs()
 	for _, b := range slices.Compact(all[:len(all)-len(j.Feed.Shards)]) {
@@ -139,8 +145,9 @@ func (j *Job) StoredBytes() (bytes int64) {
 	return bytes
 }
 
-// retireAsVersion1 does what a Submit in a log of version 1 did: above MaxEnded it drops the ended job with the
-// lowest number. Its files are gone, so reading that log again must not bring it back.
+// retireAsVersion1 reproduces a side effect that Submit had in log version 1: if more than MaxEnded jobs have ended, it
+// drops the one with the lowest number. That job's files were deleted at the time, so replaying the log must not bring
+// the job back.
 func (s *State) retireAsVersion1() {
 	var oldest *Job
 	ended := 0

@@ -7,42 +7,49 @@ import (
 	"strings"
 )
 
-// What happens after a worker has computed wrongly.
+// This file rolls a job back after a worker has computed wrong results.
 //
-// Verification samples steps, so the worker may have been wrong before it was caught, and its
-// gradients have reached every replica. The only states that it cannot have affected are those
-// from before it joined the job. The job returns to one of them under a new key, which voids all
-// other states at once: in memory, on disks, in S3 and on their way to the coordinators.
+// Only a sample of the steps is verified. The worker may therefore have been wrong before it was caught, and its
+// gradients have reached every replica. The only training states that it cannot have affected are those from before it
+// joined the job.
+//
+// The job returns to such a state under a new key. Changing the key invalidates all other states at once, whether they
+// are in memory, on disks, in S3 or on their way to the coordinators.
 
 const (
 	// maxFallbacks is the number of older checkpoints that the coordinators keep for rollbacks.
 	maxFallbacks = 2
-	// maxTracked is the number of workers whose first generation a job remembers.
+	// maxTracked is the maximum number of workers for which a job records when they first contributed to it.
 	maxTracked = 1024
 )
 
-// Provenance records which workers have affected which states of a job.
+// Provenance records which workers have contributed to which of a job's checkpoints. If a worker turns out to compute
+// wrong results, the job can then be rolled back to a checkpoint from before that worker joined.
 type Provenance struct {
-	// VerifyAll means that a second worker recomputes every lane, if the generation has one.
+	// VerifyAll means that a second worker recomputes every lane (slice of the batch), whenever the job has at least
+	// two workers.
 	VerifyAll bool `json:"verify_all,omitempty"`
-	// Since maps each worker to the first generation in which it may have contributed an
-	// unverified result. The entry "" applies to all workers.
+	// Since maps each worker id to the first generation (set of workers) in which the worker may have contributed an
+	// unverified result. An entry with the key "" applies to all workers.
 	Since map[string]uint64 `json:"since,omitempty"`
-	// Fallbacks are stored checkpoints from before some of those generations, oldest first.
+	// Fallbacks lists stored checkpoints from just before new workers joined, oldest first. They are the targets for a
+	// rollback.
 	Fallbacks []Fallback `json:"fallbacks,omitempty"`
-	// Rollbacks has the global step to which each rollback returned.
+	// Rollbacks lists the global step to which each past rollback returned.
 	Rollbacks []int64 `json:"rollbacks,omitempty"`
 	// Cause explains the last rollback.
 	Cause string `json:"cause,omitempty"`
 }
 
-// Fallback is a checkpoint that was stored before a generation began.
+// Fallback is a checkpoint that is kept for rollbacks. It was stored before the generation (set of workers) with the
+// number Before began.
 type Fallback struct {
 	Checkpoint Checkpoint `json:"checkpoint"`
 	Before     uint64     `json:"before"`
 }
 
-// track records the members of the generation that begins.
+// track records which members in o are new to the job. If there are any, it keeps the currently stored checkpoint as a
+// rollback target, because the new workers have not affected it.
 func (j *Job) track(o *Start) {
 	p := &j.Provenance
 	if p.VerifyAll && len(o.Members) > 1 || p.Since[""] > 0 {
@@ -64,8 +71,8 @@ func (j *Job) track(o *Start) {
 	}
 }
 
-// unaffected returns the newest stored checkpoint that none of the workers has affected. It is
-// the zero Fallback if only the initial state is left.
+// unaffected returns the newest stored checkpoint to which none of the given workers has contributed. If there is none,
+// it returns the zero Fallback, which stands for the start of training.
 func (j *Job) unaffected(workers []string) (newest Fallback) {
 	all := slices.Clone(j.Provenance.Fallbacks)
 	if k := j.stored(); k != nil {
@@ -80,7 +87,7 @@ func (j *Job) unaffected(workers []string) (newest Fallback) {
 	return newest
 }
 
-// rollBack returns the job to a fallback.
+// rollBack returns the job to the given checkpoint, and discards all later progress.
 func (j *Job) rollBack(to Fallback) {
 	k, p := to.Checkpoint, &j.Provenance
 	if j.Checkpoints = nil; k.Stored {
@@ -94,18 +101,22 @@ func (j *Job) rollBack(to Fallback) {
 	p.Since = maps.Clone(p.Since)
 	maps.DeleteFunc(p.Since, func(_ string, since uint64) bool { return since >= to.Before })
 	p.Rollbacks = append(slices.Clip(p.Rollbacks), int64(k.Cursor.Epoch)*j.StepsPerEpoch+k.Cursor.Step)
+	// A new key invalidates every training state that was saved under the old key.
 	token, _, _ := strings.Cut(strings.TrimPrefix(j.Key[min(len(j.ID), len(j.Key)):], "."), "-")
 	j.Key = fmt.Sprintf("%s.%s-%d", j.ID, token, len(p.Rollbacks))
 	j.Turn.Saving, j.Crashes = false, nil
-	j.Generation++ // reports that are under way become stale
+	j.Generation++ // This makes the reports that are still in flight stale.
 	j.Members, j.Invited, j.Blames, j.Warnings, j.Attempts, j.Trial = nil, nil, nil, nil, 0, Trial{}
 }
 
-// Mismatch reports that results differ that must be bit-identical. The job is rolled back. Workers
-// that were outvoted get no more jobs until they restart. If none was, the job fails.
+// Mismatch reports that workers got different results for a computation that must be bit-identical. The job is rolled
+// back to a checkpoint that the suspects have not affected.
+//
+// If a majority has outvoted the suspects, they get no more jobs until they restart. Otherwise it is unknown which
+// worker is wrong, and the job fails.
 type Mismatch struct {
 	Job string `json:"job"`
-	// Key must be the job's key, so that only the first of several reports counts.
+	// Key must equal Job.Key. The rollback changes the key, so only the first of several reports takes effect.
 	Key      string   `json:"key"`
 	Worker   string   `json:"worker"`
 	Suspects []string `json:"suspects"`
@@ -138,14 +149,15 @@ func (o *Mismatch) apply(s *State, c Command) (string, error) {
 		case o.Outvoted:
 			j.enter(Waiting, "rolled back")
 		default:
-			j.Error, j.PreferWorkers = j.Provenance.Cause, max(j.PreferWorkers, toOutvote) // if it is resumed
+			// If the job is resumed, it should get enough workers to outvote the faulty one.
+			j.Error, j.PreferWorkers = j.Provenance.Cause, max(j.PreferWorkers, toOutvote)
 			j.end(c, Failed, "failed: "+j.Error)
 		}
 		return nil
 	})
 }
 
-// quarantine keeps members of j out of all jobs until they restart.
+// quarantine keeps the given members of j out of all jobs until they restart.
 func (s *State) quarantine(j *Job, workers []string) {
 	faulty := map[string]string{}
 	maps.Copy(faulty, s.faulty)
@@ -157,13 +169,14 @@ func (s *State) quarantine(j *Job, workers []string) {
 	s.faulty = faulty
 }
 
-// Quarantined reports whether this process of a worker has computed wrongly.
+// Quarantined reports whether the given process (incarnation) of a worker was caught computing wrong results.
 func (s *State) Quarantined(worker, incarnation string) bool {
 	faulty, ok := s.faulty[worker]
 	return ok && faulty == incarnation
 }
 
-// quarantineNote names the quarantined workers for the reason of a waiting job, or returns "".
+// quarantineNote returns a suffix for the status message of a waiting job that lists the quarantined workers. It
+// returns "" if there are none.
 func (p *planner) quarantineNote() string {
 	if len(p.faulty) == 0 {
 		return ""
@@ -171,5 +184,5 @@ func (p *planner) quarantineNote() string {
 	return fmt.Sprintf("; computed wrongly and excluded until restarted: %s", strings.Join(slices.Sorted(slices.Values(p.faulty)), ", "))
 }
 
-// toOutvote is the number of workers that can tell which of them computes wrongly.
+// toOutvote is the number of workers that is needed to identify a faulty worker by majority vote.
 const toOutvote = 3

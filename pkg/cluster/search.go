@@ -10,50 +10,50 @@ import (
 	"time"
 )
 
-// Hyperparameter searches. The leader chooses and ranks the trials; the state only records its
-// decisions, so that the next leader continues from them.
+// This file holds the state of hyperparameter searches. The leader chooses and ranks the trials. The state only records
+// those decisions, so that the next leader can continue from them.
 //
 //	StartSearch --> running --EndSearch--> succeeded, failed
 //	                   +-------Cancel----> cancelled
 //
-// Each trial is recorded when it is chosen (RecordTrial), gets one job (Submit), and is recorded
-// again when it is done. No job of a search can be deleted while the search runs. That of its
-// best trial is kept like any job that has succeeded.
+// Each trial is recorded when it is chosen (RecordTrial), gets one job (Submit), and is recorded again when it is done.
+// The jobs of a search cannot be deleted while the search is running. Afterwards, the job of the best trial is kept
+// like any other job that has succeeded.
 
 const (
-	// MaxTrials is the number of trials that a search may have, besides its baseline.
+	// MaxTrials is the maximum number of trials in a search, not counting the baseline trial.
 	MaxTrials = 1000
 	// MaxEndedSearches is the number of ended searches that are kept; the earliest to end are dropped first.
 	MaxEndedSearches = 100
 )
 
-// ErrNoSearch means that no search has this id: look at the list of searches.
+// ErrNoSearch means that no search has the given id. The user should check the list of searches.
 var ErrNoSearch = errors.New("no such search")
 
 // Search is a hyperparameter search. Like a *Job, a *Search that State returned never changes.
 type Search struct {
 	ID     string `json:"id"`
-	Number uint64 `json:"number"` // from the same count as Job.Number
+	Number uint64 `json:"number"` // Searches and jobs are numbered from the same counter.
 	StartSearch
 
-	Phase  Phase         `json:"phase"` // Running, or one that has Ended
+	Phase  Phase         `json:"phase"` // Running, Succeeded, Failed or Cancelled
 	Error  string        `json:"error,omitempty"`
-	Trials []SearchTrial `json:"trials,omitempty"` // the first is the baseline
+	Trials []SearchTrial `json:"trials,omitempty"` // The first trial is the baseline.
 	// Best is the id of the job of the best complete trial; empty if there is none.
 	Best string `json:"best,omitempty"`
 
 	SubmittedAt time.Time `json:"submitted_at"`
 	EndedAt     time.Time `json:"ended_at,omitzero"`
-	// EndedAfter is the time that leaders had counted when it ended (see Pass).
+	// EndedAfter is the value of the cluster's elapsed-time counter (see [Pass]) when the search ended.
 	EndedAfter time.Duration `json:"ended_after,omitempty"`
 }
 
-// SearchTrial is one training of a search.
+// SearchTrial is one training run within a hyperparameter search.
 type SearchTrial struct {
-	// Record holds its settings and results, as the leader encoded them.
+	// Record holds the trial's hyperparameters and results, in an encoding that the leader chooses.
 	Record []byte `json:"record"`
 	Done   bool   `json:"done,omitempty"`
-	// Job is the id of its job; empty if it has none.
+	// Job is the id of the job that trains the trial. It is empty if the trial has no job.
 	Job string `json:"job,omitempty"`
 }
 
@@ -70,7 +70,7 @@ func (s *State) Searches() []*Search {
 	return slices.SortedFunc(maps.Values(s.searches), func(a, b *Search) int { return cmp.Compare(a.Number, b.Number) })
 }
 
-// changeSearch applies f to a copy of a running search and keeps the copy if f agrees.
+// changeSearch applies f to a copy of a running search, and stores the copy unless f returns an error.
 func (s *State) changeSearch(id string, f func(*Search) error) (string, error) {
 	old, err := s.Search(id)
 	if err != nil {
@@ -94,32 +94,36 @@ func (s *State) searching(j *Job) bool {
 	return h != nil && !h.Phase.Ended()
 }
 
-// StartSearch starts a search that has passed its checks. If one with the same request id exists,
-// Apply returns the id of that, or ErrInvalid if its owner or request differ.
+// StartSearch starts a hyperparameter search that has passed validation.
+//
+// If a search with the same request id exists, Apply returns the id of that search. If that search has a different
+// owner or request, Apply returns ErrInvalid.
 type StartSearch struct {
 	RequestID string `json:"request_id,omitempty"`
 	Name      string `json:"name"`
-	// Owner is the user who submits it; empty if unknown. Role is the role of their certificate,
-	// which decides what files the trials may read.
+	// Owner is the user who submits the search, or empty if the user is unknown. Role is the role in the user's
+	// certificate, which determines the files that the trials may read.
 	Owner string `json:"owner,omitempty"`
 	Role  string `json:"role,omitempty"`
-	// Request is what the user asked for, as the leader encoded it.
+	// Request is the user's search request, in an encoding that the leader chooses.
 	Request []byte `json:"request"`
-	// Spec is the resolved job of the baseline, as canonical YAML.
+	// Spec is the job file of the baseline trial, with all defaults filled in, as canonical YAML.
 	Spec       []byte `json:"spec"`
 	MinWorkers int    `json:"min_workers"`
-	// Texts names those of Request and Spec that are in the blob stores instead.
+	// Texts refers to the blobs that hold Request or Spec, if those are too large to keep in the replicated state.
 	Texts Texts `json:"texts,omitzero"`
-	// Data is the DataRef of the named dataset that the trials use, if any.
+	// Data identifies the version of the named dataset that the trials use, such as "clothes@2". It is empty for other
+	// data.
 	Data string `json:"data,omitempty"`
-	// Uploads lists the data roots that the coordinators must keep for the trials.
+	// Uploads lists the ids of the uploaded data that the coordinators must keep for the trials.
 	Uploads []string `json:"uploads,omitempty"`
-	// Planned is the number of trials, which are ranked by Metric on Split.
+	// Planned is the number of trials to run. Trials are ranked by the value of Metric on the data split Split.
 	Planned  int    `json:"planned"`
 	Metric   string `json:"metric"`
 	Split    string `json:"split"`
 	Maximize bool   `json:"maximize,omitempty"`
-	// DefaultPrecision means that trials get the default precision of their jobs. Up to release 0.6 that was float32.
+	// DefaultPrecision means that each trial uses the default precision for its job. Searches from releases up to 0.6
+	// lack this field, and their default is float32.
 	DefaultPrecision bool `json:"default_precision,omitempty"`
 }
 
@@ -147,7 +151,8 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 	if n := s.limitOf(o.Owner).Jobs; n != nil && running >= *n {
 		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), instead(*n, "cancel a search or wait for its end"))
 	}
-	for i := 0; c.version1 && i < len(ended)-MaxEndedSearches; i++ { // later versions decide that in Plan
+	// In log version 1, starting a search also dropped old searches. In later versions, Plan decides that.
+	for i := 0; c.version1 && i < len(ended)-MaxEndedSearches; i++ {
 		delete(s.searches, ended[i].ID)
 	}
 	s.last++
@@ -156,7 +161,8 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 	return id, nil
 }
 
-// repeat answers a request whose id has already started h.
+// repeat handles a request whose id has already started the search h. It returns h's id if the request is the same, and
+// an error otherwise.
 func (o *StartSearch) repeat(h *Search) (string, error) {
 	if o.Owner == h.Owner && o.request().Blob() == h.request().Blob() {
 		return h.ID, nil
@@ -193,7 +199,7 @@ func (o *RecordTrial) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// submitTrial queues the job of a trial, unless it has one.
+// submitTrial queues the job for a trial of a search. If the trial already has a job, it returns the id of that job.
 func (o *Submit) submitTrial(s *State, c Command) (job string, err error) {
 	_, err = s.changeSearch(o.Search, func(h *Search) (err error) {
 		if o.Trial < 0 || o.Trial >= len(h.Trials) {
@@ -212,7 +218,7 @@ func (o *Submit) submitTrial(s *State, c Command) (job string, err error) {
 // EndSearch ends a search whose trials are done, or that cannot continue.
 type EndSearch struct {
 	Search string `json:"search"`
-	// Error says why the search has no winner; empty if it has one.
+	// Error explains why the search has no best trial. It is empty if the search has succeeded.
 	Error string `json:"error,omitempty"`
 }
 
@@ -225,20 +231,22 @@ func (o *EndSearch) apply(s *State, c Command) (string, error) {
 	return s.endSearch(c, o.Search, Succeeded, "")
 }
 
-// endSearch moves a search to a phase that has Ended, and cancels its remaining jobs.
+// endSearch moves a search to the final phase p, and cancels its unfinished jobs.
 func (s *State) endSearch(c Command, id string, p Phase, failure string) (string, error) {
 	return s.changeSearch(id, func(h *Search) error {
 		h.Phase, h.Error, h.EndedAt, h.EndedAfter = p, failure, c.At, s.passed
 		for _, t := range h.Trials {
 			if j := s.jobs[t.Job]; j != nil && !j.Phase.Ended() {
-				_, _ = (&Cancel{Job: j.ID, Reason: "cancelled with its search"}).apply(s, c) // it has not ended
+				// Ignore the error: cancelling an unfinished job cannot fail.
+				_, _ = (&Cancel{Job: j.ID, Reason: "cancelled with its search"}).apply(s, c)
 			}
 		}
 		return nil
 	})
 }
 
-// deleteSearch forgets a search that has ended, with those of its jobs that have ended, or only with those that have lost it.
+// deleteSearch removes an ended search together with its ended jobs. If keepBest is set, it removes only the jobs of
+// the losing trials.
 func (s *State) deleteSearch(h *Search, keepBest bool) (string, error) {
 	if !h.Phase.Ended() {
 		return "", fmt.Errorf("%w: %s is %s; cancel it first", ErrPhase, h.ID, h.Phase)
@@ -249,6 +257,6 @@ func (s *State) deleteSearch(h *Search, keepBest bool) (string, error) {
 		}
 	}
 	delete(s.searches, h.ID)
-	s.discard(h.ID) // so that the Delete may be repeated
+	s.discard(h.ID) // Remember the deletion, so that repeating the Delete is not an error.
 	return h.ID, nil
 }

@@ -14,43 +14,44 @@ import (
 // snapshotVersion is the version of snapshots that this program writes.
 const snapshotVersion = 1
 
-// snapshot is version 1: one JSON object.
+// snapshot is the serialized form of a State. Version 1 of the format is a single JSON object.
 type snapshot struct {
 	Version int      `json:"v"`
 	Last    uint64   `json:"last"`
 	Mark    string   `json:"mark,omitempty"`
 	Jobs    []*Job   `json:"jobs"` // oldest first
 	Deleted []string `json:"deleted,omitempty"`
-	// Limits are those of users, and under "" those of all others.
+	// Limits maps each user to the user's limits. The key "" holds the default limits.
 	Limits map[string]Limit `json:"limits,omitempty"`
-	// Data has the named datasets, also those that were removed.
+	// Data holds the named datasets, including those that were removed.
 	Data []*DataSet `json:"data,omitempty"`
-	// Faulty has the incarnations of workers that computed wrongly.
+	// Faulty maps each worker that computed wrong results to the process (incarnation) that did so.
 	Faulty map[string]string `json:"faulty,omitempty"`
-	// Passed is the sum of all Pass.
+	// Passed is the cluster's elapsed-time counter, the sum of all [Pass] operations.
 	Passed time.Duration `json:"passed,omitempty"`
-	// Revoked has the revocations of certificates.
+	// Revoked lists the certificate revocations.
 	Revoked []Revocation `json:"revoked,omitempty"`
-	// Searches has the hyperparameter searches, oldest first.
+	// Searches lists the hyperparameter searches, oldest first.
 	Searches []*Search `json:"searches,omitempty"`
-	// Drained has the workers that are out of service.
+	// Drained is the set of workers that are out of service.
 	Drained map[string]bool `json:"drained,omitempty"`
-	// Tokens has the hashes of the tokens, and Joined the workers that have joined with one.
+	// Tokens lists the join tokens, with only the hashes of their secrets. Joined lists the workers that have joined
+	// with a token.
 	Tokens []Token        `json:"tokens,omitempty"`
 	Joined []JoinedWorker `json:"joined,omitempty"`
-	// Identities has the users and workers that have joined.
+	// Identities lists the users and workers that have joined the cluster.
 	Identities []Identity `json:"identities,omitempty"`
 	IDs        IDs        `json:"ids,omitempty"`
 	Recovery   Recovery   `json:"recovery,omitzero"`
-	// LogVersion is 0 before the first Upgrade.
+	// LogVersion is the version of the cluster's log format. It is 0 before the first [Upgrade].
 	LogVersion uint32 `json:"log_version,omitzero" log:"5"`
-	// ForgottenData is the highest version of the removed datasets that Data no longer has.
+	// ForgottenData is the highest version number among the removed datasets that have been dropped from Data.
 	ForgottenData int `json:"forgotten_data,omitzero" log:"5"`
-	// Submissions has the jobs that are not queued yet. Restoring a backup drops them.
+	// Submissions lists the jobs that are not queued yet. They are dropped when a backup is restored.
 	Submissions []*Submission `json:"submissions,omitzero" log:"7"`
 }
 
-// Snapshot returns the state as bytes: equal states give equal bytes.
+// Snapshot serializes the state. Equal states produce identical bytes.
 func (s *State) Snapshot() ([]byte, error) {
 	snap := snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids, s.recovery, s.logVersion, s.forgottenData, s.submissions}
 	if err := s.checkVersion("snapshot", snap); err != nil {
@@ -64,8 +65,8 @@ func (s *State) Snapshot() ([]byte, error) {
 	return b, nil
 }
 
-// Clone returns a copy that commands applied to s later do not change. It costs
-// one pointer per recent job, dataset, search and reserved worker.
+// Clone returns a copy of s that is unaffected by commands applied to s later. The copy is shallow: it costs one
+// pointer for each dataset, search, reserved worker and job that is not archived.
 func (s *State) Clone() *State {
 	c := &State{jobs: maps.Clone(s.jobs), recent: s.Recent(), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
 	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
@@ -78,12 +79,14 @@ func (s *State) Clone() *State {
 	return c
 }
 
-// Restore reads what Snapshot wrote.
+// Restore reads a state that [State.Snapshot] has serialized.
 func Restore(r io.Reader) (*State, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
+	// Check the versions before decoding strictly, so that a newer snapshot gives a clear error instead of one about an
+	// unknown field.
 	var v struct {
 		Version    int    `json:"v"`
 		LogVersion uint32 `json:"log_version"`

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// place decides on a job that has no intact generation.
+// place decides what happens to a job that is not running or whose ring has a fault. If possible it starts the job.
+// Otherwise it records what the job is waiting for, or suspends, rewinds or fails the job.
 func (p *planner) place(j *Job) {
 	fault := ""
 	if j.Phase == Running {
@@ -20,15 +21,17 @@ func (p *planner) place(j *Job) {
 		p.hold(j, "", explain(awaitsHolder, "waiting for "+w+", which stops, to hand over the state"))
 		return
 	}
+	// First try without the workers that are suspected of having broken the ring.
 	all, out := p.candidates(j), p.suspects(j)
 	kept := slices.DeleteFunc(slices.Clone(all), func(w Worker) bool { return slices.Contains(out, w.ID) })
 	offer := p.offer(j, kept, len(out))
 	if len(out) > 0 && j.fit(nil, offer, 0) == nil {
-		offer, out = p.offer(j, all, 0), nil // better with a suspect than not at all
+		offer, out = p.offer(j, all, 0), nil // Running with a suspected worker is better than not running at all.
 	}
 	chosen, why := p.choose(j, offer)
 	someStayOut := len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 || j.freeCapacity(p.smallest) == 0
-	if chosen == nil && someStayOut { // better with those than not at all
+	// Try again with the workers that the job normally avoids, because that is better than not running at all.
+	if chosen == nil && someStayOut {
 		p.lenient = true
 		all := p.candidates(j)
 		if more := p.offer(j, all, 0); len(all) > len(kept) || len(all) >= j.maxMembers() || len(more) > len(offer) {
@@ -51,22 +54,25 @@ func (p *planner) place(j *Job) {
 	case (len(offer) >= p.need(j) || p.share[j.ID] > 0) && p.rewinds(j):
 		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(), &Rewind{Job: j.ID, Generation: j.Generation}})
 	default:
+		// The job has to wait. Withdraw its invitations, record the reason, and try to free workers for it.
 		p.keep(j, nil)
 		if j.Turn.Began.IsZero() && !j.Turn.Ended.IsZero() {
 			why.text = "suspended, " + why.text
 		}
 		why.text += p.outdatedNote(j) + p.refused
 		if why.Kind == awaitsOtherJobs {
-			why.text += "; the others work on other jobs" // WithOccupants continues this
+			why.text += "; the others work on other jobs" // Job.WithOccupants appends the list of those jobs to this text.
 		}
 		p.hold(j, fault, why)
-		p.lenient = j.freeCapacity(p.smallest) == 0 // the other jobs may hold the memory that j lacks
+		// Also consider workers that are short of free memory, because the jobs to be suspended may be using that
+		// memory.
+		p.lenient = j.freeCapacity(p.smallest) == 0
 		p.makeRoom(j)
 		p.lenient = false
 	}
 }
 
-// launch gives j the chosen workers: as members, or by invitation.
+// launch starts j on the chosen workers. Workers that cannot join right away are invited instead.
 func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string, why explanation) {
 	p.take(j, chosen)
 	if members := p.starters(j, chosen); members != nil {
@@ -85,14 +91,15 @@ func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string
 	p.keep(j, chosen)
 }
 
-// offer returns those of the available workers that j may have, and others that jobs lend it. As
-// many as are out for a while need no replacement.
+// offer returns the workers from which j may choose: the available workers, as far as its owner's quota allows, and
+// workers that other jobs would give up for it. out is the number of j's workers that are only temporarily kept out. No
+// workers are taken from other jobs to replace those.
 func (p *planner) offer(j *Job, available []Worker, out int) []Worker {
 	from := slices.Clone(p.permitted(j, available))
 	return append(from, p.preemptible(j, len(from)+out)...)
 }
 
-// hold records why a job cannot run now, unless the job says so already.
+// hold decides to record why j cannot run now, unless the job already has that reason.
 func (p *planner) hold(j *Job, fault string, why explanation) {
 	current := j.Reason == why.text || j.Reason == why.text+j.Why().faultNote()
 	if fault == "" && j.Phase != Running && current && p.logged(why.Cause).continues(j.Cause) {
@@ -104,13 +111,15 @@ func (p *planner) hold(j *Job, fault string, why explanation) {
 	p.decisions = append(p.decisions, Decision{j.ID, op.Reason, op})
 }
 
-// start decides on the next generation, and returns it. Members that are left out become free.
+// start decides to run j on the chosen workers, and returns the [Start] operation. Previous members that were not
+// chosen become free.
 func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string) *Start {
 	members, _ := p.membersAndGuests(j)
 	for _, w := range members {
 		p.reserve(w, nil)
 	}
 	p.activate(j)
+	// After a restore from a backup, workers may have seen a higher generation number than the state has.
 	last := j.Generation
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
@@ -130,6 +139,8 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 			op.Lost = append(op.Lost, m.Worker)
 		}
 	}
+	// Package placement decides the order of the ring and how many lanes each worker gets. The lanes are then numbered
+	// consecutively.
 	next := 0
 	for _, ranked := range p.priced(j).Arrange(p.describeRing(j, chosen)) {
 		w, lanes := p.alive[ranked.ID], make([]int, ranked.Lanes)
@@ -148,7 +159,8 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	return op
 }
 
-// incompatibleNote names the first workers of View.Incompatible for the reason of a waiting job, or returns "".
+// incompatibleNote returns a suffix for the status message of a waiting job. It lists the first few workers that were
+// rejected for their protocol version, and is "" if there are none.
 func incompatibleNote(ids []string) string {
 	if len(ids) == 0 {
 		return ""

@@ -10,68 +10,77 @@ import (
 	"time"
 )
 
-// Limits on what the state keeps.
+// These constants limit the size of the state.
 const (
 	MaxEvents      = 200
 	MaxCheckpoints = 5
-	// MaxEnded is the number of succeeded jobs that are not archived, and the number of other ended jobs that are kept.
+	// MaxEnded is how many succeeded jobs are kept in full before the oldest are archived. It is also how many other
+	// ended jobs are kept before the oldest are deleted.
 	MaxEnded = 1000
-	// MaxJobs is the number of all jobs, the archived ones included, above which new ones are refused.
+	// MaxJobs is the maximum number of jobs, including archived ones. New jobs are rejected once it is reached.
 	MaxJobs = 100_000
 	// maxDeleted is the number of deleted jobs whose keys are remembered.
 	maxDeleted = 10_000
 	maxBlames  = 64
-	// MaxPass bounds the time that one Pass counts.
+	// MaxPass is the longest time that a single [Pass] operation may add.
 	MaxPass    = 24 * time.Hour
-	maxMessage = 4096 // bytes of one event or error
+	maxMessage = 4096 // the maximum length of an event or error message, in bytes
 )
 
-// Apply refuses a command with one of these errors. Every replica refuses the
-// same commands, and the state stays unchanged.
+// Apply rejects a command with one of these errors. Every replica rejects the same commands, and the state stays
+// unchanged.
 var (
-	// ErrNotFound means that no job has this id: look at the list of jobs.
+	// ErrNotFound means that no job has the given id. The user should check the list of jobs.
 	ErrNotFound = errors.New("no such job")
-	// ErrStale means that the report concerns a past generation: drop it.
+	// ErrStale means that the operation is outdated, typically a report from a set of workers that has since been
+	// replaced. The caller should drop it.
 	ErrStale = errors.New("generation is over")
-	// ErrPhase means that the job's phase does not allow the operation: tell the user.
+	// ErrPhase means that the job's current phase does not allow the operation. The caller should report that to the
+	// user.
 	ErrPhase = errors.New("not possible now")
-	// ErrInvalid means that the operation contradicts the state or itself: plan anew.
+	// ErrInvalid means that the operation contradicts the state or itself. The caller should plan again from the
+	// current state.
 	ErrInvalid = errors.New("invalid operation")
 )
 
-// State is the replicated state. No other goroutine may use it while one calls
+// State is the state that the coordinators replicate through Raft. No other goroutine may use it during a call of
 // Apply.
+//
+// Clones of a State share some of its maps and slices. These fields are marked "copy-on-write": they must be replaced,
+// and never modified in place.
 type State struct {
-	jobs    map[string]*Job // those that are not archived
-	recent  []*Job          // the same, by Number
-	archive []*Job          // the others, by Number
-	drained map[string]bool // see Drain; never changed, only replaced
-	// reserved maps workers to the id of the job that has reserved them; put derives it from the jobs.
+	jobs    map[string]*Job // the jobs that are not archived, by id
+	recent  []*Job          // the jobs that are not archived, sorted by Number
+	archive []*Job          // the archived jobs, sorted by Number
+	drained map[string]bool // the workers that are out of service; copy-on-write
+	// reserved maps each worker id to the id of the job that has reserved the worker. The method put derives it from
+	// the jobs.
 	reserved map[string]string
-	last     uint64 // Number of the last job submitted
-	mark     string // part of the keys of all jobs of this cluster; see Submit.Token
-	// deleted has the keys of jobs whose files the workers may delete, the latest last.
+	last     uint64 // the last number that was assigned to a job or search
+	mark     string // a random string in the keys of all jobs of this cluster; see Submit.Token
+	// deleted lists the keys of jobs whose files the workers may delete, oldest first.
 	deleted []string
-	limits  map[string]Limit    // by user, those for all others under ""; never changed, only replaced
+	limits  map[string]Limit    // the limits of each user, with the defaults under ""; copy-on-write
 	data    map[string]*DataSet // the named datasets
-	faulty  map[string]string   // worker -> the incarnation that computed wrongly; never changed, only replaced
-	passed  time.Duration       // see Pass
-	revoked []Revocation        // sorted by name; never changed, only replaced
-	tokens  []Token             // oldest first; never changed, only replaced
-	joined  []JoinedWorker      // likewise
+	faulty  map[string]string   // worker id -> the process that computed wrong results; copy-on-write
+	passed  time.Duration       // the elapsed-time counter by which ended jobs expire; see Pass
+	revoked []Revocation        // sorted by name; copy-on-write
+	tokens  []Token             // the join tokens, oldest first; copy-on-write
+	joined  []JoinedWorker      // the reserved worker names, oldest first; copy-on-write
 
 	searches    map[string]*Search // by id
-	submissions []*Submission      // oldest first; never changed, only replaced
+	submissions []*Submission      // oldest first; copy-on-write
 
-	identities []Identity // the one changed longest ago first; never changed, only replaced
-	ids        IDs        // never changed, only replaced
+	identities []Identity // least recently changed first; copy-on-write
+	ids        IDs        // the current and former ids of the cluster; copy-on-write
 
-	logVersion uint32 // see Upgrade; 0 before the first
+	logVersion uint32 // the version of the log format; 0 before the first Upgrade
 
-	forgottenData int // the highest version of the removed datasets that data no longer has
+	forgottenData int // the highest version number among the removed datasets that have been dropped from data
 
 	recovery Recovery
-	// renamed maps the keys of the jobs that a Reconcile gave a new id to that id; put derives it, and only replaces it.
+	// renamed maps a job's key to its new id, for jobs that got a new id when they were recovered (see Reconcile). The
+	// method put derives it from the jobs. It is copy-on-write.
 	renamed map[string]string
 }
 
@@ -97,7 +106,7 @@ func (s *State) Job(id string) (*Job, error) {
 	return nil, fmt.Errorf("job %q: %w; `lockstep jobs` lists all jobs", id, ErrNotFound)
 }
 
-// wasDeleted reports whether a job or a search with this id was deleted lately.
+// wasDeleted reports whether a job or a search with the given id was deleted recently.
 func (s *State) wasDeleted(id string) bool {
 	return slices.ContainsFunc(s.deleted, func(key string) bool { return key == id || idOf(key) == id })
 }
@@ -114,7 +123,7 @@ func (s *State) ByKey(key string) (*Job, error) {
 	return nil, fmt.Errorf("job %q: %w", key, ErrNotFound)
 }
 
-// idOf returns the id of a job whose key was made from it and a token.
+// idOf extracts a job's id from its key, which has the form "id.token".
 func idOf(key string) string {
 	if i := strings.LastIndexByte(key, '.'); i >= 0 {
 		return key[:i]
@@ -122,10 +131,10 @@ func idOf(key string) string {
 	return key
 }
 
-// Deleted returns the keys of jobs that were deleted, of which workers may still have files.
+// Deleted returns the keys of deleted jobs, whose files may still be on the workers' disks.
 func (s *State) Deleted() []string { return s.deleted }
 
-// forget drops an ended job.
+// forget removes an ended job from the state, and lets the workers delete its files.
 func (s *State) forget(j *Job) {
 	if s.dropRecent(j); j.Archived {
 		s.rearchive(j)
@@ -137,15 +146,15 @@ func (s *State) forget(j *Job) {
 	s.discard(j.Key)
 }
 
-// discard lets the workers delete their files with this key.
+// discard records that the workers may delete their files for the given job key.
 func (s *State) discard(key string) {
 	s.deleted = append(slices.Clip(s.deleted), key)
 	s.deleted = s.deleted[max(len(s.deleted)-maxDeleted, 0):]
 }
 
-// Apply executes c and returns the id of its job or search, or the name of its dataset. If it refuses c, it
-// changes nothing and returns one of the package's errors, wrapped. It never panics, whatever c
-// contains.
+// Apply executes the command c, and returns the id of the affected job or search, or the name of the affected dataset.
+// If it rejects c, it changes nothing and returns an error that wraps one of this package's errors. It never panics,
+// whatever c contains.
 func (s *State) Apply(c Command) (string, error) {
 	if c.Op == nil {
 		return "", fmt.Errorf("empty command: %w", ErrInvalid)
@@ -153,7 +162,7 @@ func (s *State) Apply(c Command) (string, error) {
 	return c.Op.apply(s, c)
 }
 
-// change applies f to a copy of the job and keeps the copy if f agrees.
+// change applies f to a shallow copy of the job with the given id, and stores the copy unless f returns an error.
 func (s *State) change(id string, f func(*Job) error) (string, error) {
 	old, err := s.Job(id)
 	if err != nil {

@@ -8,18 +8,20 @@ import (
 	"time"
 )
 
-// A submission is a job whose data are not checked yet. It has the job's id, and counts against its owner's limits.
+// A submission is a job whose data have not been checked yet. It already has the id of the future job, and counts
+// against its owner's limits.
 //
 //	        PutSubmission              PutSubmission              Submit
 //	(none) --------------> Uploading <---------------> Preparing --------> (a queued job)
 //	                           '---------- EndSubmission ---'---> Failed, Cancelled, or (none)
 //
-// Its owner and its request id identify it. No other submission or job ever gets its id.
+// A submission is identified by its owner and its request id. Its id is never given to another submission or job.
 
-// submissionsVersion is the log version that has submissions and Call.Input.
+// submissionsVersion is the version of the Raft log format that introduced [Submission] and Call.Input.
 const submissionsVersion = 7
 
-// The phases that only a [Submission] has: its files are being sent, and the leader checks and encodes its data.
+// These phases occur only in a [Submission]. During Uploading the client sends the job's files. During Preparing the
+// leader checks and encodes the data.
 const (
 	Uploading Phase = "uploading"
 	Preparing Phase = "preparing"
@@ -28,43 +30,47 @@ const (
 // maxEndedSubmissions bounds the failed and cancelled submissions that are kept.
 const maxEndedSubmissions = 100
 
-// Submission is a job whose files are being uploaded or prepared, or that has ended before it was queued.
-// It is never changed, only replaced.
+// Submission is a job whose files are still being uploaded or prepared, or that ended before it was queued. A
+// Submission in the state is never modified; Apply replaces it with a copy.
 type Submission struct {
 	ID        string `json:"id,omitempty"`
 	Number    uint64 `json:"number,omitempty"`
 	Name      string `json:"name"`
 	Owner     string `json:"owner,omitempty"`
-	Role      string `json:"role,omitempty"` // of the owner, which decides the files that the job may read
+	Role      string `json:"role,omitempty"` // the owner's role, which determines the files that the job may read
 	RequestID string `json:"request_id"`
 	AttachKey string `json:"attach_key,omitempty"`
-	// Digest identifies the content of the request. If that includes all its data, it is also Input, the Call.Input of the job.
+	// Digest is a hash of the request's content. If the hash also covers all of the job's data, Input has the same
+	// value, which later becomes the job's Call.Input.
 	Digest string `json:"digest,omitempty"`
 	Input  string `json:"input,omitempty"`
 
-	// Settings, Data, Priority and MinWorkers are as in Submit.
+	// Settings, Data, Priority and MinWorkers have the same meaning as in [Submit].
 	Settings   []string `json:"settings,omitempty"`
 	Data       string   `json:"data,omitempty"`
 	Priority   int      `json:"priority,omitempty"`
 	MinWorkers int      `json:"min_workers,omitempty"`
 
-	// CheckOnly means that it becomes no job. It then has no number, and no limits apply.
+	// CheckOnly means that the request is only validated, and will not become a job. Such a submission has no number,
+	// and user limits do not apply to it.
 	CheckOnly bool `json:"check_only,omitempty"`
-	// MayAttach means that it may turn out to repeat the call of a job, so the limits apply only when it is queued.
+	// MayAttach means that the request may turn out to repeat an existing job, and take that job over. User limits are
+	// therefore checked only if a new job is queued.
 	MayAttach bool `json:"may_attach,omitempty"`
-	// Detached means that it goes on without its client once its files have arrived.
+	// Detached means that the submission continues without its client once all files have arrived.
 	Detached bool `json:"detached,omitempty"`
 
-	// Upload is the id of the list of its files, for which the coordinators keep room.
+	// Upload is the id of the list of files to upload. The coordinators reserve disk space for these files.
 	Upload string `json:"upload,omitempty"`
-	// Request is what a leader needs to prepare one that is Detached. If that is large, it is in the blob stores as StoredRequest.
+	// Request holds what a leader needs to prepare a Detached submission without its client. A large request is kept in
+	// the blob stores instead, as StoredRequest.
 	Request       []byte `json:"request,omitempty"`
 	StoredRequest Blob   `json:"stored_request,omitzero"`
 
 	Phase       Phase     `json:"phase"`
 	Error       string    `json:"error,omitempty"`
 	SubmittedAt time.Time `json:"submitted_at,omitzero"`
-	Since       time.Time `json:"since,omitzero"` // when it entered its phase
+	Since       time.Time `json:"since,omitzero"` // when the submission entered its current phase
 }
 
 // Submissions returns all submissions, oldest first. The caller must not change them.
@@ -82,7 +88,7 @@ func (s *State) findSubmission(is func(*Submission) bool) *Submission {
 	return nil
 }
 
-// replaceSubmission replaces old by u. Either may be nil.
+// replaceSubmission replaces the submission old with u. If old is nil it adds u, and if u is nil it removes old.
 func (s *State) replaceSubmission(old, u *Submission) {
 	all := slices.Clone(s.submissions)
 	switch i := slices.Index(all, old); {
@@ -94,12 +100,13 @@ func (s *State) replaceSubmission(old, u *Submission) {
 		all = append(all, u)
 	}
 	if len(all) == 0 {
-		all = nil // as after Restore
+		all = nil // Use nil for an empty list, so that the state equals its copy restored from a snapshot.
 	}
 	s.submissions = all
 }
 
-// takeNumber returns the number of a new job, which is that of its submission unless the cluster has gone back in time since.
+// takeNumber returns the number for a new job. A job keeps the number of its submission, unless the cluster has gone
+// back to an older state since then, in which case the number may not be unique.
 func (s *State) takeNumber(from *Submission) uint64 {
 	if from != nil && from.Number > s.recovery.Skipped && !s.numberTaken(from.Number) {
 		return from.Number
@@ -108,15 +115,16 @@ func (s *State) takeNumber(from *Submission) uint64 {
 	return s.last
 }
 
-// hasQueued reports whether a request has a job.
+// hasQueued reports whether a job was already queued under the given request id.
 func (s *State) hasQueued(requestID string) bool {
 	return requestID != "" && slices.ContainsFunc(s.recent, func(j *Job) bool { return j.RequestID == requestID })
 }
 
-// counts reports whether the submission takes one of the jobs that its owner may have.
+// counts reports whether the submission counts against its owner's limit on unfinished jobs.
 func (u *Submission) counts() bool { return !u.Phase.Ended() && !u.CheckOnly && !u.MayAttach }
 
-// submissionError is one of the errors of this package, without their text, which would be wrong for a submission.
+// submissionError wraps one of this package's sentinel errors, but replaces its text. The usual text, such as "no such
+// job", would be misleading for a submission.
 type submissionError struct {
 	text string
 	kind error
@@ -126,7 +134,7 @@ func (e submissionError) Error() string { return e.text }
 
 func (e submissionError) Unwrap() error { return e.kind }
 
-// notQueued returns an error that says why the submission is not a job.
+// notQueued returns an error of the given kind that explains why the submission has not become a job.
 func (u *Submission) notQueued(kind error) error {
 	switch u.Phase {
 	case Cancelled:
@@ -137,7 +145,8 @@ func (u *Submission) notQueued(kind error) error {
 	return submissionError{fmt.Sprintf("%s is still %s; `lockstep watch %[1]s` waits for it", u.ID, u.Phase), kind}
 }
 
-// dateFrom gives a new job the time of its submission, and logs the phases before the queue, unless they took less than a second.
+// dateFrom sets a new job's SubmittedAt to the time of its submission u. It also adds the uploading and preparing
+// phases to the job's event log, unless they took less than a second.
 func (j *Job) dateFrom(u *Submission, c Command) {
 	j.SubmittedAt, j.QueuedAt = u.SubmittedAt, c.At
 	if c.At.Sub(u.SubmittedAt) < time.Second {
@@ -152,14 +161,15 @@ func (j *Job) dateFrom(u *Submission, c Command) {
 	}
 }
 
-// queuedAt returns since when a job can have waited for workers.
+// queuedAt returns when the job entered the queue and began to wait for workers.
 func (j *Job) queuedAt() time.Time { return latest(j.SubmittedAt, j.QueuedAt) }
 
-// PutSubmission adds a submission, or replaces one that is uploading or has failed.
-// Apply returns its id, or nothing if its request has a job already.
+// PutSubmission adds a submission, or replaces one that is uploading or has failed. Apply returns the submission's id,
+// or "" if the request has already queued a job.
 type PutSubmission struct {
 	Submission Submission `json:"submission"`
-	// FilesLost lets it also replace one that is preparing.
+	// FilesLost means that the uploaded files were lost. It allows the operation to replace a submission that is
+	// already preparing.
 	FilesLost bool `json:"files_lost,omitempty"`
 }
 
@@ -202,7 +212,8 @@ func (o *PutSubmission) apply(s *State, c Command) (string, error) {
 	return u.ID, nil
 }
 
-// add gives a new submission its id, if its owner may have it. It replaces old, unless that is nil.
+// add assigns an id to the new submission u and adds it to the state, if its owner's limits allow that. If old is not
+// nil, u replaces it.
 func (u *Submission) add(s *State, c Command, old *Submission) (string, error) {
 	if u.counts() {
 		if err := cmp.Or(s.admits(u.Owner, u.MinWorkers), s.AllowsPriority(u.Owner, u.Priority)); err != nil {
@@ -224,13 +235,16 @@ func (u *Submission) add(s *State, c Command, old *Submission) (string, error) {
 	return u.ID, nil
 }
 
-// EndSubmission ends a submission without a job. It is no error if there is none. Apply returns its id.
+// EndSubmission ends a submission that will not become a job. Apply returns the submission's id. It is not an error if
+// the submission does not exist.
 type EndSubmission struct {
 	Owner     string `json:"owner,omitempty"`
 	RequestID string `json:"request_id"`
-	// From is the phase in which the proposer saw it. In another phase it stays as it is.
+	// From is the phase in which the proposer last saw the submission. If the phase has changed since, the operation
+	// has no effect.
 	From Phase `json:"from"`
-	// To is Failed or Cancelled, with an Error, or empty to leave no trace.
+	// To is the final phase, Failed or Cancelled, and Error explains it. If To is empty, the submission is removed
+	// entirely.
 	To    Phase  `json:"to,omitempty"`
 	Error string `json:"error,omitempty"`
 }
@@ -263,7 +277,7 @@ func (o *EndSubmission) apply(s *State, c Command) (string, error) {
 	return u.ID, nil
 }
 
-// complete applies o in place of its submission.
+// complete turns the submission u into a job by applying o. If o is rejected, the submission stays.
 func (o *Submit) complete(s *State, c Command, u *Submission) (string, error) {
 	if u.Phase == Cancelled {
 		return "", u.notQueued(ErrPhase)

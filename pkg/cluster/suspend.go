@@ -7,25 +7,27 @@ import (
 	"time"
 )
 
-// How a job is suspended. That changes no bit of its model, and repeats at most one step.
+// This file suspends jobs. A suspension does not change the resulting model at all, and repeats at most one step.
 //
 //	         Preempt                      Vacate                         Start
 //	running ---------> waiting, saving ----------> waiting, no members ---------> running
 //
-// While the job is saving, its members finish their step and write a checkpoint. Then they are free, and one of
-// them uploads the checkpoint in the background (see Job.Handover).
+// While the job is saving, its members finish their step and write a checkpoint. Then they are free, and one of them
+// uploads the checkpoint in the background (see Job.Handover).
 
-// maxIdle limits the time for which a waiting job keeps its state in the memory of workers that another job needs.
+// maxIdle is how long a waiting job may keep its training state in the memory of workers that another job needs. After
+// that it can be suspended.
 const maxIdle = time.Minute
 
-// Preempt suspends a job that has members: they save its state. If they do so already, it changes only Orderly.
+// Preempt begins to suspend a job: its workers save a checkpoint, so that they can be freed. If they are already
+// saving, Preempt only updates Job.Orderly.
 type Preempt struct {
 	Job string `json:"job"`
-	// Generation must be the job's last.
+	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
 	Cause      Cause  `json:"cause,omitzero" log:"6"`
-	// Orderly means that the generation is intact: its members first finish their step.
+	// Orderly means that the ring is intact, so the workers first finish their current step.
 	Orderly bool `json:"orderly,omitempty"`
 }
 
@@ -52,10 +54,10 @@ func (j *Job) preempt(c Command, reason string) {
 	j.log(c.At, c.Node, "%s", reason)
 }
 
-// Vacate frees the members of a suspended job, which have saved its state or are lost.
+// Vacate completes the suspension of a job by freeing its workers, once each of them has saved a checkpoint or is lost.
 type Vacate struct {
 	Job string `json:"job"`
-	// Generation must be the job's last.
+	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
 	Generation uint64 `json:"generation"`
 }
 
@@ -73,7 +75,7 @@ func (o *Vacate) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// suspend decides that a job saves its state and gives up all its workers.
+// suspend decides that j saves a checkpoint and gives up all of its workers.
 func (p *planner) suspend(j *Job, why string) {
 	reason := "suspended " + why
 	cause := Cause{Kind: otherCause}
@@ -87,7 +89,8 @@ func (p *planner) suspend(j *Job, why string) {
 	p.saving[j.ID] = true
 }
 
-// ripe reports whether a job may be suspended for another: it has made progress, or has waited long enough in vain.
+// ripe reports whether j may be suspended in favor of another job. A running job must first have made progress, or have
+// failed to start several times. A waiting job must have held its workers for maxIdle.
 func (p *planner) ripe(j *Job) bool {
 	switch {
 	case p.started[j.ID] != nil || p.saving[j.ID]:
@@ -98,7 +101,8 @@ func (p *planner) ripe(j *Job) bool {
 	return p.sound[j.ID] && p.rested(j, preemptAfter) || j.Attempts > soleAccuserAttempts
 }
 
-// vacate ends the suspension of a job once no member is saving its state any more.
+// vacate decides to free the workers of a job that is being suspended, once none of them is still saving the
+// checkpoint.
 func (p *planner) vacate(j *Job) {
 	saving, lost := false, false
 	for _, m := range j.Members {
@@ -110,13 +114,14 @@ func (p *planner) vacate(j *Job) {
 	switch {
 	case !saving:
 		p.decisions = append(p.decisions, Decision{j.ID, "its workers are free", &Vacate{Job: j.ID, Generation: j.Generation}})
-	case lost && j.Orderly: // the others would wait for it
+	case lost && j.Orderly: // The other members must not finish their step, because they would wait for the lost member.
 		p.decisions = append(p.decisions, Decision{j.ID, "the last step is lost", &Preempt{Job: j.ID, Generation: j.Generation}})
 	}
 }
 
-// Handover returns the checkpoint of a job without workers that only the disks of workers have, or nil. One of them
-// should upload it, so that the job can continue on any.
+// Handover returns the newest complete checkpoint if the job currently has no workers and the checkpoint exists only on
+// workers' disks. Otherwise it returns nil. One of those workers should upload the checkpoint, so that the job can
+// continue on any worker.
 func (j *Job) Handover() *Checkpoint {
 	if k := j.Floor(); k != nil && !k.durable() && !j.Phase.Ended() && len(j.Invited) == 0 && (j.Phase == Queued || len(j.Members) == 0) {
 		return k

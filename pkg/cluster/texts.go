@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Texts names the fields of a job or a search that are in the blob stores, because they are large. Those fields are
-// empty in the state. No decision depends on them.
+// Texts refers to the blobs that hold the large fields of a job or a search. A field that is stored as a blob is empty
+// in the replicated state. No scheduling decision depends on these fields.
 type Texts struct {
 	Spec               Blob `json:"spec,omitzero"`
 	About              Blob `json:"about,omitzero"`
@@ -17,7 +17,7 @@ type Texts struct {
 	Request            Blob `json:"request,omitzero"`
 }
 
-// Blobs returns the files that every coordinator must keep.
+// Blobs returns the blobs that t refers to, which every coordinator must keep.
 func (t Texts) Blobs() (all []Blob) {
 	for _, b := range []Blob{t.Spec, t.About, t.TrainManifest, t.TestManifest, t.ValidationManifest, t.Request} {
 		if b != (Blob{}) {
@@ -27,13 +27,15 @@ func (t Texts) Blobs() (all []Blob) {
 	return all
 }
 
-// TextField points to a field that may be large, and to its entry in Texts.
+// TextField points to a potentially large field of a job or search (Inline), and to the reference to the blob that may
+// hold the field instead (Stored).
 type TextField struct {
 	Inline *[]byte
 	Stored *Blob
 }
 
-// TextFields returns the fields that may be in the blob stores. Change them only in a copy of the job.
+// TextFields returns pointers to the job's fields that may be moved to the blob stores. Jobs in the state must not
+// change, so write through the pointers only on a copy of the job.
 func (j *Job) TextFields() []TextField {
 	t := &j.Texts
 	return []TextField{{&j.Spec, &t.Spec}, {&j.About, &t.About},
@@ -54,7 +56,7 @@ func (o *StartSearch) TextFields() []TextField {
 
 func (o *StartSearch) request() TextField { return TextField{&o.Request, &o.Texts.Request} }
 
-// Blob returns the hash and size of the text, wherever it is.
+// Blob returns the hash and size of the field's content, whether the content is inline or in the blob stores.
 func (f TextField) Blob() Blob {
 	if *f.Stored != (Blob{}) {
 		return *f.Stored
@@ -63,7 +65,7 @@ func (f TextField) Blob() Blob {
 	return Blob{hex.EncodeToString(sum[:]), int64(len(*f.Inline))}
 }
 
-// sameInput reports whether a job has the job file and the data of o.
+// sameInput reports whether j has the same job file and data manifests as o.
 func (o *Submit) sameInput(j *Job) bool {
 	theirs := j.TextFields()
 	for i, f := range o.TextFields() {
@@ -74,7 +76,8 @@ func (o *Submit) sameInput(j *Job) bool {
 	return true
 }
 
-// MoveTexts drops texts from the state that a quorum of the coordinators now has. Releases up to 0.6 kept all in the state.
+// MoveTexts removes large fields of a job or search from the replicated state, once a quorum of the coordinators has
+// stored them as blobs. It migrates the jobs of releases up to 0.6, which kept all fields in the state.
 type MoveTexts struct {
 	// Job is the id of a job or a search.
 	Job   string `json:"job"`

@@ -2,46 +2,51 @@ package cluster
 
 import "time"
 
-// How long the scheduler waits. Steps take from a millisecond to many minutes, so each wait has
-// a least time and a least number of steps.
+// This file defines the scheduler's delays and backoffs. A training step can take anything from a millisecond to many
+// minutes, so each delay has both a minimum time and a minimum number of steps.
 
 const (
-	// settleDelay is the wait after a ring breaks. It gives all members time to report
-	// whom they blame, and the sessions of dead members time to break.
+	// settleDelay is how long the scheduler waits after a ring breaks. The delay gives all members time to report which
+	// worker they blame, and gives the connections of dead members time to close.
 	settleDelay = 200 * time.Millisecond
-	// backoffMin is the wait after the first failed generation. It doubles with
-	// each one that makes no progress, up to backoffMax.
+	// backoffMin is the delay before a job is restarted after a start that made no progress. It doubles with each
+	// further such start, up to backoffMax.
 	backoffMin = 200 * time.Millisecond
 	backoffMax = 10 * time.Second
-	// maxRest is the longest time for which a job trains undisturbed because its last change was slow.
+	// maxRest caps the time for which a job's ring is protected from voluntary changes because its last change took a
+	// long time.
 	maxRest = 30 * time.Minute
-	// suspension is how long a worker is kept out of a job that it slows, or whose members blame it, but at least
-	// suspensionSteps. It doubles with each time, up to maxSuspension or maxSuspensionSteps, until the
-	// worker was in for suspensionReset, and at least maxSuspensionSteps.
+	// A worker that slows a job down, or that other members blame for a broken ring, is kept out of the job for
+	// suspension or suspensionSteps steps, whichever is longer. Both values double with each repetition, up to
+	// maxSuspension and maxSuspensionSteps. The doubling starts over once the worker has not been kept out for
+	// suspensionReset and at least maxSuspensionSteps steps.
 	suspension         = 30 * time.Second
 	suspensionSteps    = 4
 	maxSuspension      = 32 * time.Minute
 	maxSuspensionSteps = 32
 	suspensionReset    = time.Hour
-	// flapBackoff is how long a worker stays out of a job if its connection was lost a second
-	// time, but at least a step. That doubles, too.
+	// flapBackoff is how long a worker stays out of a job after losing its connection for the second time. The worker
+	// stays out for at least one step, and the time doubles with each further loss.
 	flapBackoff = 5 * time.Second
-	// longAgo is longer than any wait.
+	// longAgo is a duration that is longer than any delay of the scheduler.
 	longAgo = 1000 * 24 * time.Hour
 )
 
-// Timing records how long a job's steps and its last change of members took, by the times of Progress.
+// Timing records how long a job's steps take, and how long its latest start took. The durations are derived from the
+// timestamps of [Progress] operations.
 type Timing struct {
-	// Startup is the time from the start of the current generation to its first progress; 0 before that.
+	// Startup is the time from the start of the job's current set of workers to their first progress. It is 0 until
+	// then.
 	Startup time.Duration `json:"startup,omitempty"`
-	// At is the time of the generation's last progress.
+	// At is when the current workers last reported progress.
 	At time.Time `json:"at,omitzero"`
-	// Steps holds the time per step in the last two intervals between reports; 0 if unknown.
+	// Steps holds the time per step in each of the last two intervals between progress reports. An entry is 0 if it is
+	// unknown.
 	Steps [2]time.Duration `json:"steps,omitzero"`
 }
 
-// Step returns the time of a step, or 0 if it is unknown. It is the shorter of two, because an interval
-// may include an evaluation, a checkpoint or a jump of the clock.
+// Step returns the duration of a step, or 0 if it is unknown. It takes the shorter of the last two measurements,
+// because one of them may include an evaluation, a checkpoint or a jump of the clock.
 func (t Timing) Step() time.Duration {
 	if t.Steps[1] == 0 {
 		return t.Steps[0]
@@ -49,7 +54,8 @@ func (t Timing) Step() time.Duration {
 	return min(t.Steps[0], t.Steps[1])
 }
 
-// clock records that the current generation has reached a cursor.
+// clock updates the job's measured startup time and step time from a report that the workers reached the position to at
+// the time at.
 func (j *Job) clock(at time.Time, to Cursor) {
 	t, steps := &j.Timing, j.stepsBetween(j.Reached, to)
 	switch {
@@ -63,23 +69,24 @@ func (j *Job) clock(at time.Time, to Cursor) {
 	t.At = at
 }
 
-// stepsBetween returns the number of steps from one cursor to another.
+// stepsBetween returns the number of training steps between two positions. It is negative if to is before from.
 func (j *Job) stepsBetween(from, to Cursor) int64 {
 	return int64(to.Epoch-from.Epoch)*j.StepsPerEpoch + to.Step - from.Step
 }
 
-// atLeast returns a time, or that of a number of the job's steps if that is longer.
+// atLeast returns d, or the time that the job takes for the given number of steps if that is longer.
 func (j *Job) atLeast(d time.Duration, steps int) time.Duration {
 	return max(d, (time.Duration(steps) * j.Timing.Step()).Round(time.Second))
 }
 
-// backoff returns how long a worker stays out, or a ring stays as it is: a time and a number of steps, both doubled n times.
+// backoff returns the delay after n repetitions of an exponential backoff. The initial delay is d or the given number
+// of steps, whichever is longer. Both double n times, up to maxSuspension and maxSuspensionSteps.
 func (j *Job) backoff(d time.Duration, steps, n int) time.Duration {
 	n = min(n, 16)
 	return j.atLeast(min(d<<n, maxSuspension), min(steps<<n, maxSuspensionSteps))
 }
 
-// lossBackoff returns how long a worker stays out after its connection was lost for the nth time.
+// lossBackoff returns how long a worker stays out of the job after losing its connection for the nth time.
 func (j *Job) lossBackoff(n int) time.Duration {
 	if n == 1 {
 		return 0
@@ -87,12 +94,12 @@ func (j *Job) lossBackoff(n int) time.Duration {
 	return j.backoff(flapBackoff, 1, n-2)
 }
 
-// remembers reports whether a suspension still counts towards the next.
+// remembers reports whether a worker's past suspension s is recent enough to lengthen its next suspension.
 func (j *Job) remembers(s Suspension, now time.Time) bool {
 	return now.Before(s.Until.Add(j.atLeast(suspensionReset, maxSuspensionSteps)))
 }
 
-// strikes returns how often a worker was suspended lately.
+// strikes returns how often the worker was recently kept out of the job.
 func (j *Job) strikes(now time.Time, worker string) int {
 	if s := j.Suspensions[worker]; j.remembers(s, now) {
 		return s.Times
@@ -100,7 +107,8 @@ func (j *Job) strikes(now time.Time, worker string) int {
 	return 0
 }
 
-// pause returns how long some workers stay out if they are suspended now.
+// pause returns how long the given workers would be kept out of the job if they were suspended now. It is the longest
+// backoff among them.
 func (j *Job) pause(now time.Time, workers []string) (d time.Duration) {
 	for _, w := range workers {
 		d = max(d, j.backoff(suspension, suspensionSteps, j.strikes(now, w)))
@@ -108,23 +116,24 @@ func (j *Job) pause(now time.Time, workers []string) (d time.Duration) {
 	return d
 }
 
-// suspended reports whether a worker must stay out of j now.
+// suspended reports whether worker w is currently kept out of j by a backoff.
 func (p *planner) suspended(j *Job, w Worker) bool {
 	until, ok := j.Suspended[w.ID]
 	if s, known := j.Suspensions[w.ID]; !ok || known && s.Incarnation != w.Incarnation {
-		return false // it restarted
+		return false // The worker has no suspension, or has restarted since, which ends a suspension.
 	}
 	return p.lasts(j, until)
 }
 
-// lasts reports whether a suspension from j with this end is still in force.
+// lasts reports whether a worker's suspension from j, which ends at until, is still in force.
 func (p *planner) lasts(j *Job, until time.Time) bool {
-	left := until.Sub(p.now) // if longer than any suspension, it was set by a leader whose clock was ahead
+	// A remaining time above the longest possible suspension comes from a leader whose clock was ahead, and is ignored.
+	left := until.Sub(p.now)
 	return left > 0 && left <= j.atLeast(maxSuspension, 2*maxSuspensionSteps)
 }
 
-// since returns the time from t to now. The clocks of successive leaders may
-// differ: a t in the future counts as long ago, so that no wait becomes too long.
+// since returns the time from t to now. The clocks of successive leaders may differ, so t can be in the future. Such a
+// t counts as long ago, which keeps a wrong clock from prolonging a delay.
 func since(now, t time.Time) time.Duration {
 	if now.Before(t) {
 		return longAgo
@@ -132,7 +141,7 @@ func since(now, t time.Time) time.Duration {
 	return now.Sub(t)
 }
 
-// due reports whether enough time has passed to try another generation.
+// due reports whether j has waited long enough, after a broken ring or a failed start, to be started again.
 func (p *planner) due(j *Job) bool {
 	if len(j.Blames) > 0 && since(p.now, j.BrokenAt) < settleDelay {
 		return false
@@ -144,9 +153,11 @@ func (p *planner) due(j *Job) bool {
 	return since(p.now, j.GenerationAt) >= wait
 }
 
-// rested reports whether an intact generation may be changed voluntarily: it has an age, and has made progress.
-// If it began with a voluntary change, it has also trained for as long as that change took. A job that waits for
-// its client can do none of that, so it counts as rested.
+// rested reports whether the scheduler may voluntarily change j's intact ring, for example to add a worker. The ring
+// must have made progress, and have run for at least age.
+//
+// If the ring itself began with a voluntary change, it must also have trained for as long as that change took. A job
+// that is waiting for its client cannot make progress, so it is exempt from these conditions.
 func (p *planner) rested(j *Job, age time.Duration) bool {
 	if p.waitsForClient(j) {
 		return p.started[j.ID] == nil

@@ -7,22 +7,25 @@ import (
 )
 
 const (
-	// maxTokens bounds the tokens that the state keeps.
+	// maxTokens is the maximum number of join tokens in the state.
 	maxTokens = 10_000
-	// keepExpired is how long a token is kept after it has expired, to tell its owner so.
+	// keepExpired is how long a token is kept after it has expired, so that its holder gets an error that mentions the
+	// expiry.
 	keepExpired = 30 * 24 * time.Hour
-	// maxJoined is the number of workers whose names stay reserved while they are away; those not seen for longest go first.
+	// maxJoined is the maximum number of worker names that stay reserved while their workers are away. The names that
+	// have not been seen for the longest time are dropped first.
 	maxJoined = 10_000
 )
 
-// Token lets workers or one user join the cluster. The state has only the hash of its secret.
+// Token is a credential with which workers, or one user, can join the cluster. The state holds only the hash of its
+// secret.
 type Token struct {
 	ID        string    `json:"id"`
 	Hash      string    `json:"hash"`
 	Role      string    `json:"role"`
-	User      string    `json:"user,omitempty"` // empty for workers
+	User      string    `json:"user,omitempty"` // empty in a token for workers
 	CreatedBy string    `json:"created_by,omitempty"`
-	Expires   time.Time `json:"expires,omitzero"` // zero for a token in the settings of the coordinators
+	Expires   time.Time `json:"expires,omitzero"` // zero for a token that is configured in the coordinators' settings
 	Revoked   bool      `json:"revoked,omitempty"`
 	Uses      int64     `json:"uses,omitempty"`
 }
@@ -30,14 +33,14 @@ type Token struct {
 // JoinedWorker reserves the name of a worker that has joined with a token.
 type JoinedWorker struct {
 	Name string `json:"name"`
-	Key  string `json:"key"` // the hash of its public key
+	Key  string `json:"key"` // the hash of the worker's public key
 }
 
-// PutToken adds a token unless its ID is known, and revokes it if Token.Revoked is set.
+// PutToken adds a join token, unless a token with its ID already exists. If Token.Revoked is set, it revokes the token.
 type PutToken struct {
 	Token Token `json:"token"`
-	// Keep is the ID of the token in the coordinator's settings. If the state forgot that it has expired or
-	// was revoked, it would count as a new one that never expires.
+	// Keep is the ID of the token that is configured in the coordinator's settings. That token is never pruned. If the
+	// state forgot that it has expired or was revoked, it would be treated as a new token that never expires.
 	Keep string `json:"keep,omitempty"`
 }
 
@@ -63,8 +66,8 @@ func (o *PutToken) apply(s *State, c Command) (string, error) {
 	return "", nil
 }
 
-// UseToken records that a token gives a certificate. For a worker it reserves the name, or returns
-// ErrStale if another key has it.
+// UseToken records that a join token was exchanged for a certificate. For a worker it also reserves the worker's name,
+// and fails with ErrStale if a different public key has reserved that name.
 type UseToken struct {
 	ID     string       `json:"id"`
 	Worker JoinedWorker `json:"worker,omitzero"`
@@ -92,13 +95,14 @@ func indexOfToken(all []Token, id string) int {
 	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 }
 
-// reserves reports whether a worker has joined under this name, and was not revoked since.
+// reserves reports whether a worker has joined under the given name, and has not been revoked since.
 func (s *State) reserves(name string) bool {
 	return slices.ContainsFunc(s.joined, func(w JoinedWorker) bool { return w.Name == name })
 }
 
-// HeldBy returns a test for the tokens that a user or worker has had: those that were created for or by the user,
-// and those that the worker has shown. If the token of a worker is not on record, any that workers have used counts.
+// HeldBy returns a predicate that reports whether the named user or worker has held a token. For a user, these are the
+// tokens that were created for or by the user. For a worker, they are the tokens that it has presented. If a worker's
+// token was not recorded, every worker token that has been used counts.
 func (s *State) HeldBy(name string) func(Token) bool {
 	var shown []string
 	unrecorded := s.reserves(name)

@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Trial records how a job is tried without a worker whose network seems to slow it. Plan begins no trials:
-// they occur in the logs of releases up to 0.6, which must replay to the same state.
+// Trial records an experiment in which a job runs without a worker whose network seems to slow it down. Plan no longer
+// starts such experiments. They occur in the logs of releases up to 0.6, which must still replay to the same state.
 //
 //	Start with Try ----> trial ----> Verdict: the worker stays out, or returns
 //	                       |
 //	                       +-------> Start of another generation: no result
 type Trial struct {
-	// Worker is left out while the trial lasts; otherwise it is empty.
+	// Worker is the id of the worker that is left out. It is empty if no experiment is in progress.
 	Worker      string `json:"worker,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
-	// Steps is the most that the job did per second with the worker.
+	// Steps is the highest number of steps per second that the job reached with the worker.
 	Steps float64 `json:"steps,omitempty"`
-	// InVain counts the trials in a row that made the job no faster.
+	// InVain counts the consecutive experiments that did not make the job faster.
 	InVain int `json:"in_vain,omitempty"`
-	// Next is the earliest time of another trial.
+	// Next is the earliest time at which another experiment may begin.
 	Next time.Time `json:"next,omitzero"`
 }
 
-// try begins the trial of o, if there is one. The last one is over in any case.
+// try ends any experiment of running the job without a slow worker, and begins a new one if o.Try is set.
 func (j *Job) try(o *Start) {
 	j.Trial.Worker, j.Trial.Incarnation, j.Trial.Steps = "", "", 0
 	if o.Try == nil {
@@ -38,12 +38,13 @@ func (j *Job) try(o *Start) {
 	j.Suspended[o.Try.Worker] = o.SuspendUntil
 }
 
-// Verdict ends a trial.
+// Verdict records the result of a [Trial], an experiment in which a job ran without a possibly slow worker. It occurs
+// only in the logs of releases up to 0.6.
 type Verdict struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
 	Worker     string `json:"worker"`
-	// Faster is the speed without the worker divided by that with it.
+	// Faster is the job's speed without the worker, divided by its speed with the worker.
 	Faster float64 `json:"faster"`
 	// Until is the time until which the worker stays out; zero if it may return at once.
 	Until time.Time `json:"until,omitzero"`
@@ -83,7 +84,8 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// trialBackoff returns the pause after a trial in vain that followed n others.
+// trialBackoff returns the delay before the next experiment, after an unsuccessful one that followed n other
+// unsuccessful ones.
 func (j *Job) trialBackoff(n int) time.Duration {
 	return j.atLeast(min(10*time.Minute<<min(n, 16), 4*time.Hour), 24<<min(n, 3))
 }

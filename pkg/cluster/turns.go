@@ -7,76 +7,85 @@ import (
 	"time"
 )
 
-// The order in which jobs are served.
+// This file determines the order in which jobs get workers.
 //
-// The jobs of one user with one priority form a queue, oldest first; follows.go has the exception. Higher priorities come first. Within a priority,
-// a job is behind those whose owners need fewer workers for their earlier jobs, so every user's first job precedes
-// anybody's second. Jobs that are still equal take turns of one time slice:
+// The jobs of one user with one priority form a queue, oldest first. The exception is a job that continues another job,
+// and inherits its place (see follows.go). Higher priorities come first. Within a priority, jobs are ordered by how
+// many workers their owner's earlier jobs need, so every user's first job precedes anybody's second.
 //
-//	first   those in their turn and those that wait, by the time at which they began to wait
-//	then    those that run although their turn is over, the longest running last
-//	last    those that were suspended less than a time slice ago
+// Jobs that are still tied take turns, each of which lasts one time slice:
 //
-// A queue that has waited for overdueSlices gets one turn before all others, whatever its priority. A user gets one such
-// turn in that time, however many queues they have.
+//	first   jobs in their turn and waiting jobs, ordered by when they began to wait
+//	then    jobs that still run although their turn is over, the longest running last
+//	last    jobs that were suspended less than a time slice ago
+//
+// To prevent starvation, a queue that has waited for overdueSlices time slices is overdue. It gets one turn ahead of
+// all others, whatever its priority. A user gets only one such turn in that period, however many queues the user has.
 
 const (
-	// DefaultTimeSlice is the length of a turn if View.TimeSlice is 0.
+	// DefaultTimeSlice is how long a job may run before it yields to a waiting job with an equal claim, unless
+	// View.TimeSlice is set.
 	DefaultTimeSlice = 15 * time.Minute
 	overdueSlices    = 24
-	// startupFactor is how many times longer than its start a turn lasts at least, so that taking turns costs little.
+	// startupFactor keeps the overhead of time slicing low: a job's turn lasts at least this many times as long as the
+	// job took to start.
 	startupFactor = 20
 )
 
-// Turn is the time from the start of a job to its suspension.
+// Turn records a job's time slice, which lasts from when the job gets workers until it is suspended.
 type Turn struct {
-	// Due is when the job began to wait for its present turn, and Overdue means that it had waited too long.
+	// Due is when the job began to wait for its current turn. Overdue means that it had waited so long that it got this
+	// turn regardless of its priority.
 	Due     time.Time `json:"due,omitzero"`
 	Overdue bool      `json:"overdue,omitempty"`
-	// Began is when the turn began, and Trains when it first got further than the job had been. Both are zero between turns.
+	// Began is when the turn began. Trains is when the job first advanced beyond its earlier progress during this turn.
+	// Both are zero between turns.
 	Began  time.Time `json:"began,omitzero"`
 	Trains time.Time `json:"trains,omitzero"`
 	// Ended is when the job was last suspended.
 	Ended time.Time `json:"ended,omitzero"`
-	// Favoured is when its last overdue turn began, also after the job has ended.
+	// Favoured is when the job last got a turn out of order because it had waited too long. The field is kept after the
+	// job has ended.
 	Favoured time.Time `json:"favoured,omitzero"`
-	// Stalled is when it stopped running in its present turn, for lack of workers.
+	// Stalled is when the job stopped running during its current turn because it lacked workers.
 	Stalled time.Time `json:"stalled,omitzero"`
-	// Saving means that the members of the suspended job have not yet saved its state.
+	// Saving means that the job is being suspended, and its workers have not finished saving the checkpoint.
 	Saving bool `json:"saving,omitempty"`
 }
 
-// standing is the position of a job among the others.
+// standing holds a job's position in the scheduling order, and the values that determine that position.
 type standing struct {
-	place    int  // in the order of all
-	priority int  // within the limit of its owner
-	feasible bool // it could run if there were no other jobs
+	place    int  // the job's index in the order of all unfinished jobs
+	priority int  // the job's priority, capped at its owner's limit
+	feasible bool // whether the job could run if there were no other jobs
 	overdue  bool
-	ahead    int // the workers that the earlier jobs of its owner need
+	ahead    int // the number of workers that the owner's earlier jobs need
 	group    int // inLine, overtime or resting
 	due      time.Time
 }
 
-// The groups of jobs that take turns, in their order.
+// These constants order jobs that are otherwise tied. inLine jobs are waiting or within their time slice, overtime jobs
+// are running beyond their time slice, and resting jobs were suspended recently.
 const (
 	inLine = iota
 	overtime
 	resting
 )
 
-// inTurn reports whether j has begun a turn that is not over.
+// inTurn reports whether j has begun a time slice that is not over yet.
 func (p *planner) inTurn(j *Job) bool {
 	t := j.Turn
 	switch {
 	case t.Began.IsZero() || !j.Phase.Holds() || p.idle(j):
 		return false
-	case t.Trains.IsZero(): // starting may take any time, unless it fails
+	// The job is still starting up. That may take any amount of time, unless the start keeps failing.
+	case t.Trains.IsZero():
 		return since(p.now, t.Began) < p.slice || j.Phase == Running && j.Attempts <= soleAccuserAttempts
 	}
 	return since(p.now, t.Trains) < max(p.slice, min(startupFactor*min(t.Trains.Sub(t.Began), MaxPass), overdueSlices*p.slice))
 }
 
-// order returns the jobs that have not ended in the order in which they are served, and sets their standings.
+// order returns the unfinished jobs in the order in which they get workers, and fills in p.standings.
 func (p *planner) order() []*Job {
 	open := p.waitingTimes()
 	p.rationOverdue(open)
@@ -110,8 +119,8 @@ func (p *planner) byPriority(a, b *Job) int {
 	return cmp.Compare(p.standings[b].priority, p.standings[a].priority)
 }
 
-// waitingTimes returns the jobs that have not ended, oldest first, and finds out since when each waits. A job does
-// not wait while earlier ones of its queue are served.
+// waitingTimes returns the unfinished jobs, oldest first, and records in p.standings since when each job has been
+// waiting. Time during which the same user's earlier jobs of the same priority were running does not count as waiting.
 func (p *planner) waitingTimes() (open []*Job) {
 	type queue struct {
 		owner    string
@@ -125,10 +134,13 @@ func (p *planner) waitingTimes() (open []*Job) {
 		}
 	}
 	for _, j := range inQueueOrder(p.jobs) {
-		if j.Phase.Ended() && j.EndedAt.Before(oldest) { // most jobs; none that waits has waited for it
+		// Skip jobs that ended before any unfinished job was queued. These are most jobs, and they cannot affect a
+		// waiting time.
+		if j.Phase.Ended() && j.EndedAt.Before(oldest) {
 			continue
 		}
 		q := queue{j.Owner, min(j.Priority, p.state.maxPriority(j.Owner))}
+		// Track when a job of this queue last had workers.
 		last := latest(j.Turn.Ended, j.Turn.Began)
 		switch {
 		case j.Phase == Running:
@@ -158,7 +170,8 @@ func (p *planner) waitingTimes() (open []*Job) {
 	return open
 }
 
-// rationOverdue leaves each user the overdue job that has waited longest, unless they have had such a turn lately.
+// rationOverdue limits how often a user's jobs can skip the queue for having waited too long. Only the user's
+// longest-waiting job stays marked as overdue, and none does if the user has recently had such a turn.
 func (p *planner) rationOverdue(open []*Job) {
 	favoured := map[string]bool{}
 	for _, j := range p.jobs {
@@ -173,7 +186,7 @@ func (p *planner) rationOverdue(open []*Job) {
 	}
 }
 
-// begin starts a turn with the Due and Overdue of next.
+// begin starts a new time slice at the time at. It takes the fields Due and Overdue from next.
 func (t *Turn) begin(at time.Time, next Turn) {
 	*t = Turn{Due: next.Due, Overdue: next.Overdue, Began: at, Ended: t.Ended, Favoured: t.Favoured}
 	if next.Overdue {
@@ -181,7 +194,8 @@ func (t *Turn) begin(at time.Time, next Turn) {
 	}
 }
 
-// past returns t, or corrects it if another clock has put it into the future: to now if it is near, else to never.
+// past returns t if it is not in the future. A future time comes from another leader's clock. past replaces it with the
+// current time if it is only a little ahead, and with the zero time otherwise.
 func (p *planner) past(t time.Time) time.Time {
 	switch ahead := t.Sub(p.now); {
 	case ahead <= 0:
@@ -221,7 +235,7 @@ func (p *planner) feasible(j *Job) bool {
 	return p.rewinds(j)
 }
 
-// newTurn returns the turn that begins if j starts now, or nil if its present one goes on.
+// newTurn returns the time slice that begins if j starts now, or nil if the job's current time slice continues.
 func (p *planner) newTurn(j *Job) *Turn {
 	s := p.standings[j]
 	if s == nil || j.Phase == Running || p.inTurn(j) {

@@ -26,14 +26,14 @@ const (
 	Cancelled Phase = "cancelled"
 )
 
-// Ended reports whether the job is over, unless a user resumes it.
+// Ended reports whether the phase is Succeeded, Failed or Cancelled. A user can still resume a failed or cancelled job.
 func (p Phase) Ended() bool { return p == Succeeded || p == Failed || p == Cancelled }
 
-// Holds reports whether the job's members are reserved for it: they train, or
-// keep its state in memory until more workers come.
+// Holds reports whether a job in this phase keeps its workers reserved. The workers of a running job train, and those
+// of a waiting job keep its training state in memory until more workers arrive.
 func (p Phase) Holds() bool { return p == Running || p == Waiting }
 
-// Cursor is the progress of a job: steps [0, Step) of epoch Epoch are done.
+// Cursor is a position in training. It means that all earlier epochs, and the steps [0, Step) of epoch Epoch, are done.
 type Cursor struct {
 	Epoch int32 `json:"epoch"`
 	Step  int64 `json:"step"`
@@ -44,8 +44,8 @@ func (c Cursor) Compare(o Cursor) int {
 	return cmp.Or(cmp.Compare(c.Epoch, o.Epoch), cmp.Compare(c.Step, o.Step))
 }
 
-// Back returns the cursor one step earlier, where steps is the number of steps
-// per epoch. The first cursor is returned unchanged.
+// Back returns the position one step before c, given the number of steps per epoch. At the start of training it returns
+// c unchanged.
 func (c Cursor) Back(steps int64) Cursor {
 	switch {
 	case c.Step > 0:
@@ -59,43 +59,45 @@ func (c Cursor) Back(steps int64) Cursor {
 // String formats the cursor like "epoch 2 step 100".
 func (c Cursor) String() string { return fmt.Sprintf("epoch %d step %d", c.Epoch, c.Step) }
 
-// Member is one worker of a generation. Members are listed in rank order.
+// Member is one of the workers that train a job together. A list of members is in the order of their ranks in the ring.
 type Member struct {
 	Worker string `json:"worker"`
-	// Incarnation identifies the worker's process: after a restart it is no longer a member.
+	// Incarnation identifies the worker's process. A worker that restarts gets a new incarnation, and is no longer a
+	// member.
 	Incarnation string `json:"incarnation"`
-	// Address is the host:port of its peer service.
+	// Address is the host:port at which other workers reach this worker.
 	Address string `json:"address"`
-	// Origin is that of Worker when the generation began.
+	// Origin is the value of Worker.Origin when this set of members started. It is empty if the worker is reachable at
+	// Address.
 	Origin string `json:"origin,omitempty"`
-	// Lanes lists the lanes it owns, ascending.
+	// Lanes lists, in ascending order, the lanes (fixed slices of the global batch) that the worker computes.
 	Lanes []int `json:"lanes"`
-	// Release is the release of its program; empty if it was not recorded.
+	// Release is the worker's lockstep release. It is empty if it was not recorded.
 	Release string `json:"release,omitzero" log:"5"`
 }
 
-// Checkpoint is a saved state of a job.
+// Checkpoint describes a saved training state of a job.
 type Checkpoint struct {
 	Cursor Cursor `json:"cursor"`
 	// SHA256 is the hex checksum of the file, the same on every worker.
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
-	// Since is the job's EditionSince when the file was first reported. After a change
-	// of edition, the same cursor may give another file.
+	// Since is the value of Job.EditionSince when the file was first reported. It identifies the version of the
+	// numerics, because another version may produce a different file at the same position.
 	Since uint64 `json:"since,omitempty"`
-	// Workers lists those that have the file on disk, in the order of their reports.
+	// Workers lists the workers that have the file on disk, in the order in which they reported it.
 	Workers []string `json:"workers"`
-	// Complete is set once every member of the generation has the file, or one that saves a suspended job. From then
-	// on no generation may start from an earlier state. (A job continues from an
-	// incomplete checkpoint if a worker that has it is free, but waits for none.)
+	// Complete is set once all of the job's members have the file, or once any member has it while the job is being
+	// suspended. From then on, the job must not restart from an earlier state. A job continues from an incomplete
+	// checkpoint if a worker that has it is free, but does not wait for such a worker.
 	Complete bool `json:"complete,omitempty"`
-	// Copied is set for the newest checkpoint of which there is a copy that outlives the workers.
+	// Copied is set on the newest checkpoint that has been copied to storage that survives the loss of the workers.
 	Copied bool `json:"copied,omitempty"`
 	// Stored is set for the newest checkpoint that a quorum of the coordinators has.
 	Stored bool `json:"stored,omitempty"`
 }
 
-// Number is a float64 that survives JSON when it is NaN or infinite.
+// Number is a float64 that can be encoded as JSON even if it is NaN or infinite.
 type Number float64
 
 // MarshalJSON writes a number, or "NaN", "+Inf", "-Inf" as strings.
@@ -136,45 +138,48 @@ type EpochResult struct {
 	GlobalStep int64 `json:"global_step"`
 	// RepeatedSteps counts the steps since the job began that were computed again because a gradient overflowed.
 	RepeatedSteps int64 `json:"repeated_steps,omitempty"`
-	// RefitSteps is the length of the refit that follows the last epoch, or 0.
+	// RefitSteps is the number of steps for which the job trains again on all records after its last epoch
+	// (data.refit), or 0.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
-	// Kept is set if the job restores its best parameters, and those after this
-	// epoch were the best so far.
+	// Kept is set if the job restores its best parameters at the end, and the parameters after this epoch were the best
+	// so far.
 	Kept bool `json:"kept,omitempty"`
-	// Uncalibrated is the result after the epoch, if those of the calibrated model have replaced it.
+	// Uncalibrated holds the epoch's original results, if the other fields have been replaced with the results of the
+	// calibrated model.
 	Uncalibrated *EpochResult `json:"uncalibrated,omitempty"`
-	// Start is the evaluation of the job's start weights. The first epoch has it, and the last
-	// of a job that has succeeded.
+	// Start holds the evaluation of the job's initial weights. It is set in the first epoch, and in the last epoch of a
+	// job that has succeeded.
 	Start *EpochResult `json:"start,omitempty"`
-	// Seen marks a Start that may have been trained on the evaluated records.
+	// Seen is set in an evaluation of initial weights (see Start) if those weights may already have been trained on the
+	// evaluated records.
 	Seen bool `json:"seen,omitempty"`
 }
 
 // Event is one line of a job's log.
 type Event struct {
 	At time.Time `json:"at"`
-	// Node is the coordinator or worker that reported it.
+	// Node is the coordinator or worker that reported the event.
 	Node    string `json:"node"`
 	Message string `json:"message"`
-	// Routine events are frequent, so they are dropped first.
+	// Routine marks frequent events, which are dropped first when the log is full.
 	Routine bool `json:"routine,omitempty"`
 }
 
 // Suspension records that a worker was kept out of a job for a while.
 type Suspension struct {
-	// Incarnation is the process that was kept out. After a restart the worker is welcome again.
+	// Incarnation identifies the worker process that was kept out. Restarting the worker ends the suspension.
 	Incarnation string `json:"incarnation"`
 	// Times counts the suspensions, each of which lasts twice as long as the one before.
 	Times int `json:"times"`
-	// Until is the end of the last one.
+	// Until is when the latest suspension ends.
 	Until time.Time `json:"until"`
 }
 
-// Blame is one member's report that its ring broke.
+// Blame is one worker's report that the job's all-reduce ring has broken.
 type Blame struct {
-	// Worker is the member that reports; empty if the leader itself noticed.
+	// Worker is the member that made the report. It is empty if the leader itself noticed the failure.
 	Worker string `json:"worker"`
-	// Suspect is the neighbour that failed it; empty if unknown.
+	// Suspect is the ring neighbor with which communication failed. It is empty if that is unknown.
 	Suspect string `json:"suspect,omitempty"`
 	Error   string `json:"error"`
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
-// Unused says why the running job with this id does not use the workers that are free. It returns "" if none
-// are, or if they are about to be invited.
+// Unused explains why the running job with the given id does not use the cluster's free workers. It returns "" if no
+// worker is free, or if the free workers are about to be invited to the job.
 func Unused(s *State, v View, id string) string {
 	j := s.jobs[id]
 	if j == nil || j.Phase != Running || !v.Settled {
@@ -47,7 +47,8 @@ func (p *planner) unused(j *Job) string {
 	return p.unusableReasons(j)
 }
 
-// unusableReasons says why j can use none of the free workers. If the reasons differ, it names some workers of each.
+// unusableReasons explains why j cannot use any of the free workers. If there are several reasons, it lists a few
+// workers for each reason.
 func (p *planner) unusableReasons(j *Job) string {
 	const maxNames = 5
 	byReason := map[string][]Worker{}

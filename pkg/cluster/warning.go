@@ -5,25 +5,27 @@ import (
 	"strings"
 )
 
-// maxWarnings is the number of warnings that a job shows at once.
+// maxWarnings is the maximum number of warnings that a job shows at once.
 const maxWarnings = 16
 
-// Warning is a problem that a worker has with a job that goes on, such as a full disk.
+// Warning is a problem that a worker has reported but that does not stop the job, such as a full disk.
 type Warning struct {
 	Worker  string `json:"worker"`
 	Topic   string `json:"topic"`
 	Message string `json:"message"`
-	// Lasting marks a problem of the model, not of the worker. It outlasts the worker and the job.
+	// Lasting marks a problem of the model rather than of the worker. Such a warning stays after the worker has left
+	// and the job has ended.
 	Lasting bool `json:"lasting,omitempty"`
 }
 
-// warn replaces or withdraws the warning with the worker and the topic of a note.
+// warn records the warning in o, and replaces the same worker's earlier warning about the same topic. If o has no
+// message, warn only withdraws the earlier warning.
 func (j *Job) warn(c Command, o *Note) {
 	w := Warning{o.Worker, o.Topic, strings.ToValidUTF8(o.Message[:min(len(o.Message), maxMessage)], ""), o.Lasting}
 	k := j.Handover()
 	involved := j.Member(w.Worker) != nil || k != nil && slices.Contains(k.Workers, w.Worker)
 	if slices.Contains(j.Warnings, w) || j.Phase.Ended() || !involved && w.Message != "" {
-		return // repeated in a new session
+		return // Ignore duplicate and outdated warnings, which workers send again when they reconnect.
 	}
 	others := slices.DeleteFunc(slices.Clone(j.Warnings), func(v Warning) bool { return v.Worker == w.Worker && v.Topic == w.Topic })
 	switch {
@@ -38,8 +40,8 @@ func (j *Job) warn(c Command, o *Note) {
 	j.Warnings = others
 }
 
-// dropWarnings withdraws the warnings of processes that are not among the next members,
-// unless they are lasting.
+// dropWarnings withdraws the warnings of the worker processes that are not in next, the job's new list of members.
+// Warnings that are marked as Lasting stay.
 func (j *Job) dropWarnings(next []Member) {
 	j.Warnings = slices.DeleteFunc(slices.Clone(j.Warnings), func(w Warning) bool {
 		old := j.Member(w.Worker)
@@ -47,6 +49,6 @@ func (j *Job) dropWarnings(next []Member) {
 		return !stays && !w.Lasting
 	})
 	if len(j.Warnings) == 0 {
-		j.Warnings = nil // as after a snapshot
+		j.Warnings = nil // Use nil for an empty list, so that the job equals its copy restored from a snapshot.
 	}
 }
