@@ -69,7 +69,7 @@ func (j *Job) calibrate(now time.Time, slowdown, rate float64, change *placement
 	if change != nil && change.Fewer {
 		// Estimate how long another attempt with more workers would take.
 		attempt := min(since(now, j.GenerationAt), j.atLeast(suspension, 2*maxSuspensionSteps))
-		c.Ceiling, c.CeilingAt, c.CeilingFor = len(j.Members)-len(change.Leave), c.At, max(j.pause(now, change.Leave), restPerAttempt*attempt)
+		c.Ceiling, c.CeilingAt, c.CeilingFor = len(j.Members)-len(change.Leave), c.At, max(j.suspensionTime(now, change.Leave), restPerAttempt*attempt)
 	}
 	differs := func(a, b float64) bool { return max(a, b) > placement.Margin*min(a, b) }
 	news, reason := differs(slowdown, cmp.Or(old.Compute, 1)), fmt.Sprintf("it computes %.3g times as long as estimated", slowdown)

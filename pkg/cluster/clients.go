@@ -113,10 +113,10 @@ func (j *Job) dropLostClient(c Command) {
 	}
 }
 
-// skip excludes the time that the job waited for its client from the measured durations of its startup and its steps,
-// by moving the start times forward. Those durations determine how long the job keeps its workers, so waiting must not
-// inflate them.
-func (j *Job) skip(now time.Time, waited time.Duration) {
+// excludeClientWait excludes the time that the job waited for its client from the measured durations of its startup and
+// its steps, by moving the start times forward. Those durations determine how long the job keeps its workers, so
+// waiting must not inflate them.
+func (j *Job) excludeClientWait(now time.Time, waited time.Duration) {
 	postpone := func(t *time.Time) {
 		if waited > 0 && !t.IsZero() && t.Before(now) {
 			*t = t.Add(min(waited, now.Sub(*t)))
@@ -154,7 +154,7 @@ func (p *planner) shedsWorkers(j *Job) bool {
 func (p *planner) holdForClient(j *Job) {
 	reason := p.clients[j.ID].Reason()
 	if j.Phase.Holds() && len(j.Members) > 0 {
-		p.sound[j.ID] = j.Phase == Running && p.fault(j) == ""
+		p.intactIDs[j.ID] = j.Phase == Running && p.fault(j) == ""
 		p.suspend(j, "while "+reason)
 		return
 	}

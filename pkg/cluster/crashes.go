@@ -191,7 +191,7 @@ func (p *planner) crashes(j *Job) *Crashes {
 	}
 	// Workers that have come back with the same process were only disconnected, so they do not count as crashes.
 	c.Victims = slices.DeleteFunc(slices.Clone(c.Victims), func(m Member) bool {
-		return p.connected(m) || serves(j, Worker{ID: m.Worker, Incarnation: m.Incarnation})
+		return p.connected(m) || isMember(j, Worker{ID: m.Worker, Incarnation: m.Incarnation})
 	})
 	// Begin a new streak if the job has made lasting progress since the current streak began.
 	floor := maxCursor(j.durableCursor(), c.Started)

@@ -119,7 +119,7 @@ func (j *Job) recordMemberDeaths(s *State, c Command, o *Start) {
 		switch {
 		case !s.Writes(deathsVersion):
 			delete(deaths, m.Worker)
-		case known && !serves(j, Worker{ID: m.Worker, Incarnation: m.Incarnation}):
+		case known && !isMember(j, Worker{ID: m.Worker, Incarnation: m.Incarnation}):
 			d.Until = c.At // Job.survived measures the worker's time as a member from this point.
 			deaths[m.Worker] = d
 		}

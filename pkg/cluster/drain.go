@@ -71,33 +71,33 @@ func (r requirements) exceed(other requirements) bool {
 
 func (p *planner) editionOf(j *Job) uint32 { return cmp.Or(j.MinEdition, p.edition) }
 
-// welcome reports whether worker w is eligible for j: it supports the job's numerics version, has the job's labels, and
-// is not drained.
-func (p *planner) welcome(j *Job, w Worker) bool {
+// eligible reports whether worker w is eligible for j: it supports the job's numerics version, has the job's labels,
+// and is not drained.
+func (p *planner) eligible(j *Job, w Worker) bool {
 	return w.Edition >= j.MinEdition && p.state.Serves(w.ID, w.Labels, j.Labels)
 }
 
 // suitable returns the number of connected workers that are eligible for j, whether they are busy or not.
 func (p *planner) suitable(j *Job) int {
-	n, known := p.welcomed[p.requirements(j)]
+	n, known := p.suitableCounts[p.requirements(j)]
 	if !known {
 		for _, w := range p.ranked {
-			if w.Connected && p.welcome(j, w) {
+			if w.Connected && p.eligible(j, w) {
 				n++
 			}
 		}
-		p.welcomed[p.requirements(j)] = n
+		p.suitableCounts[p.requirements(j)] = n
 	}
 	return n
 }
 
-// unwelcome returns a message about the members that must leave j because they are drained or lack its labels. It
-// returns "" if there are none.
-func (p *planner) unwelcome(j *Job) string {
+// ineligibleMembers returns a message about the members that must leave j because they are drained or lack its labels.
+// It returns "" if there are none.
+func (p *planner) ineligibleMembers(j *Job) string {
 	var why []string
 	for _, m := range j.Members {
 		switch w, alive := p.alive[m.Worker]; {
-		case !alive || !serves(j, w) || p.owner[w.ID] != j || p.welcome(j, w):
+		case !alive || !isMember(j, w) || p.owner[w.ID] != j || p.eligible(j, w):
 		case p.state.drained[w.ID]:
 			why = append(why, w.ID+" is drained")
 		default:
@@ -110,12 +110,12 @@ func (p *planner) unwelcome(j *Job) string {
 // evict removes those members from a running job that are drained or lack its labels. If the remaining members cannot
 // continue alone, it suspends the job.
 func (p *planner) evict(j *Job) {
-	why := p.unwelcome(j)
+	why := p.ineligibleMembers(j)
 	if why == "" {
 		return
 	}
 	members, _ := p.membersAndGuests(j)
-	kept, _ := split(members, func(w Worker) bool { return p.welcome(j, w) })
+	kept, _ := split(members, func(w Worker) bool { return p.eligible(j, w) })
 	if p.suffice(j, kept) && advanced(j, kept, members) {
 		p.shrink(j, kept, why)
 	} else {

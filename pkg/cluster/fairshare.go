@@ -178,7 +178,7 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 			continue
 		}
 		_, giving := p.giving[from.ID]
-		given := p.spare(from, j, most, giving || p.rested(from, preemptAfter))
+		given := p.spare(from, j, most, giving || p.mayChangeRing(from, preemptAfter))
 		out, missing = append(out, given...), missing-len(given)
 		if from.Owner != j.Owner {
 			room -= len(given)
@@ -187,39 +187,39 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	return out
 }
 
-// surplus returns how many workers the running job from may be asked to give to the job to. Normally these are the
-// workers beyond its fair share. If to has stricter requirements (labels or numerics version) and at least the same
-// priority, it may take any of the workers, because from can replace them with others.
-func (p *planner) surplus(from, to *Job) int {
-	if p.requirements(to).exceed(p.requirements(from)) && p.byPriority(to, from) <= 0 {
-		return len(p.owned[from.ID])
+// surplus returns how many workers the running job donor may be asked to give to the job recipient. Normally these are
+// the workers beyond the donor's fair share. If the recipient has stricter requirements (labels or numerics version)
+// and at least the same priority, it may take any of the workers, because the donor can replace them with others.
+func (p *planner) surplus(donor, recipient *Job) int {
+	if p.requirements(recipient).exceed(p.requirements(donor)) && p.byPriority(recipient, donor) <= 0 {
+		return len(p.owned[donor.ID])
 	}
-	return len(p.owned[from.ID]) - p.share[from.ID]
+	return len(p.owned[donor.ID]) - p.share[donor.ID]
 }
 
-// spare returns up to n workers that the running job from can give to the job to.
+// spare returns up to n workers that the running job donor can give to the job recipient.
 //
-// It first picks workers that are only invited. If rested is true, meaning that from may change its members now, it
-// then picks members that hold the training state of to, and then the slowest members. It leaves from the workers that
-// it needs for their memory or for its training state.
-func (p *planner) spare(from, to *Job, n int, rested bool) (given []Worker) {
-	if !rested && len(from.Invited) == 0 {
+// It first picks workers that are only invited. If mayGiveMembers is set, it then picks members that hold the
+// recipient's training state, and then the slowest members. The donor keeps the workers that it needs for their memory
+// or for its own training state.
+func (p *planner) spare(donor, recipient *Job, n int, mayGiveMembers bool) (given []Worker) {
+	if !mayGiveMembers && len(donor.Invited) == 0 {
 		return nil
 	}
-	kept, guests := p.membersAndGuests(from)
+	kept, guests := p.membersAndGuests(donor)
 	for _, w := range slices.Backward(guests) {
-		if len(given) < n && p.usable(to, w) {
+		if len(given) < n && p.usable(recipient, w) {
 			given = append(given, w)
 		}
 	}
-	if !rested || slices.ContainsFunc(kept, func(w Worker) bool { return !w.Connected }) {
+	if !mayGiveMembers || slices.ContainsFunc(kept, func(w Worker) bool { return !w.Connected }) {
 		return given
 	}
-	wanted, others := split(kept, func(w Worker) bool { return p.holds(to, w) })
+	wanted, others := split(kept, func(w Worker) bool { return p.holds(recipient, w) })
 	kept = append(others, wanted...)
 	for i := len(kept) - 1; i >= 0 && len(given) < n; i-- {
 		w := kept[i]
-		if kept = slices.Delete(kept, i, i+1); p.usable(to, w) && p.suffice(from, kept) {
+		if kept = slices.Delete(kept, i, i+1); p.usable(recipient, w) && p.suffice(donor, kept) {
 			given = append(given, w)
 		} else {
 			kept = append(kept, w)
@@ -234,7 +234,7 @@ func (p *planner) take(j *Job, chosen []Worker) {
 	var donors []*Job
 	taken := map[string]bool{}
 	for _, w := range chosen {
-		if from := p.owner[w.ID]; from != nil && from != j && p.sound[from.ID] && serves(from, w) {
+		if from := p.owner[w.ID]; from != nil && from != j && p.intactIDs[from.ID] && isMember(from, w) {
 			if taken[w.ID] = true; !slices.Contains(donors, from) {
 				donors = append(donors, from)
 			}

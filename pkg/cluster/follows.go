@@ -25,9 +25,9 @@ type Follows struct {
 	Turn  time.Time `json:"turn,omitzero"`
 }
 
-// succeed makes the new job j the successor of the job f.Job. The earlier job is cancelled if it has not ended yet, and
-// its result counts as collected. If that job cannot have j as a successor, j stays an ordinary new job.
-func (s *State) succeed(j *Job, f Follows, c Command) {
+// linkSuccessor makes the new job j the successor of the job f.Job. The earlier job is cancelled if it has not ended
+// yet, and its result counts as collected. If that job cannot have j as a successor, j stays an ordinary new job.
+func (s *State) linkSuccessor(j *Job, f Follows, c Command) {
 	id, _ := s.Resolve(f.Job) // Ignore the error: if the job is unknown, change fails below.
 	_, err := s.change(id, func(earlier *Job) error {
 		if earlier.Owner != j.Owner || earlier.Name != j.Name || earlier.Followed || !earlier.Supervised && !earlier.Fed {

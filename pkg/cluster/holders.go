@@ -45,9 +45,9 @@ func (p *planner) holds(j *Job, w Worker) bool {
 	return ok && at.Compare(p.required(j)) >= 0
 }
 
-// stateless reports whether j may start on workers that hold none of its training state. That is the case if the job
-// has no progress to lose, or if a durable checkpoint covers its progress.
-func (p *planner) stateless(j *Job) bool {
+// mayStartWithoutState reports whether j may start on workers that hold none of its training state. That is the case if
+// the job has no progress to lose, or if a durable checkpoint covers its progress.
+func (p *planner) mayStartWithoutState(j *Job) bool {
 	if floor := j.Floor(); floor != nil {
 		return floor.durable() && p.required(j) == floor.Cursor
 	}
@@ -56,23 +56,23 @@ func (p *planner) stateless(j *Job) bool {
 
 // continues reports whether one of the workers holds an up-to-date training state of j, or j has no training state yet.
 func (p *planner) continues(j *Job, workers []Worker) bool {
-	return j.Floor() == nil && p.stateless(j) || slices.ContainsFunc(workers, func(w Worker) bool { return p.holds(j, w) })
+	return j.Floor() == nil && p.mayStartWithoutState(j) || slices.ContainsFunc(workers, func(w Worker) bool { return p.holds(j, w) })
 }
 
-// advanced reports whether the subset some of the workers all includes a worker whose training state of j is at most
-// one step behind the best state in all.
-func advanced(j *Job, some, all []Worker) bool {
+// advanced reports whether a subset of the workers is enough to preserve j's progress. The subset must include a worker
+// whose training state is at most one step behind the most advanced state among all of the workers.
+func advanced(j *Job, subset, all []Worker) bool {
 	best := newest(j, all)
-	return slices.ContainsFunc(some, func(w Worker) bool { return w.Held[j.Key].Compare(best) >= 0 })
+	return slices.ContainsFunc(subset, func(w Worker) bool { return w.Held[j.Key].Compare(best) >= 0 })
 }
 
-// lendable returns the workers that another job may take from the waiting job from. If progress beyond the last
+// lendable returns the workers that another job may take from the waiting job donor. If progress beyond the last
 // checkpoint would be lost, one worker that holds this progress is left out. Taking that worker requires suspending the
-// job, which saves a checkpoint.
-func (p *planner) lendable(from *Job) []Worker {
-	workers := p.workersOf(from)
-	i := slices.IndexFunc(workers, func(w Worker) bool { return p.holds(from, w) && !barred(from, w) })
-	if i < 0 || from.stepsBetween(from.floorCursor(), p.required(from)) <= 0 {
+// donor, which saves a checkpoint.
+func (p *planner) lendable(donor *Job) []Worker {
+	workers := p.workersOf(donor)
+	i := slices.IndexFunc(workers, func(w Worker) bool { return p.holds(donor, w) && !barred(donor, w) })
+	if i < 0 || donor.stepsBetween(donor.floorCursor(), p.required(donor)) <= 0 {
 		return workers
 	}
 	return slices.Delete(workers, i, i+1)

@@ -105,8 +105,8 @@ func invitation(j *Job, w Worker) *Invitation {
 // ready reports whether w is invited to j and has finished preparing the job.
 func ready(j *Job, w Worker) bool { return w.Ready == j.Key && invitation(j, w) != nil }
 
-// serves reports whether w is a member of the running or waiting job j, and has not restarted since it joined.
-func serves(j *Job, w Worker) bool {
+// isMember reports whether w is a member of the running or waiting job j, and has not restarted since it joined.
+func isMember(j *Job, w Worker) bool {
 	m := j.Member(w.ID)
 	return m != nil && j.Phase.Holds() && m.Incarnation == w.Incarnation
 }
@@ -123,7 +123,7 @@ func (p *planner) finishing(j *Job, w Worker) bool {
 // They wait for a while so that a burst of new workers joins together, which costs the job few restarts of its ring.
 func (p *planner) gathered(j *Job, workers []Worker) bool {
 	prepared, others := split(workers, func(w Worker) bool { return ready(j, w) })
-	return !slices.ContainsFunc(others, func(w Worker) bool { return !serves(j, w) }) || slices.ContainsFunc(prepared, func(w Worker) bool {
+	return !slices.ContainsFunc(others, func(w Worker) bool { return !isMember(j, w) }) || slices.ContainsFunc(prepared, func(w Worker) bool {
 		i := j.Invitation(w.ID)
 		return since(p.now, w.ReadyAt) >= min(max(w.ReadyAt.Sub(i.At), minGather), maxGather)
 	})
@@ -133,7 +133,7 @@ func (p *planner) gathered(j *Job, workers []Worker) bool {
 // must not have an intact ring. starters returns nil if j has to wait for workers that are still finishing a step of
 // another job.
 func (p *planner) starters(j *Job, chosen []Worker) []Worker {
-	present, _ := split(chosen, func(w Worker) bool { return serves(j, w) || ready(j, w) })
+	present, _ := split(chosen, func(w Worker) bool { return isMember(j, w) || ready(j, w) })
 	if j.Phase == Running && p.suffice(j, present) && advanced(j, present, chosen) {
 		return present
 	}
@@ -149,7 +149,7 @@ func (p *planner) starters(j *Job, chosen []Worker) []Worker {
 
 // join restarts j's ring with the invited workers that are ready, unless it is better to wait for more workers first.
 func (p *planner) join(j *Job) {
-	if len(j.Invited) == 0 || !p.rested(j, growAfter) {
+	if len(j.Invited) == 0 || !p.mayChangeRing(j, growAfter) {
 		return
 	}
 	members, guests := p.membersAndGuests(j)
@@ -171,7 +171,7 @@ func (p *planner) expectsMore(j *Job) bool {
 	}
 	byTime := func(a, b Invitation) int { return a.At.Compare(b.At) }
 	first, last := slices.MinFunc(j.Invited, byTime), slices.MaxFunc(j.Invited, byTime)
-	return since(p.now, first.At) < maxGather && since(p.now, last.At).Seconds() < max(p.priced(j).CopySeconds(), minGather.Seconds())
+	return since(p.now, first.At) < maxGather && since(p.now, last.At).Seconds() < max(p.placementJob(j).CopySeconds(), minGather.Seconds())
 }
 
 // grow invites more workers to the running job j, and withdraws the invitations that j no longer needs.
@@ -199,7 +199,7 @@ func (p *planner) grow(j *Job, fair bool) {
 		others = append(others, p.preemptible(j, len(members)+len(others))...)
 	}
 	o.Others = p.describe(j, others)
-	chosen := p.lookup(p.priced(j).Grow(o))
+	chosen := p.lookup(p.placementJob(j).Grow(o))
 	p.take(j, chosen)
 	p.keep(j, chosen)
 }

@@ -167,13 +167,13 @@ func (s *State) admits(user string, workers int) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has %s, and may have %d: %s",
-		ErrLimit, user, count(jobs, "unfinished job"), *limit.Jobs, instead(*limit.Jobs, "cancel one or wait for its end"))
+		ErrLimit, user, count(jobs, "unfinished job"), *limit.Jobs, limitAdvice(*limit.Jobs, "cancel one or wait for its end"))
 }
 
 // admitsWorkers returns ErrLimit if the given number of workers exceeds the user's worker limit.
 func (s *State) admitsWorkers(user string, workers int) error {
 	if n := s.limitOf(user).Workers; n != nil && workers > *n {
-		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, instead(*n, "lower workers.min"))
+		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, limitAdvice(*n, "lower workers.min"))
 	}
 	return nil
 }
@@ -186,9 +186,9 @@ func (s *State) AllowsPriority(user string, priority int) error {
 	return nil
 }
 
-// instead returns advice for a user whose job was rejected by a limit. If the limit is 0, no change to the job can
+// limitAdvice returns advice for a user whose job was rejected by a limit. If the limit is 0, no change to the job can
 // help, so the advice omits remedy.
-func instead(limit int, remedy string) string {
+func limitAdvice(limit int, remedy string) string {
 	const ask = "ask an administrator for more (lockstep cluster limit)"
 	if limit == 0 {
 		return ask
@@ -239,7 +239,7 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	}
 	// The first n workers have too little memory for the job, so look for larger ones.
 	var holder []Worker
-	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 && !p.stateless(j) {
+	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 && !p.mayStartWithoutState(j) {
 		holder = []Worker{from[i]}
 	}
 	others, _ := split(from, func(w Worker) bool { return !contains(holder, w) })

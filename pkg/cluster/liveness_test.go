@@ -151,7 +151,7 @@ func (l *lab) release() {
 		if j := l.state.memberOf(id); j != nil && j.Turn.Saving && w.Vacated == j.Key && w.VacatedGeneration == j.Generation {
 			l.disks[id][j.Key] = w.Held[j.Key]
 		}
-		maps.DeleteFunc(w.Held, func(key string, _ Cursor) bool { return !serves(l.state.jobs[key], w) })
+		maps.DeleteFunc(w.Held, func(key string, _ Cursor) bool { return !isMember(l.state.jobs[key], w) })
 		for key, at := range l.disks[id] {
 			if _, ok := w.Held[key]; !ok {
 				w.Held[key] = at
@@ -208,7 +208,7 @@ func (l *lab) checkWaits() {
 	}
 	for _, j := range p.jobs {
 		queue := fmt.Sprint(j.Owner, j.Priority)
-		usable, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) })
+		usable, _ := split(p.ranked, func(w Worker) bool { return p.eligible(j, w) && !barred(j, w) })
 		if n := len(j.fit(nil, usable, 0)); j.Phase.Ended() || first[queue] || n == 0 || n > p.quota(j.Owner) {
 			delete(l.served, j.ID)
 			continue

@@ -43,11 +43,11 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 	var holder []Worker
 	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 {
 		holder, from = from[i:i+1], slices.Delete(slices.Clone(from), i, i+1)
-	} else if !p.stateless(j) {
+	} else if !p.mayStartWithoutState(j) {
 		return nil, p.missing(j)
 	}
 	// The worker with the state may have too little memory, so try without it.
-	if chosen = j.fit(holder, from, n); chosen == nil && p.stateless(j) {
+	if chosen = j.fit(holder, from, n); chosen == nil && p.mayStartWithoutState(j) {
 		chosen = j.fit(nil, from, n)
 	}
 	if chosen == nil {
@@ -58,13 +58,13 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 		chosen = roomy
 	}
 	// Let package placement pick the subset that trains fastest.
-	members, others := split(chosen, func(w Worker) bool { return serves(j, w) })
+	members, others := split(chosen, func(w Worker) bool { return isMember(j, w) })
 	ring := p.describeRing(j, slices.Concat(members, others))
 	o := placement.Offer{Members: ring[:len(members)], Others: ring[len(members):], Most: len(chosen)}
 	if len(members) == 0 && p.allowed(j) > 0 {
 		o.Spare = p.contenders(j)
 	}
-	chosen = p.lookup(p.priced(j).Choose(o))
+	chosen = p.lookup(p.placementJob(j).Choose(o))
 	return chosen, explain(workersReady, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need))
 }
 
@@ -85,7 +85,7 @@ func (p *planner) tooFew(j *Job, free int) explanation {
 	text := fmt.Sprintf("%s: %s, %d free, %d alive", p.waitingForWorkers(j), needed, free, alive)
 	if missing := j.MinWorkers - len(p.alive); missing > 0 {
 		text += fmt.Sprintf("; start %d more, or ask for fewer", missing)
-	} else if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.sound[other.ID] || len(p.owned[other.ID]) > 0) }) {
+	} else if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.intactIDs[other.ID] || len(p.owned[other.ID]) > 0) }) {
 		cause.Kind = awaitsOtherJobs
 	}
 	return explanation{cause, text + p.excluded(j) + p.quarantineNote()}
@@ -125,12 +125,12 @@ func (p *planner) missing(j *Job) explanation {
 // have waited for a long time.
 func (p *planner) candidates(j *Job) []Worker {
 	members, guests := p.membersAndGuests(j)
-	running, restarted := split(members, func(w Worker) bool { return serves(j, w) })
+	running, restarted := split(members, func(w Worker) bool { return isMember(j, w) })
 	unusable := func(w Worker) bool { return !p.usable(j, w) }
 	out := append(slices.DeleteFunc(slices.Concat(running, guests, restarted), unusable), p.free(j)...)
 	first := len(out)
 	for _, b := range p.waiting {
-		lends := b != j && !p.active[b.ID] && !p.saving[b.ID] && (p.standings[b].place > p.standings[j].place || p.ripe(b))
+		lends := b != j && !p.active[b.ID] && !p.saving[b.ID] && (p.standings[b].place > p.standings[j].place || p.maySuspend(b))
 		if lends && (len(out) < j.maxMembers() || len(p.holding(j)) > 0 && slices.ContainsFunc(b.Members, func(m Member) bool { return p.holding(j)[m.Worker] })) {
 			out = append(out, slices.DeleteFunc(p.lendable(b), unusable)...)
 		}
@@ -153,7 +153,7 @@ func (p *planner) free(j *Job) (out []Worker) {
 	}
 	slices.SortFunc(out, p.byRank)
 	enough := len(out) + j.maxMembers()
-	if least := j.freeCapacity(p.smallest); least*j.MinWorkers < j.Lanes && least < j.capacity(p.ample) {
+	if least := j.freeCapacity(p.smallest); least*j.MinWorkers < j.Lanes && least < j.capacity(p.roomiest) {
 		enough = never
 	}
 	for _, rank := range p.owned[""] {
@@ -173,7 +173,7 @@ func (p *planner) usable(j *Job, w Worker) bool {
 	if other := p.claimed[w.ID]; other != nil && other != j && p.owner[w.ID] != j {
 		return false
 	}
-	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.lastResort(j, w))
+	return w.Connected && p.eligible(j, w) && !barred(j, w) && (p.useLastResort || !p.lastResort(j, w))
 }
 
 // lastResort reports whether j should take w only if it cannot run otherwise. That applies to a worker that is
@@ -280,7 +280,7 @@ func (p *planner) accused(j *Job) []string {
 		return out
 	}
 	// No member has two accusers. Consider the one that was kept out most often before.
-	times := func(w string) int { return j.strikes(p.now, w) }
+	times := func(w string) int { return j.recentSuspensions(p.now, w) }
 	worst := slices.MaxFunc(accused, func(a, b string) int { return cmp.Or(cmp.Compare(times(a), times(b)), cmp.Compare(a, b)) })
 	if j.Attempts >= soleAccuserAttempts || j.Attempts >= 1 && times(worst) > 0 {
 		return []string{worst}

@@ -27,7 +27,7 @@ func (j *Job) capacity(w Worker) int {
 // it has.
 func (j *Job) freeCapacity(w Worker) int {
 	lanes := placement.Capacity(j.Cost.Memory, j.Lanes, w.AvailableMemory, w.Threads)
-	if serves(j, w) {
+	if isMember(j, w) {
 		lanes = max(lanes, len(j.Member(w.ID).Lanes))
 	}
 	return min(lanes, j.capacity(w))
@@ -66,15 +66,15 @@ func (p *planner) need(j *Job) int {
 	n := len(j.fit(nil, p.workersOf(j), 0))
 	var r placement.Room
 	for i := 0; n == 0 && i < len(p.largest) && r.Workers < j.maxMembers(); i++ {
-		if w := p.ranked[p.largest[i]]; p.welcome(j, w) {
+		if w := p.ranked[p.largest[i]]; p.eligible(j, w) {
 			if r = r.With(j.capacity(w)); r.Holds(j.limits()) {
 				n = r.Workers
 			}
 		}
 	}
 	if n == 0 { // The job may still fit on workers with fewer threads, which need less memory.
-		welcome, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) })
-		if n = cmp.Or(len(j.fit(nil, welcome, 0)), never); len(welcome) < j.MinWorkers {
+		eligible, _ := split(p.ranked, func(w Worker) bool { return p.eligible(j, w) })
+		if n = cmp.Or(len(j.fit(nil, eligible, 0)), never); len(eligible) < j.MinWorkers {
 			n = j.MinWorkers
 		}
 	}
@@ -82,16 +82,16 @@ func (p *planner) need(j *Job) int {
 	return n
 }
 
-// measureMemory sorts the workers by memory into p.largest. It also sets p.smallest and p.ample, two imaginary workers
-// that bound the capacity of every real worker from below and from above.
+// measureMemory sorts the workers by memory into p.largest. It also sets p.smallest and p.roomiest, two imaginary
+// workers that bound the capacity of every real worker from below and from above.
 func (p *planner) measureMemory() {
 	memory := func(rank int) int64 { return cmp.Or(p.ranked[rank].Memory, math.MaxInt64) }
-	p.largest, p.smallest, p.ample = make([]int, len(p.ranked)), Worker{Memory: math.MaxInt64, AvailableMemory: math.MaxInt64}, Worker{Threads: math.MaxInt32}
+	p.largest, p.smallest, p.roomiest = make([]int, len(p.ranked)), Worker{Memory: math.MaxInt64, AvailableMemory: math.MaxInt64}, Worker{Threads: math.MaxInt32}
 	for rank, w := range p.ranked {
 		p.largest[rank] = rank
 		p.smallest.Memory, p.smallest.Threads = min(p.smallest.Memory, memory(rank)), max(p.smallest.Threads, w.Threads)
 		p.smallest.AvailableMemory = min(p.smallest.AvailableMemory, cmp.Or(w.AvailableMemory, math.MaxInt64))
-		p.ample.Memory, p.ample.Threads = max(p.ample.Memory, memory(rank)), min(p.ample.Threads, w.Threads)
+		p.roomiest.Memory, p.roomiest.Threads = max(p.roomiest.Memory, memory(rank)), min(p.roomiest.Threads, w.Threads)
 	}
 	slices.SortStableFunc(p.largest, func(a, b int) int { return cmp.Compare(memory(b), memory(a)) })
 }
@@ -99,7 +99,7 @@ func (p *planner) measureMemory() {
 // lacksMemory returns a message that explains why j does not fit into the memory of the live workers, and what the user
 // can do.
 func (p *planner) lacksMemory(j *Job) string {
-	w := p.ranked[p.largest[slices.IndexFunc(p.largest, func(rank int) bool { return p.welcome(j, p.ranked[rank]) })]]
+	w := p.ranked[p.largest[slices.IndexFunc(p.largest, func(rank int) bool { return p.eligible(j, p.ranked[rank]) })]]
 	workers, has := j.maxMembers(), gigabytes(float64(w.Memory))
 	if lanes := j.capacity(w); lanes > 0 && lanes*workers >= j.Lanes {
 		if w.Memory == 0 {

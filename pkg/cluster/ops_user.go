@@ -188,7 +188,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		j.log(c.At, c.Node, "%s", note)
 	}
 	if o.Follows.Job != "" {
-		s.succeed(j, o.Follows, c)
+		s.linkSuccessor(j, o.Follows, c)
 	}
 	s.put(j)
 	return j.ID, nil

@@ -41,11 +41,11 @@ func (o *Progress) apply(s *State, c Command) (string, error) {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
-		j.skip(c.At, o.Waited)
+		j.excludeClientWait(c.At, o.Waited)
 		if t := &j.Turn; !t.Began.IsZero() && t.Trains.IsZero() && o.Cursor.Compare(j.Cursor) > 0 {
 			t.Trains = c.At
 		}
-		j.clock(c.At, o.Cursor)
+		j.recordTiming(c.At, o.Cursor)
 		j.advance(o.Cursor)
 		j.extend(o.History)
 		return nil

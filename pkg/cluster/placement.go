@@ -41,8 +41,8 @@ type Network struct {
 	Tuning bool
 }
 
-// priced converts j to the form in which package placement estimates its speed on different workers.
-func (p *planner) priced(j *Job) *placement.Job {
+// placementJob converts j to the form in which package placement estimates its speed on different workers.
+func (p *planner) placementJob(j *Job) *placement.Job {
 	out := &placement.Job{Cost: j.Cost, Limits: j.limits(), Prefer: j.PreferWorkers, Link: placement.AssumedLink(j.Cost.Plan),
 		Slowdown: j.Calibration.Compute, Done: j.stepsBetween(Cursor{}, j.Reached), StepTime: j.Timing.Step(), Age: p.now.Sub(j.GenerationAt) - j.Timing.Startup}
 	out.Link.BitsPerSecond, _ = j.link(p.now, p.clusterLink)
@@ -120,11 +120,11 @@ func (p *planner) most(j *Job) int {
 	}
 	members, others := p.membersAndGuests(j)
 	for i := 0; i < len(p.ranked) && len(members)+len(others) < most; i++ {
-		if w := p.ranked[i]; p.owner[w.ID] != j && p.welcome(j, w) && j.capacity(w) > 0 {
+		if w := p.ranked[i]; p.owner[w.ID] != j && p.eligible(j, w) && j.capacity(w) > 0 {
 			others = append(others, w)
 		}
 	}
-	chosen := p.priced(j).Choose(placement.Offer{Members: p.describe(j, members), Others: p.describe(j, others), Most: most})
+	chosen := p.placementJob(j).Choose(placement.Offer{Members: p.describe(j, members), Others: p.describe(j, others), Most: most})
 	return cmp.Or(len(chosen), len(members)+len(others))
 }
 
@@ -132,7 +132,7 @@ func (p *planner) most(j *Job) int {
 // Workers that are removed from the ring are kept out with exponential backoff.
 func (p *planner) review(j *Job) {
 	members := p.ring(j)
-	if !p.rested(j, j.atLeast(reviewAfter, reviewSteps)) || slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) {
+	if !p.mayChangeRing(j, j.atLeast(reviewAfter, reviewSteps)) || slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) {
 		return
 	}
 	// A job that is at its maximum size cannot grow, but may be faster on a single other worker.
@@ -141,10 +141,10 @@ func (p *planner) review(j *Job) {
 		spare = p.contenders(j)
 	}
 	ring := p.describeRing(j, members)
-	measured, exact := p.priced(j).Measure(ring)
+	measured, exact := p.placementJob(j).Measure(ring)
 	change := measured.Review(ring, spare)
 	rearranges := change != nil && len(change.Leave) == 0
-	if rearranges && !p.rested(j, j.backoff(reviewAfter, reviewSteps, j.Balanced)) {
+	if rearranges && !p.mayChangeRing(j, j.backoff(reviewAfter, reviewSteps, j.Balanced)) {
 		return
 	}
 	if p.machines > 1 && j.Cost.Forward > 0 && measured.Settled(ring) && (change == nil || !change.Links) {
@@ -174,7 +174,7 @@ func Slow(s *State, v View) map[string]string {
 		if j.Phase != Running || p.fault(j) != "" {
 			continue
 		}
-		if why := p.priced(j).Slow(p.describe(j, p.ring(j))); why != "" {
+		if why := p.placementJob(j).Slow(p.describe(j, p.ring(j))); why != "" {
 			slow[j.ID] = why
 		}
 	}

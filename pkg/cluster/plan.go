@@ -122,7 +122,7 @@ func (d Decision) String() string {
 //  4. A running job's work is redistributed, its ring is reordered, or some of its workers are removed, if
 //     measurements show that this makes it faster (see review).
 //
-// An intact ring is changed only after it has made progress (see rested). A job that keeps killing its workers
+// An intact ring is changed only after it has made progress (see mayChangeRing). A job that keeps killing its workers
 // fails (see [Crashes]). A job that waits for its client yields its workers (see idle).
 //
 // A job that has a complete checkpoint starts only with a worker whose training state is at least as advanced, or from
@@ -156,7 +156,7 @@ func Plan(s *State, v View) []Decision {
 		case j.Phase == Running && p.reclaims(j):
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
-			p.intact, p.sound[j.ID] = append(p.intact, j), true
+			p.intact, p.intactIDs[j.ID] = append(p.intact, j), true
 		case p.killsWorkers(j):
 			return []Decision{p.failForCrashes(j)}
 		case p.share[j.ID] > 0 || p.active[j.ID]:
@@ -244,17 +244,17 @@ type planner struct {
 
 	clients map[string]ClientWait // the jobs that are waiting for their clients, by id
 
-	largest         []int                // indexes into ranked, sorted by the workers' memory, largest first
-	smallest, ample Worker               // imaginary workers whose capacities are a lower and an upper bound for all real workers
-	needs           map[string]int       // caches the results of need, by job id
-	requires        map[string]Cursor    // caches the results of required, by job id
-	welcomed        map[requirements]int // caches the results of suitable
+	largest            []int                // indexes into ranked, sorted by the workers' memory, largest first
+	smallest, roomiest Worker               // imaginary workers whose capacities are a lower and an upper bound for all real workers
+	needs              map[string]int       // caches the results of need, by job id
+	requires           map[string]Cursor    // caches the results of required, by job id
+	suitableCounts     map[requirements]int // caches the results of suitable
 
 	standings map[*Job]*standing // the queue position of each unfinished job
 	share     map[string]int     // job id -> the job's fair share of the workers
 	promised  map[string]int     // user -> the number of workers that the user's jobs are entitled to but still waiting for
 	intact    []*Job             // the running jobs whose rings have no fault, in queue order
-	sound     map[string]bool    // the ids of the jobs in intact, as a set
+	intactIDs map[string]bool    // the ids of the jobs in intact, as a set
 	donors    []*Job             // the jobs in intact that may have more workers than their fair share
 
 	occupants []*Job          // the running and waiting jobs that hold workers, in queue order
@@ -262,19 +262,19 @@ type planner struct {
 	saving    map[string]bool // the ids of the jobs that are saving a checkpoint in order to be suspended
 	claimed   map[string]*Job // worker id -> the job that will get the worker once it is free; see makeRoom
 
-	started   map[string]*Start        // job id -> the Start that this call of Plan has decided on for the job
-	placed    map[string]bool          // the ids of the workers that are members in any of those Start operations
-	giving    map[string]int           // job id -> the index of the decision in which the job gives up workers
-	leaving   map[string]time.Duration // worker id -> how long the worker may take to finish a step of its old job
-	decisions []Decision
-	lenient   bool // If set, workers that a job normally avoids are usable too; see lastResort.
+	started       map[string]*Start        // job id -> the Start that this call of Plan has decided on for the job
+	placed        map[string]bool          // the ids of the workers that are members in any of those Start operations
+	giving        map[string]int           // job id -> the index of the decision in which the job gives up workers
+	leaving       map[string]time.Duration // worker id -> how long the worker may take to finish a step of its old job
+	decisions     []Decision
+	useLastResort bool // If set, workers that a job normally avoids are usable too; see lastResort.
 }
 
 func newPlanner(s *State, v View) *planner {
 	p := &planner{
 		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining, stopped: v.Stopped, refused: incompatibleNote(v.Incompatible),
-		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{}, promised: map[string]int{},
-		welcomed: map[requirements]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
+		needs: map[string]int{}, requires: map[string]Cursor{}, intactIDs: map[string]bool{}, promised: map[string]int{},
+		suitableCounts: map[requirements]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},
 		clients: v.Clients,
 	}

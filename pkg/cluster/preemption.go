@@ -38,7 +38,7 @@ func (p *planner) makeRoom(j *Job) {
 	victims = slices.DeleteFunc(victims, func(other *Job) bool {
 		return !slices.ContainsFunc(chosen, func(w Worker) bool { return p.owner[w.ID] == other })
 	})
-	if !slices.ContainsFunc(victims, func(other *Job) bool { return !p.ripe(other) }) {
+	if !slices.ContainsFunc(victims, func(other *Job) bool { return !p.maySuspend(other) }) {
 		for _, other := range victims {
 			p.suspend(other, p.inFavourOf(j, other))
 		}
@@ -49,9 +49,9 @@ func contains(workers []Worker, w Worker) bool {
 	return slices.ContainsFunc(workers, func(other Worker) bool { return other.ID == w.ID })
 }
 
-// usableOf returns those workers of the job from that the job to can use.
-func (p *planner) usableOf(from, to *Job) []Worker {
-	return slices.DeleteFunc(p.workersOf(from), func(w Worker) bool { return !p.usable(to, w) })
+// usableOf returns those workers of the job donor that the job recipient can use.
+func (p *planner) usableOf(donor, recipient *Job) []Worker {
+	return slices.DeleteFunc(p.workersOf(donor), func(w Worker) bool { return !p.usable(recipient, w) })
 }
 
 // obtainable returns the workers that j can get soon without any further job being suspended. These are its usual
@@ -86,7 +86,7 @@ func (p *planner) victims(j *Job) (all []*Job) {
 		}
 	}
 	blocks := func(other *Job) bool {
-		return !p.stateless(j) && slices.ContainsFunc(p.workersOf(other), func(w Worker) bool { return p.holds(j, w) })
+		return !p.mayStartWithoutState(j) && slices.ContainsFunc(p.workersOf(other), func(w Worker) bool { return p.holds(j, w) })
 	}
 	slices.SortStableFunc(all, func(a, b *Job) int {
 		return cmp.Or(falseFirst(blocks(b), blocks(a)), falseFirst(p.share[a.ID] > 0, p.share[b.ID] > 0))
@@ -128,7 +128,7 @@ func (p *planner) makeRoomToGrow(j *Job) {
 		}
 	}
 	for _, other := range slices.Backward(p.occupants) {
-		if p.share[other.ID] == 0 && p.ripe(other) && (other.Turn.Ended.IsZero() || !p.inTurn(other)) {
+		if p.share[other.ID] == 0 && p.maySuspend(other) && (other.Turn.Ended.IsZero() || !p.inTurn(other)) {
 			o.Others = append(o.Others, p.describe(j, p.usableOf(other, j))...)
 		}
 	}
@@ -137,7 +137,7 @@ func (p *planner) makeRoomToGrow(j *Job) {
 	}
 	// Offer the free workers too, because they may speed j up only in combination with the others.
 	o.Others = append(p.describe(j, p.free(j)), o.Others...)
-	for _, w := range p.priced(j).Grow(o)[len(o.Members):] {
+	for _, w := range p.placementJob(j).Grow(o)[len(o.Members):] {
 		p.claimed[w.ID] = j
 		if other := p.owner[w.ID]; other != nil && !p.saving[other.ID] {
 			p.suspend(other, p.inFavourOf(j, other))
@@ -156,7 +156,7 @@ func (p *planner) enforceQuotas(queue []*Job) {
 	}
 	for _, j := range slices.Backward(p.intact) {
 		quota := p.quota(j.Owner)
-		if max(needed[j.Owner], p.busy[j.Owner]) <= quota || !p.ripe(j) {
+		if max(needed[j.Owner], p.busy[j.Owner]) <= quota || !p.maySuspend(j) {
 			continue
 		}
 		why := fmt.Sprintf("because %s may have %s at once", j.Owner, count(quota, "worker"))

@@ -61,7 +61,7 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 		m.horizon = s.last
 	}
 	if o.WentBack || from.Last > s.last {
-		m.forgot()
+		m.markWentBack()
 	}
 	// Merge in order of dependency: a search refers to its jobs.
 	m.mergeAccess()
@@ -79,7 +79,7 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	}
 	// The source cannot bring back the jobs in Seen, so report those that the state lacks as lost.
 	for _, t := range o.Seen {
-		if h := s.searches[t.ID]; (h == nil || !h.trace().is(t)) && m.twin(t) == nil && !m.wasRemoved(t) {
+		if h := s.searches[t.ID]; (h == nil || !h.trace().is(t)) && m.ownRecordOf(t) == nil && !m.wasRemoved(t) {
 			m.lose(t)
 		}
 	}
@@ -112,10 +112,10 @@ type merger struct {
 	found   Finding
 }
 
-// forgot notes that the state has gone back in time, and advances the job numbering past all numbers that the forgotten
-// state may have assigned. It skips to the current Unix time. That is high enough unless the cluster has queued more
-// than one job per second, on average, since it last went back.
-func (m *merger) forgot() {
+// markWentBack notes that the state has gone back in time, and advances the job numbering past all numbers that the
+// forgotten state may have assigned. It skips to the current Unix time. That is high enough unless the cluster has
+// queued more than one job per second, on average, since it last went back.
+func (m *merger) markWentBack() {
 	m.news, m.last = true, max(m.last, m.op.State.Last, uint64(max(m.c.At.Unix(), 0)))
 	m.recovery.Skipped = m.last
 }
@@ -130,7 +130,7 @@ func (m *merger) mergeSettings() {
 		m.limits = union(m.limits, from.Limits)
 	}
 	if ids := m.ids.inherit(from.IDs); len(from.IDs) > 0 && len(ids) > len(m.ids) {
-		m.forgot()
+		m.markWentBack()
 		m.ids = ids
 	}
 	if len(from.Deleted) > 0 {

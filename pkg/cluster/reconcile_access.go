@@ -55,7 +55,7 @@ func (m *merger) heldByRevoked() func(Token) bool {
 func (m *merger) mergeToken(t Token, own []Identity) {
 	i, current := indexOfToken(m.tokens, t.ID), t.Expires.IsZero() || m.c.At.Sub(t.Expires) < keepExpired
 	if i < 0 && current {
-		m.forgot()
+		m.markWentBack()
 	}
 	switch {
 	case i < 0 && (current || m.op.At.IsZero()):
@@ -103,7 +103,7 @@ func (m *merger) revoke(r Revocation, own []Identity) {
 		}
 		rest = rest[1:]
 	}
-	m.forgot()
+	m.markWentBack()
 	m.revoked, m.found.Revoked = slices.Concat(m.revoked[:i], []Revocation{r}, rest), append(m.found.Revoked, r.Name)
 	if !undo {
 		return
@@ -122,7 +122,7 @@ func (m *merger) revokeToken(i int, own []Identity) {
 	if m.tokens[i].Revoked {
 		return
 	}
-	m.forgot()
+	m.markWentBack()
 	m.tokens = slices.Clone(m.tokens)
 	m.tokens[i].Revoked, m.found.Revoked = true, append(m.found.Revoked, "token "+m.tokens[i].ID)
 	known := m.op.State.Identities

@@ -51,7 +51,7 @@ func (m *merger) mergeDataTrace(t dataTrace) {
 	m.reserveDataNumber(t.Name, v.Number)
 
 	d := cmp.Or(m.data[t.Name], &DataSet{Last: m.forgottenData})
-	if v.Root != "" && (!d.knows(v.Number) || m.givenAgain(t.Name, v)) {
+	if v.Root != "" && (!d.knows(v.Number) || m.numberReused(t.Name, v)) {
 		m.lose(v.trace(t.Name))
 	}
 }
@@ -61,12 +61,12 @@ func (m *merger) mergeDataTrace(t dataTrace) {
 func (m *merger) reserveDataNumber(name string, number int) {
 	if m.Writes(skipsDataNumbers) && number > m.lastDataNumber(name) {
 		m.last = max(m.last, dataEpoch+uint64(number))
-		m.forgot()
+		m.markWentBack()
 	}
 }
 
-// givenAgain reports whether the state has reused the number of version v for different files.
-func (s *State) givenAgain(name string, v DataVersion) bool {
+// numberReused reports whether the state has reused the number of version v for different files.
+func (s *State) numberReused(name string, v DataVersion) bool {
 	own, err := s.DataVersion(name, v.Number)
 	return err == nil && own.Root != v.Root
 }
@@ -88,7 +88,7 @@ func (m *merger) mergeData(other *DataSet) {
 	for _, v := range other.Versions {
 		if !d.knows(v.Number) {
 			m.regainVersion(&d, v)
-		} else if m.givenAgain(d.Name, v) {
+		} else if m.numberReused(d.Name, v) {
 			m.lose(v.trace(d.Name))
 		}
 	}
@@ -109,7 +109,7 @@ func (m *merger) mergeData(other *DataSet) {
 
 // regainVersion adds a version that the state had forgotten back to the dataset d, and records that for the operator.
 func (m *merger) regainVersion(d *DataSet, v DataVersion) {
-	m.forgot()
+	m.markWentBack()
 	m.found.Data = append(m.found.Data, DataRef(d.Name, v.Number))
 	d.Versions = append(slices.Clip(d.Versions), v)
 	slices.SortFunc(d.Versions, func(a, b DataVersion) int { return cmp.Compare(a.Number, b.Number) })

@@ -10,7 +10,7 @@ import (
 // mergeJob merges the source's record of a job into the state. It adds the job if the state has forgotten it. If the
 // state has the job but has forgotten that it succeeded, mergeJob adds the result.
 func (m *merger) mergeJob(other *Job) {
-	j, own := *other, m.twin(other.trace())
+	j, own := *other, m.ownRecordOf(other.trace())
 	// Convert the end time from the source's elapsed-time counter to this cluster's.
 	j.EndedAfter += m.passed - m.op.State.Passed
 	switch {
@@ -34,7 +34,7 @@ func (m *merger) mergeJob(other *Job) {
 		return
 	case m.numberTaken(j.Number):
 		// The job's number has been reused, so keep the successful job under a new id.
-		m.forgot()
+		m.markWentBack()
 		m.last++
 		j.ID, j.Number, j.Search = fmt.Sprintf("%s-%d", j.Name, m.last), m.last, ""
 		j.log(m.c.At, m.c.Node, "this was %s, whose number was given again after the cluster went back in time", other.ID)
@@ -107,34 +107,34 @@ func (j *Job) mergeCall(other *Job) {
 // mergeSearch merges the source's record of a hyperparameter search into the state, as mergeJob does for a job. The
 // jobs of the search must have been merged first.
 func (m *merger) mergeSearch(other *Search) {
-	h, own, t := *other, m.searches[other.ID], other.trace()
-	known := own != nil && own.trace().is(t)
+	search, own, trace := *other, m.searches[other.ID], other.trace()
+	known := own != nil && own.trace().is(trace)
 	switch {
-	case known && own.Phase == Running && h.Phase == Succeeded:
-		_, _ = m.endSearch(m.c, h.ID, Succeeded, "") // Ignore the error: ending a running search cannot fail.
-	case known || m.wasRemoved(t):
+	case known && own.Phase == Running && search.Phase == Succeeded:
+		_, _ = m.endSearch(m.c, search.ID, Succeeded, "") // Ignore the error: ending a running search cannot fail.
+	case known || m.wasRemoved(trace):
 		return
 	case own != nil:
-		m.lose(t)
+		m.lose(trace)
 		return
 	}
-	h.EndedAfter += m.passed - m.op.State.Passed
-	h.Trials = slices.Clone(h.Trials)
-	for i, trial := range h.Trials {
+	search.EndedAfter += m.passed - m.op.State.Passed
+	search.Trials = slices.Clone(search.Trials)
+	for i, trial := range search.Trials {
 		// The id of the trial's job now belongs to an unrelated job, so drop the reference.
-		if j := m.find(trial.Job); j != nil && j.Search != h.ID {
-			if h.Trials[i].Job = ""; h.Best == j.ID {
-				h.Best = ""
+		if j := m.find(trial.Job); j != nil && j.Search != search.ID {
+			if search.Trials[i].Job = ""; search.Best == j.ID {
+				search.Best = ""
 			}
 		}
 	}
-	m.searches[h.ID] = &h
-	m.regain(t, h.ID)
+	m.searches[search.ID] = &search
+	m.regain(trace, search.ID)
 }
 
-// twin returns the state's own record of the job that t identifies, or nil. It also finds a job that has been given a
-// new id.
-func (s *State) twin(t JobTrace) *Job {
+// ownRecordOf returns the state's own record of the job that t identifies, or nil. It also finds a job that has been
+// given a new id.
+func (s *State) ownRecordOf(t JobTrace) *Job {
 	for _, id := range []string{t.ID, idOf(t.Key), s.renamed[t.Key]} {
 		if j := s.find(id); j != nil && j.SubmittedAt.Equal(t.SubmittedAt) {
 			return j

@@ -64,7 +64,7 @@ func (s *State) Recovery() Recovery { return s.recovery }
 // lose adds a job that cannot be recovered to the operator's list of lost jobs.
 func (m *merger) lose(t JobTrace) {
 	if lost := m.recovery.Lost; !slices.ContainsFunc(lost, t.is) {
-		m.forgot()
+		m.markWentBack()
 		m.recovery.Lost = tail(append(slices.Clip(lost), t), maxLost)
 	}
 }
@@ -79,7 +79,7 @@ func (m *merger) unlose(t JobTrace) {
 // regain records for the operator that the job t was recovered under the given id, which may differ from its original
 // id.
 func (m *merger) regain(t JobTrace, id string) {
-	if m.forgot(); id != t.ID {
+	if m.markWentBack(); id != t.ID {
 		id = t.ID + " as " + id
 	}
 	m.found.Jobs, m.found.Named = m.found.Jobs+1, append(m.found.Named, id)

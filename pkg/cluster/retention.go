@@ -46,7 +46,7 @@ func retain(s *State, recent []*Job, keep time.Duration) []Decision {
 			r.decisions = append(r.decisions, Decision{j.ID, fmt.Sprintf("%d jobs have succeeded since; its model stays", MaxEnded), &Archive{Job: j.ID}})
 		}
 	}
-	r.thin(expendable)
+	r.deleteExcess(expendable)
 	for i := 0; keep > 0 && i < len(r.state.archive); i++ {
 		if j := r.state.archive[i]; r.expired(j.EndedAfter) {
 			r.expire(&Delete{Job: j.ID}, j.EndedAfter)
@@ -58,9 +58,10 @@ func retain(s *State, recent []*Job, keep time.Duration) []Decision {
 
 func byEnd(a, b *Job) int { return cmp.Or(a.EndedAt.Compare(b.EndedAt), byNumber(a, b)) }
 
-// thin deletes failed jobs, cancelled jobs and losing trials until only MaxEnded of them remain. It always deletes a
-// job of the user who has the most. Among a user's jobs, losing trials go first, and then the jobs that ended earliest.
-func (r *retention) thin(jobs []*Job) {
+// deleteExcess deletes failed jobs, cancelled jobs and losing trials until only MaxEnded of them remain. It always
+// deletes a job of the user who has the most. Among a user's jobs, losing trials go first, and then the jobs that ended
+// earliest.
+func (r *retention) deleteExcess(jobs []*Job) {
 	if len(jobs) <= MaxEnded {
 		return
 	}

@@ -42,7 +42,7 @@ func (s *script) answer(prepared func(worker string) bool) {
 	for _, id := range slices.Sorted(maps.Keys(s.workers)) {
 		w := s.workers[id]
 		j := s.state.jobs[s.state.reserved[id]]
-		if j != nil && j.Turn.Saving && serves(j, w) && prepared(id) {
+		if j != nil && j.Turn.Saving && isMember(j, w) && prepared(id) {
 			if at, ok := w.Held[j.Key]; !ok || at.Compare(j.Reached) < 0 {
 				w.Held[j.Key] = j.Reached
 			}

@@ -149,7 +149,7 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 		return "", err
 	}
 	if n := s.limitOf(o.Owner).Jobs; n != nil && running >= *n {
-		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), instead(*n, "cancel a search or wait for its end"))
+		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), limitAdvice(*n, "cancel a search or wait for its end"))
 	}
 	// In log version 1, starting a search also dropped old searches. In later versions, Plan decides that.
 	for i := 0; c.version1 && i < len(ended)-MaxEndedSearches; i++ {

@@ -32,7 +32,7 @@ func (p *planner) place(j *Job) {
 	someStayOut := len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 || j.freeCapacity(p.smallest) == 0
 	// Try again with the workers that the job normally avoids, because that is better than not running at all.
 	if chosen == nil && someStayOut {
-		p.lenient = true
+		p.useLastResort = true
 		all := p.candidates(j)
 		if more := p.offer(j, all, 0); len(all) > len(kept) || len(all) >= j.maxMembers() || len(more) > len(offer) {
 			if last, ready := p.choose(j, more); last != nil {
@@ -40,7 +40,7 @@ func (p *planner) place(j *Job) {
 			}
 			out = slices.DeleteFunc(out, func(id string) bool { return slices.ContainsFunc(chosen, func(w Worker) bool { return w.ID == id }) })
 		}
-		p.lenient = false
+		p.useLastResort = false
 	}
 	if chosen == nil && p.unrecoverable(j) {
 		p.giveUp(j)
@@ -49,8 +49,8 @@ func (p *planner) place(j *Job) {
 	switch {
 	case chosen != nil:
 		p.launch(j, chosen, out, fault, why)
-	case j.Phase.Holds() && p.unwelcome(j) != "":
-		p.suspend(j, "because "+p.unwelcome(j))
+	case j.Phase.Holds() && p.ineligibleMembers(j) != "":
+		p.suspend(j, "because "+p.ineligibleMembers(j))
 	case (len(offer) >= p.need(j) || p.share[j.ID] > 0) && p.rewinds(j):
 		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(), &Rewind{Job: j.ID, Generation: j.Generation}})
 	default:
@@ -66,9 +66,9 @@ func (p *planner) place(j *Job) {
 		p.hold(j, fault, why)
 		// Also consider workers that are short of free memory, because the jobs to be suspended may be using that
 		// memory.
-		p.lenient = j.freeCapacity(p.smallest) == 0
+		p.useLastResort = j.freeCapacity(p.smallest) == 0
 		p.makeRoom(j)
-		p.lenient = false
+		p.useLastResort = false
 	}
 }
 
@@ -78,7 +78,7 @@ func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string
 	if members := p.starters(j, chosen); members != nil {
 		reason := cmp.Or(fault, why.text)
 		if len(suspend) > 0 {
-			reason += fmt.Sprintf(", without %s for %s: its neighbours could not exchange data with it", strings.Join(suspend, ", "), j.pause(p.now, suspend))
+			reason += fmt.Sprintf(", without %s for %s: its neighbours could not exchange data with it", strings.Join(suspend, ", "), j.suspensionTime(p.now, suspend))
 		}
 		op := p.start(j, members, suspend, reason)
 		if fault == "" && why.Kind == workersReady {
@@ -124,7 +124,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
 	}
-	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.editionOf(j), Reason: reason, Suspend: suspend, Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
+	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.editionOf(j), Reason: reason, Suspend: suspend, Orderly: p.intactIDs[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
 	op.Cause = p.logged(Cause{Kind: otherCause})
 	op.Died = p.deadMembers(j)
 	if floor := j.Floor(); floor != nil && floor.durable() && !p.continues(j, chosen) {
@@ -132,7 +132,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		op.Reason += "; fetches the copy of the checkpoint at " + floor.Cursor.String()
 	}
 	if len(suspend) > 0 {
-		op.SuspendUntil = p.now.Add(j.pause(p.now, suspend))
+		op.SuspendUntil = p.now.Add(j.suspensionTime(p.now, suspend))
 	}
 	for _, m := range j.Members {
 		if _, ok := p.alive[m.Worker]; !ok {
@@ -142,7 +142,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	// Package placement decides the order of the ring and how many lanes each worker gets. The lanes are then numbered
 	// consecutively.
 	next := 0
-	for _, ranked := range p.priced(j).Arrange(p.describeRing(j, chosen)) {
+	for _, ranked := range p.placementJob(j).Arrange(p.describeRing(j, chosen)) {
 		w, lanes := p.alive[ranked.ID], make([]int, ranked.Lanes)
 		for i := range lanes {
 			lanes[i], next = next, next+1

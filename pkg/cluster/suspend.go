@@ -83,22 +83,22 @@ func (p *planner) suspend(j *Job, why string) {
 		cause = p.clients[j.ID].Cause()
 	}
 
-	op := &Preempt{Job: j.ID, Generation: j.Generation, Reason: reason, Cause: p.logged(cause), Orderly: p.sound[j.ID]}
+	op := &Preempt{Job: j.ID, Generation: j.Generation, Reason: reason, Cause: p.logged(cause), Orderly: p.intactIDs[j.ID]}
 	p.decisions = append(p.decisions, Decision{j.ID, reason, op})
 	p.deactivate(j)
 	p.saving[j.ID] = true
 }
 
-// ripe reports whether j may be suspended in favor of another job. A running job must first have made progress, or have
-// failed to start several times. A waiting job must have held its workers for maxIdle.
-func (p *planner) ripe(j *Job) bool {
+// maySuspend reports whether j may be suspended in favor of another job. A running job must first have made progress,
+// or have failed to start several times. A waiting job must have held its workers for maxIdle.
+func (p *planner) maySuspend(j *Job) bool {
 	switch {
 	case p.started[j.ID] != nil || p.saving[j.ID]:
 		return false
 	case j.Phase == Waiting:
 		return since(p.now, cmp.Or(j.Turn.Stalled, j.HeldAt)) >= maxIdle
 	}
-	return p.sound[j.ID] && p.rested(j, preemptAfter) || j.Attempts > soleAccuserAttempts
+	return p.intactIDs[j.ID] && p.mayChangeRing(j, preemptAfter) || j.Attempts > soleAccuserAttempts
 }
 
 // vacate decides to free the workers of a job that is being suspended, once none of them is still saving the

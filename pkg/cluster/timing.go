@@ -54,9 +54,9 @@ func (t Timing) Step() time.Duration {
 	return min(t.Steps[0], t.Steps[1])
 }
 
-// clock updates the job's measured startup time and step time from a report that the workers reached the position to at
-// the time at.
-func (j *Job) clock(at time.Time, to Cursor) {
+// recordTiming updates the job's measured startup time and step time. Its arguments are the time of a progress report,
+// and the training position that the workers have reported.
+func (j *Job) recordTiming(at time.Time, to Cursor) {
 	t, steps := &j.Timing, j.stepsBetween(j.Reached, to)
 	switch {
 	case steps == 0:
@@ -99,19 +99,19 @@ func (j *Job) remembers(s Suspension, now time.Time) bool {
 	return now.Before(s.Until.Add(j.atLeast(suspensionReset, maxSuspensionSteps)))
 }
 
-// strikes returns how often the worker was recently kept out of the job.
-func (j *Job) strikes(now time.Time, worker string) int {
+// recentSuspensions returns how often the worker was recently kept out of the job.
+func (j *Job) recentSuspensions(now time.Time, worker string) int {
 	if s := j.Suspensions[worker]; j.remembers(s, now) {
 		return s.Times
 	}
 	return 0
 }
 
-// pause returns how long the given workers would be kept out of the job if they were suspended now. It is the longest
-// backoff among them.
-func (j *Job) pause(now time.Time, workers []string) (d time.Duration) {
+// suspensionTime returns how long the given workers would be kept out of the job if they were suspended now. It is the
+// longest backoff among them.
+func (j *Job) suspensionTime(now time.Time, workers []string) (d time.Duration) {
 	for _, w := range workers {
-		d = max(d, j.backoff(suspension, suspensionSteps, j.strikes(now, w)))
+		d = max(d, j.backoff(suspension, suspensionSteps, j.recentSuspensions(now, w)))
 	}
 	return d
 }
@@ -153,12 +153,12 @@ func (p *planner) due(j *Job) bool {
 	return since(p.now, j.GenerationAt) >= wait
 }
 
-// rested reports whether the scheduler may voluntarily change j's intact ring, for example to add a worker. The ring
-// must have made progress, and have run for at least age.
+// mayChangeRing reports whether the scheduler may voluntarily change j's intact ring, for example to add a worker. The
+// ring must have made progress, and have run for at least age.
 //
 // If the ring itself began with a voluntary change, it must also have trained for as long as that change took. A job
 // that is waiting for its client cannot make progress, so it is exempt from these conditions.
-func (p *planner) rested(j *Job, age time.Duration) bool {
+func (p *planner) mayChangeRing(j *Job, age time.Duration) bool {
 	if p.waitsForClient(j) {
 		return p.started[j.ID] == nil
 	}

@@ -148,10 +148,10 @@ func (p *planner) waitingTimes() (open []*Job) {
 		case j.Phase.Ended() && j.Generation > 0:
 			last = j.EndedAt
 		}
-		if served[q] = latest(served[q], p.past(last)); j.Phase.Ended() {
+		if served[q] = latest(served[q], p.clampToPast(last)); j.Phase.Ended() {
 			continue
 		}
-		s := &standing{priority: q.priority, feasible: p.feasible(j), due: latest(served[q], p.past(j.queuedAt()))}
+		s := &standing{priority: q.priority, feasible: p.feasible(j), due: latest(served[q], p.clampToPast(j.queuedAt()))}
 		switch {
 		case p.inTurn(j):
 			s.due, s.overdue = j.Turn.Due, j.Turn.Overdue
@@ -175,7 +175,7 @@ func (p *planner) waitingTimes() (open []*Job) {
 func (p *planner) rationOverdue(open []*Job) {
 	favoured := map[string]bool{}
 	for _, j := range p.jobs {
-		if at := p.past(j.Turn.Favoured); !at.IsZero() && since(p.now, at)/overdueSlices < p.slice {
+		if at := p.clampToPast(j.Turn.Favoured); !at.IsZero() && since(p.now, at)/overdueSlices < p.slice {
 			favoured[j.Owner] = true
 		}
 	}
@@ -194,9 +194,9 @@ func (t *Turn) begin(at time.Time, next Turn) {
 	}
 }
 
-// past returns t if it is not in the future. A future time comes from another leader's clock. past replaces it with the
-// current time if it is only a little ahead, and with the zero time otherwise.
-func (p *planner) past(t time.Time) time.Time {
+// clampToPast returns t if it is not in the future. A future time comes from another leader's clock. clampToPast
+// replaces it with the current time if it is only a little ahead, and with the zero time otherwise.
+func (p *planner) clampToPast(t time.Time) time.Time {
 	switch ahead := t.Sub(p.now); {
 	case ahead <= 0:
 		return t
@@ -218,13 +218,13 @@ func (p *planner) feasible(j *Job) bool {
 	if p.idle(j) || p.need(j) > min(p.suitable(j), p.quota(j.Owner)) {
 		return false
 	}
-	may := func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) }
+	may := func(w Worker) bool { return p.eligible(j, w) && !barred(j, w) }
 	if len(j.Excluded) > 0 {
 		if workers, _ := split(p.ranked, may); j.fit(nil, workers, 0) == nil {
 			return false
 		}
 	}
-	if p.active[j.ID] || p.stateless(j) {
+	if p.active[j.ID] || p.mayStartWithoutState(j) {
 		return true
 	}
 	for id := range p.holding(j) {

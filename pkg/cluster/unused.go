@@ -42,7 +42,7 @@ func (p *planner) unused(j *Job) string {
 	}
 	if free := p.free(j); len(free) > 0 {
 		_, source := j.link(p.now, p.clusterLink)
-		return p.priced(j).Declines(placement.Offer{Members: p.describe(j, own), Others: p.describe(j, free), Most: min(j.maxMembers(), p.allowed(j))}, source)
+		return p.placementJob(j).Declines(placement.Offer{Members: p.describe(j, own), Others: p.describe(j, free), Most: min(j.maxMembers(), p.allowed(j))}, source)
 	}
 	return p.unusableReasons(j)
 }
@@ -76,7 +76,7 @@ func (p *planner) unusable(j *Job, w Worker) string {
 		return "too little memory for this job"
 	case w.Edition < j.MinEdition:
 		return fmt.Sprintf("their release does not compute edition %d; upgrade them", j.MinEdition)
-	case !p.welcome(j, w):
+	case !p.eligible(j, w):
 		return "drained, or without the labels that the job requires"
 	case j.freeCapacity(w) == 0:
 		return "other programs leave too little memory for this job"
