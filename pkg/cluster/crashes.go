@@ -128,7 +128,8 @@ func (j *Job) crashed(c Command, streak *Crashes) {
 	if streak == nil {
 		return
 	}
-	if j.Crashes = streak; j.streakWarning() != "" {
+	j.Crashes = streak
+	if j.streakWarning() != "" {
 		j.log(c.At, c.Node, "warning: %s", j.streakWarning())
 	}
 }

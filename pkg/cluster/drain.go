@@ -27,7 +27,8 @@ func (o *Drain) apply(s *State, _ Command) (string, error) {
 	drained := map[string]bool{} // Build a new map, because clones of s share the old one.
 	maps.Copy(drained, s.drained)
 	for _, id := range o.Workers {
-		if drained[id] = true; o.Return {
+		drained[id] = true
+		if o.Return {
 			delete(drained, id)
 		}
 	}

@@ -74,7 +74,8 @@ func (p *planner) divide(jobs []*Job, d *division) {
 				p.allot(j, n, d)
 				heap.Push(&u.jobs, p.claimOf(j, d))
 			}
-			if u.pending = u.pending[1:]; len(u.pending) > 0 {
+			u.pending = u.pending[1:]
+			if len(u.pending) > 0 {
 				u.place = p.standings[u.pending[0]].place
 			}
 		case u.jobs.Len() == 0:
@@ -103,7 +104,8 @@ func (p *planner) claimsOf(jobs []*Job, d *division) (users claims) {
 			u = &claim{job: j, share: d.users[j.Owner], has: p.busy[j.Owner], place: p.standings[j].place, most: d.users[j.Owner]}
 			byName[j.Owner], users = u, append(users, u)
 		}
-		if u.most = min(u.most+j.maxMembers(), p.quota(j.Owner)); d.jobs[j.ID] > 0 {
+		u.most = min(u.most+j.maxMembers(), p.quota(j.Owner))
+		if d.jobs[j.ID] > 0 {
 			heap.Push(&u.jobs, p.claimOf(j, d))
 		} else {
 			u.pending = append(u.pending, j)
@@ -219,7 +221,8 @@ func (p *planner) spare(donor, recipient *Job, n int, mayGiveMembers bool) (give
 	kept = append(others, wanted...)
 	for i := len(kept) - 1; i >= 0 && len(given) < n; i-- {
 		w := kept[i]
-		if kept = slices.Delete(kept, i, i+1); p.usable(recipient, w) && p.suffice(donor, kept) {
+		kept = slices.Delete(kept, i, i+1)
+		if p.usable(recipient, w) && p.suffice(donor, kept) {
 			given = append(given, w)
 		} else {
 			kept = append(kept, w)
@@ -235,7 +238,8 @@ func (p *planner) take(j *Job, chosen []Worker) {
 	taken := map[string]bool{}
 	for _, w := range chosen {
 		if from := p.owner[w.ID]; from != nil && from != j && p.intactIDs[from.ID] && isMember(from, w) {
-			if taken[w.ID] = true; !slices.Contains(donors, from) {
+			taken[w.ID] = true
+			if !slices.Contains(donors, from) {
 				donors = append(donors, from)
 			}
 		}

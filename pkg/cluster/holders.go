@@ -32,7 +32,8 @@ func (p *planner) required(j *Job) Cursor {
 			members = append(members, w)
 		}
 	}
-	if at = newest(j, members); at.Compare(j.floorCursor()) < 0 {
+	at = newest(j, members)
+	if at.Compare(j.floorCursor()) < 0 {
 		at = j.floorCursor()
 	}
 	p.requires[j.ID] = at

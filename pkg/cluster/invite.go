@@ -75,14 +75,16 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 		if other := s.memberOf(i.Worker); workers[i.Worker] || other == j || other != nil && other.Phase == Running {
 			return j.ID, fmt.Errorf("job %s: %w: worker %s is listed twice, or is a member of a job", j.ID, ErrInvalid, i.Worker)
 		}
-		if workers[i.Worker] = true; j.Invitation(i.Worker) == nil {
+		workers[i.Worker] = true
+		if j.Invitation(i.Worker) == nil {
 			added = append(added, i.Worker)
 		}
 	}
 	s.unreserve(j.ID, workers)
 	return s.change(j.ID, func(j *Job) error {
 		j.recordDeaths(s, c, o.Died)
-		if j.Invited = append([]Invitation(nil), o.Workers...); len(added) > 0 {
+		j.Invited = append([]Invitation(nil), o.Workers...)
+		if len(added) > 0 {
 			j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: "invited to prepare the job: " + strings.Join(added, " ")})
 		}
 		return nil

@@ -46,8 +46,9 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 	} else if !p.mayStartWithoutState(j) {
 		return nil, p.missing(j)
 	}
+	chosen = j.fit(holder, from, n)
 	// The worker with the state may have too little memory, so try without it.
-	if chosen = j.fit(holder, from, n); chosen == nil && p.mayStartWithoutState(j) {
+	if chosen == nil && p.mayStartWithoutState(j) {
 		chosen = j.fit(nil, from, n)
 	}
 	if chosen == nil {
@@ -239,7 +240,8 @@ func (p *planner) excluded(j *Job) string {
 // members that others blame. If only the blamed members hold the job's training state, they stay. If the ring then
 // keeps breaking, the members that lack the state are kept out instead.
 func (p *planner) suspects(j *Job) (out []string) {
-	if out = p.accused(j); len(out) == 0 {
+	out = p.accused(j)
+	if len(out) == 0 {
 		return nil
 	}
 	members, _ := p.membersAndGuests(j)

@@ -67,14 +67,16 @@ func (p *planner) need(j *Job) int {
 	var r placement.Room
 	for i := 0; n == 0 && i < len(p.largest) && r.Workers < j.maxMembers(); i++ {
 		if w := p.ranked[p.largest[i]]; p.eligible(j, w) {
-			if r = r.With(j.capacity(w)); r.Holds(j.limits()) {
+			r = r.With(j.capacity(w))
+			if r.Holds(j.limits()) {
 				n = r.Workers
 			}
 		}
 	}
 	if n == 0 { // The job may still fit on workers with fewer threads, which need less memory.
 		eligible, _ := split(p.ranked, func(w Worker) bool { return p.eligible(j, w) })
-		if n = cmp.Or(len(j.fit(nil, eligible, 0)), never); len(eligible) < j.MinWorkers {
+		n = cmp.Or(len(j.fit(nil, eligible, 0)), never)
+		if len(eligible) < j.MinWorkers {
 			n = j.MinWorkers
 		}
 	}

@@ -18,7 +18,8 @@ func Occupants(jobs []*Job) string {
 	workers, ids := map[string]int{}, map[string][]string{}
 	for _, j := range jobs {
 		n := 0
-		if j.reservations(func(string) { n++ }); n > 0 {
+		j.reservations(func(string) { n++ })
+		if n > 0 {
 			workers[j.Owner], ids[j.Owner] = workers[j.Owner]+n, append(ids[j.Owner], j.ID)
 		}
 	}

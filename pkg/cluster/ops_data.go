@@ -241,7 +241,8 @@ func (o *RemoveData) apply(s *State, c Command) (string, error) {
 			return "", fmt.Errorf("%s: %w: %s; wait for the end, or use `lockstep cancel`", ref, ErrPhase, usedBy(users))
 		}
 	}
-	if d.Versions = kept; len(kept) == 0 {
+	d.Versions = kept
+	if len(kept) == 0 {
 		d.RemovedAt, d.Labels = c.At, ""
 	}
 	s.data[o.Name] = &d

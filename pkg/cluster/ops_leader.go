@@ -112,10 +112,12 @@ func (j *Job) begin(s *State, c Command, o *Start) {
 	j.try(o)
 	j.track(o)
 	j.dropWarnings(o.Members)
-	if j.HeldAt = (time.Time{}); o.Restore {
+	j.HeldAt = time.Time{}
+	if o.Restore {
 		j.Reached = j.floorCursor()
 	}
-	if j.Turn.Saving, j.Turn.Stalled = false, (time.Time{}); o.Turn != nil {
+	j.Turn.Saving, j.Turn.Stalled = false, time.Time{}
+	if o.Turn != nil {
 		j.Turn.begin(c.At, *o.Turn)
 	}
 	// Switch to the new generation.
@@ -126,7 +128,8 @@ func (j *Job) begin(s *State, c Command, o *Start) {
 	j.Timing = Timing{Steps: j.Timing.Steps}
 	j.Blames, j.BrokenAt = nil, time.Time{}
 	j.Attempts++
-	if j.Balanced++; !o.Balance {
+	j.Balanced++
+	if !o.Balance {
 		j.Balanced = 0
 	}
 	if j.StartedAt.IsZero() {

@@ -273,7 +273,8 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 		j.advance(Cursor{Epoch: int32(j.Epochs)})
 		j.extend(o.History)
 		j.addTestResults(o.History)
-		if j.WeightsSHA = o.WeightsSHA; j.Model.SHA256 != o.WeightsSHA {
+		j.WeightsSHA = o.WeightsSHA
+		if j.Model.SHA256 != o.WeightsSHA {
 			j.Model, j.ModelParts = Blob{}, nil
 		}
 		j.unstore()
@@ -322,7 +323,8 @@ func (o *Fail) apply(s *State, c Command) (string, error) {
 			if o.History != nil {
 				j.extend(*o.History)
 			}
-			if j.Error = text; o.Worker != "" {
+			j.Error = text
+			if o.Worker != "" {
 				j.Error = fmt.Sprintf("worker %s: %s", o.Worker, text)
 			}
 			j.end(c, Failed, "failed: "+j.Error)

@@ -67,7 +67,8 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 			d.Lanes = len(m.Lanes)
 		}
 		if w.Pace.Job == j.ID {
-			if d.Pace = w.Pace.Records; w.Pace.Generation == j.Generation {
+			d.Pace = w.Pace.Records
+			if w.Pace.Generation == j.Generation {
 				d.PaceLanes = d.Lanes
 			}
 		}

@@ -222,7 +222,8 @@ func (p *planner) growAll(fair bool) {
 		if p.started[j.ID] != nil || p.saving[j.ID] || p.waitsForClient(j) {
 			continue
 		}
-		if p.grow(j, fair); fair {
+		p.grow(j, fair)
+		if fair {
 			p.makeRoomToGrow(j)
 		}
 	}

@@ -84,7 +84,8 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 		}
 	}
 	m.mergeSettings()
-	if m.record(); o.Replace {
+	m.record()
+	if o.Replace {
 		s.recovery.Unfinished, s.recovery.Horizon = o.More, from.Last
 	} else if len(from.IDs) > 0 {
 		s.recovery.Unfinished = false
@@ -126,7 +127,8 @@ func (m *merger) mergeSettings() {
 	from := &m.op.State
 	m.mark, m.drained, m.faulty = cmp.Or(m.mark, from.Mark), union(from.Drained, m.drained), union(from.Faulty, m.faulty)
 	m.forgottenData = max(m.forgottenData, from.ForgottenData)
-	if m.limits = union(from.Limits, m.limits); m.op.Replace {
+	m.limits = union(from.Limits, m.limits)
+	if m.op.Replace {
 		m.limits = union(m.limits, from.Limits)
 	}
 	if ids := m.ids.inherit(from.IDs); len(from.IDs) > 0 && len(ids) > len(m.ids) {

@@ -123,7 +123,8 @@ func (m *merger) mergeSearch(other *Search) {
 	for i, trial := range search.Trials {
 		// The id of the trial's job now belongs to an unrelated job, so drop the reference.
 		if j := m.find(trial.Job); j != nil && j.Search != search.ID {
-			if search.Trials[i].Job = ""; search.Best == j.ID {
+			search.Trials[i].Job = ""
+			if search.Best == j.ID {
 				search.Best = ""
 			}
 		}

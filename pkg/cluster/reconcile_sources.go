@@ -106,7 +106,8 @@ func (s *State) Receipt(j *Job) *Reconcile {
 	kept := *j
 	kept.ModelLost = true // This makes the leader take the model from the worker.
 	kept.abridge()
-	if kept.Members, kept.Texts = nil, (Texts{}); len(kept.Spec) > maxReceiptSpec {
+	kept.Members, kept.Texts = nil, Texts{}
+	if len(kept.Spec) > maxReceiptSpec {
 		kept.Spec = nil
 	}
 	return &Reconcile{State: snapshot{Last: s.last, Passed: s.passed, Jobs: []*Job{&kept}}}

@@ -79,7 +79,8 @@ func (m *merger) unlose(t JobTrace) {
 // regain records for the operator that the job t was recovered under the given id, which may differ from its original
 // id.
 func (m *merger) regain(t JobTrace, id string) {
-	if m.markWentBack(); id != t.ID {
+	m.markWentBack()
+	if id != t.ID {
 		id = t.ID + " as " + id
 	}
 	m.found.Jobs, m.found.Named = m.found.Jobs+1, append(m.found.Named, id)

@@ -58,7 +58,8 @@ func (s *State) unreserve(job string, workers map[string]bool) {
 			continue
 		}
 		j := *old
-		if j.uninvite(workers); j.Phase == Waiting {
+		j.uninvite(workers)
+		if j.Phase == Waiting {
 			j.Members = slices.DeleteFunc(slices.Clone(old.Members), func(m Member) bool { return workers[m.Worker] })
 		}
 		s.put(&j)

@@ -59,10 +59,12 @@ func (j *Job) track(o *Start) {
 	for _, m := range o.Members {
 		since[m.Worker] = o.Generation
 	}
-	if maps.Copy(since, p.Since); len(since) == len(p.Since) {
+	maps.Copy(since, p.Since)
+	if len(since) == len(p.Since) {
 		return
 	}
-	if p.Since = since; len(since) > maxTracked {
+	p.Since = since
+	if len(since) > maxTracked {
 		p.Since[""] = o.Generation
 	}
 	if k := j.stored(); k != nil {
@@ -90,7 +92,8 @@ func (j *Job) unaffected(workers []string) (newest Fallback) {
 // rollBack returns the job to the given checkpoint, and discards all later progress.
 func (j *Job) rollBack(to Fallback) {
 	k, p := to.Checkpoint, &j.Provenance
-	if j.Checkpoints = nil; k.Stored {
+	j.Checkpoints = nil
+	if k.Stored {
 		k.Workers, k.Copied = nil, false
 		j.Checkpoints = []Checkpoint{k}
 	}

@@ -136,7 +136,8 @@ func (s *State) Deleted() []string { return s.deleted }
 
 // forget removes an ended job from the state, and lets the workers delete its files.
 func (s *State) forget(j *Job) {
-	if s.dropRecent(j); j.Archived {
+	s.dropRecent(j)
+	if j.Archived {
 		s.rearchive(j)
 	}
 	if s.renamed[j.Key] != "" {

@@ -38,7 +38,8 @@ func (o *Preempt) apply(s *State, c Command) (string, error) {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
-		if j.Orderly = o.Orderly; j.Turn.Saving {
+		j.Orderly = o.Orderly
+		if j.Turn.Saving {
 			return nil
 		}
 		j.preempt(c, o.Reason)

@@ -93,7 +93,8 @@ func (p *planner) order() []*Job {
 	needed := map[string]int{}
 	for _, j := range open {
 		s := p.standings[j]
-		if s.ahead = needed[j.Owner]; s.feasible {
+		s.ahead = needed[j.Owner]
+		if s.feasible {
 			needed[j.Owner] += p.need(j)
 		}
 	}
@@ -148,7 +149,8 @@ func (p *planner) waitingTimes() (open []*Job) {
 		case j.Phase.Ended() && j.Generation > 0:
 			last = j.EndedAt
 		}
-		if served[q] = latest(served[q], p.clampToPast(last)); j.Phase.Ended() {
+		served[q] = latest(served[q], p.clampToPast(last))
+		if j.Phase.Ended() {
 			continue
 		}
 		s := &standing{priority: q.priority, feasible: p.feasible(j), due: latest(served[q], p.clampToPast(j.queuedAt()))}

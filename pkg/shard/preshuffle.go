@@ -46,7 +46,8 @@ func (m *Manifest) permute(i int64, square func(row, column, side int64) (int64,
 	side := int64(math.Ceil(math.Sqrt(float64(m.Records))))
 	for {
 		row, column := square(i/side, i%side, side)
-		if i = row*side + column; i < m.Records {
+		i = row*side + column
+		if i < m.Records {
 			return i
 		}
 	}

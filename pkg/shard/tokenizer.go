@@ -31,9 +31,11 @@ type Tokenizer struct {
 // WithPrompt returns a copy of t with a different prompt. t must be loaded. As in sentence-transformers, the length of
 // the prompt includes the special tokens that precede it.
 func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
-	if t.Prompt, t.Unpooled = prompt, 0; t.SkipPrompt && prompt != "" {
+	t.Prompt, t.Unpooled = prompt, 0
+	if t.SkipPrompt && prompt != "" {
 		e := t.Loaded.Encode(prompt, tokenizer.Options{MaxLength: t.Length})
-		if t.Unpooled = len(e.IDs); t.Unpooled > 0 && e.Sequences[t.Unpooled-1] < 0 {
+		t.Unpooled = len(e.IDs)
+		if t.Unpooled > 0 && e.Sequences[t.Unpooled-1] < 0 {
 			t.Unpooled--
 		}
 	}
