@@ -9,14 +9,16 @@ import (
 	"unsafe"
 )
 
-// amxVariable names the environment variable that overrides the choice: "off" never touches AMX, and "on" uses
-// kernels that are right even if they are slower.
+// amxVariable is the environment variable that overrides the automatic decision to use Intel AMX. With "off", no AMX
+// instruction ever runs. With "on", the AMX kernels are used even if they are slower, provided that their results are
+// correct.
 const amxVariable = "LOCKSTEP_AMX"
 
 // amxISA is the instruction set that AMX extends.
 const amxISA = "avx512"
 
-// amxOfProcess chooses once, in a few milliseconds: the permission to use AMX belongs to the process.
+// amxOfProcess decides whether to use AMX, which takes a few milliseconds. It decides only once, because Linux grants
+// the permission to use AMX to the whole process.
 var amxOfProcess = sync.OnceValue(func() amxChoice {
 	if unit := findAMX(); unit != nil {
 		return unit.choose(os.Getenv(amxVariable))
@@ -24,8 +26,8 @@ var amxOfProcess = sync.OnceValue(func() amxChoice {
 	return amxChoice{}
 })
 
-// AMX says which int8 products the engine computes with Intel's AMX, or why it does not, as text for a log. It returns
-// "" unless the CPU has AMX, the system is Linux, and the instruction set is avx512.
+// AMX returns a log message that reports which int8 products the engine computes with Intel AMX, or why it does not use
+// AMX. It returns "" unless the CPU has AMX, the system is Linux, and the instruction set is avx512.
 func (e *Engine) AMX() string { return amxOf(e.k.name).report }
 
 func amxOf(isa string) amxChoice {
@@ -35,23 +37,28 @@ func amxOf(isa string) amxChoice {
 	return amxOfProcess()
 }
 
-// amxUnit holds the AMX kernels and their fallback.
+// amxUnit holds the AMX kernels, and the kernels to fall back on if AMX is not used.
 type amxUnit struct {
-	permit   func() error    // must succeed before a kernel runs
-	fallback func() *kernels // returns new kernels without AMX, whose records are not wide
+	// permit asks the operating system for permission to use AMX. It must succeed before any AMX kernel runs.
+	permit func() error
+	// fallback returns a new set of kernels that do not use AMX. They must store quantized inputs as int8, not in the
+	// wide int16 form.
+	fallback func() *kernels
 	mixed    mixedKernel
-	multiply []func(*int8Tile) // as in int8Form, for more rows than the fallback has kernels for
+	// multiply[r-1] is the AMX kernel for panels of r rows, like int8Form.multiply. It covers taller panels than the
+	// fallback kernels do.
+	multiply []func(*int8Tile)
 }
 
-// amxProduct is a kind of product, for which AMX is chosen by itself.
+// amxProduct is a kind of matrix product. The decision to use AMX is made separately for each kind.
 type amxProduct struct {
 	name    string
 	install func(*int8Kernels)
 	compute func(p *amxProbe, rows int)
-	rows    []int // all are checked, and the first is timed
+	rows    []int // rows lists the row counts at which results are checked. Only the first one is timed.
 }
 
-// amxChoice holds the products that use AMX, and the reasons.
+// amxChoice is the outcome of the AMX probe: the kinds of products that use AMX, and a report of the reasons.
 type amxChoice struct {
 	products []amxProduct
 	report   string
@@ -77,7 +84,8 @@ func (u *amxUnit) products() []amxProduct {
 	}
 }
 
-// choose checks and times each kind of product. After one wrong result it trusts no kernel.
+// choose decides which kinds of products use AMX, by checking and timing each kind against the fallback kernels. A
+// single wrong result disables AMX for all of them. setting is the value of amxVariable.
 func (u *amxUnit) choose(setting string) amxChoice {
 	switch setting {
 	case "", "on":
@@ -94,6 +102,7 @@ func (u *amxUnit) choose(setting string) amxChoice {
 	var used []amxProduct
 	var reasons []string
 	for _, p := range u.products() {
+		// Compare two sets of kernels that differ only in using AMX for this kind of product.
 		both := [2]*int8Kernels{u.fallback().int8, u.fallback().int8}
 		if p.install(both[1]); !probe.agree(p, both) {
 			return amxChoice{report: "not used: wrong results for " + p.name + "; the CPU or the hypervisor may be faulty"}
@@ -111,7 +120,8 @@ func (u *amxUnit) choose(setting string) amxChoice {
 	return amxChoice{used, strings.Join(reasons, "; ")}
 }
 
-// installRows makes k multiply panels of some heights with AMX. Its own kernels serve the other heights.
+// installRows makes k use AMX for panels with the given numbers of rows. Panels of other heights still use the kernels
+// that k already has.
 func (u *amxUnit) installRows(k *int8Kernels, heights ...int) {
 	for _, form := range []*int8Form{&k.plain, &k.paired} {
 		all := slices.Clone(form.multiply)
@@ -125,7 +135,8 @@ func (u *amxUnit) installRows(k *int8Kernels, heights ...int) {
 	}
 }
 
-// stacked returns a kernel for panels of any height, which calls those of a form.
+// stacked returns a kernel for panels of the given height. It covers the rows by calling the kernels of form, which
+// handle shorter panels, as often as needed.
 func stacked(form int8Form, height int) func(*int8Tile) {
 	return func(t *int8Tile) {
 		a, c, panels := t.a, t.c, t.panels

@@ -17,8 +17,9 @@ func findAMX() *amxUnit {
 	return &amxUnit{permit: permitAMX, fallback: avx512, mixed: mixed_amx(), multiply: int8Multiply_amx()}
 }
 
-// permitAMX asks Linux to let all threads of the process use tile registers. A signal frame then takes about 11 KiB,
-// and Linux refuses if any signal stack is too small for that. Those of Go have 32 KiB.
+// permitAMX asks Linux to let all threads of the process use the AMX tile registers. These registers enlarge a signal
+// frame to about 11 KiB, and Linux refuses if any signal stack is too small for that. Go's own signal stacks have 32
+// KiB, which is enough.
 func permitAMX() error {
 	const requestPermission, tileData = 0x1023, 18 // ARCH_REQ_XCOMP_PERM, XFEATURE_XTILEDATA
 	switch _, _, errno := syscall.Syscall(syscall.SYS_ARCH_PRCTL, requestPermission, tileData, 0); errno {

@@ -8,20 +8,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// The layer that a probe computes. Its rows are whole panels with and without AMX.
+// These constants give the shape of the dense layer on which AMX is checked and timed. The number of rows is a multiple
+// of the panel height both with and without AMX.
 const (
 	amxProbeRows = 96
 	amxProbeIn   = 384
 	amxProbeOut  = 128
 )
 
-// amxProbe compares two sets of kernels in whole products on one thread, so padding and tile configuration count.
+// amxProbe compares two sets of kernels on one thread. It runs complete matrix products, so that the timings include
+// the cost of padding and of configuring the AMX tiles.
 type amxProbe struct {
 	e       *Engine
 	x, w    []float32 // (rows, in), (out, in)
 	frozen  *Int8Matrix
 	y, dw   []float32 // (rows, out), (out, in)
-	results []float32 // y and dw
+	results []float32 // results is the buffer that holds both y and dw.
 }
 
 func newAMXProbe(k *kernels) *amxProbe {
@@ -43,7 +45,7 @@ func (p *amxProbe) mixed(rows int) {
 	p.e.GemmLanesMixed(&Grad{Float: p.dw}, p.y, p.x, amxProbeOut, amxProbeIn, []int{0, rows})
 }
 
-// agree returns whether both sets of kernels give the same bits.
+// agree reports whether both sets of kernels give bit-identical results for the product.
 func (p *amxProbe) agree(product amxProduct, both [2]*int8Kernels) bool {
 	want := make([]int32, len(p.results))
 	for _, rows := range product.rows {
@@ -59,9 +61,11 @@ func (p *amxProbe) agree(product amxProduct, both [2]*int8Kernels) bool {
 	return true
 }
 
-// speedup returns the speed of the second kernels over that of the first. They take turns, and the fastest run
-// of each counts: a run is far shorter than a time slice, so some are undisturbed even on a busy machine. A turn has
-// several runs, because an idle unit starts slowly.
+// speedup returns how many times as fast the second set of kernels is as the first.
+//
+// The two sets take turns, and only the fastest run of each counts. A run is far shorter than a scheduler time slice,
+// so some runs are undisturbed even on a busy machine. Each turn has several runs, because an idle execution unit needs
+// time to warm up.
 func (p *amxProbe) speedup(product amxProduct, both [2]*int8Kernels) float64 {
 	const turns, runs = 8, 4
 	best := [2]time.Duration{math.MaxInt64, math.MaxInt64}

@@ -1,7 +1,8 @@
 package tensor
 
-// Channels is the shape of images whose channels are processed separately: (Rows, Count,
-// Plane). Outputs of dense layers have a plane of 1.
+// Channels is the shape (Rows, Count, Plane) of a batch whose channels are processed separately. Rows is the number of
+// images, Count the number of channels, and Plane the number of pixels in an image. The output of a dense layer has a
+// Plane of 1.
 type Channels struct {
 	Rows, Count, Plane int
 	// Last means that the images are stored channels-last: (Rows, Plane, Count). The results are
@@ -14,12 +15,12 @@ func (c Channels) size() int { return c.Rows * c.Count * c.Plane }
 // volume returns the number of elements, and panics if a size is invalid.
 func (c Channels) volume(op string) int { return volume(op, c.Rows, c.Count, c.Plane) }
 
-// plane returns the plane of channel ch in row r of x.
+// plane returns the pixels of channel ch of image r in x.
 func (c Channels) plane(x []float32, r, ch int) []float32 {
 	return x[(r*c.Count+ch)*c.Plane:][:c.Plane]
 }
 
-// row returns row r of x.
+// row returns all elements of image r in x.
 func (c Channels) row(x []float32, r int) []float32 {
 	n := c.Count * c.Plane
 	return x[r*n:][:n]
@@ -57,16 +58,20 @@ func (w *worker) affine(y, x []float32, scale, shift float32) {
 	w.k.opChannel(v)
 }
 
-// affineRow does what affine does for planes of one element.
+// affineRow sets y to x*scale - shift, with a separate scale and shift for each element.
 func (w *worker) affineRow(y, x, scale, shift []float32) {
 	v := w.resetVec(len(y))
 	v.p, v.x, v.y, v.z = start(y), start(x), start(scale), start(shift)
 	w.k.opChannels(v)
 }
 
-// PlaneDots computes two sums for each plane i of dy and x, which has plane elements:
-// sums[i] = sum(dy) and dots[i] = sum(dy*(x - m)), each in 16 strided partial sums. m is
-// mean[i/share].
+// PlaneDots treats dy and x as consecutive planes of plane elements each, and computes two sums for each plane i:
+//
+//	sums[i] = sum(dy)
+//	dots[i] = sum(dy * (x - mean[i/share]))
+//
+// share is thus the number of consecutive planes that have the same mean. Each sum is accumulated in 16 strided partial
+// sums.
 func (e *Engine) PlaneDots(sums, dots, dy, x, mean []float32, plane, share int) {
 	n := len(sums)
 	positive("PlaneDots", share)

@@ -1,25 +1,27 @@
 package tensor
 
-// pixelJob is a pass over channels-last images, with the operands of a normJob. A kernel takes a run
-// of pixels, for which the factors of the channels are repeated.
+// pixelJob runs one pass of channel normalization over channels-last images. It takes its operands from the embedded
+// normJob. Each kernel call processes several consecutive pixels, so the per-channel factors are stored repeatedly,
+// once for each of these pixels.
 //
-// Sums have the order that they have over planes: pixel i of an image goes to partial sum i mod 16
-// of its channel. A part has some images or, if there are more threads than images, some of the
-// partial sums of one.
+// Results must be bit-identical to those of the channels-first layout, so sums use the same order: pixel i of an image
+// goes to partial sum i mod 16 of its channel. Threads normally divide the images. If there are more threads than
+// images, they also divide the 16 partial sums of an image.
 type pixelJob struct {
 	normJob
-	// do handles n elements from element at on. first and second are their partial sums.
+	// do processes n elements, starting at index at. If the pass computes sums, do accumulates them in first and
+	// second.
 	do      func(j *pixelJob, w *worker, at, n int, first, second []float32)
-	run     int       // pixels; a power of two, at most 16
-	results int       // sums per channel: 0, 1 or 2
-	parts   int       // of the pass
-	cuts    int       // parts of an image that is summed; a power of two, at most 16
+	run     int       // run is the number of pixels per kernel call. It is a power of two, at most 16.
+	results int       // results is the number of sums that the pass computes per channel: 0, 1 or 2.
+	parts   int       // parts is the number of parallel parts into which the pass is split.
+	cuts    int       // cuts is the number of parts that share the partial sums of one image. It is a power of two, at most 16.
 	tiled   []float32 // (pixelFactors, run, Count)
-	partial []float32 // if cuts > 1: (Rows, results, 16, Count)
+	partial []float32 // (Rows, results, 16, Count); used only if cuts > 1
 	totals  []float32 // (Rows, results, Count)
 }
 
-// The factors of a pixelJob.
+// These constants identify the per-channel factors in pixelJob.tiled.
 const (
 	factorMean = iota
 	factorScale
@@ -29,7 +31,7 @@ const (
 	pixelFactors
 )
 
-// startPixels returns the job for the operands of a pass.
+// startPixels prepares the engine's pixelJob for the operands in pass, and returns it.
 func (e *Engine) startPixels(pass normJob) *pixelJob {
 	j := &e.pixelJob
 	j.normJob, j.parts, j.cuts, j.run = pass, threadsFor(pass.size(), e.k.eachPart, e.threads), 1, 1
@@ -43,12 +45,12 @@ func (e *Engine) startPixels(pass normJob) *pixelJob {
 	return j
 }
 
-// repeated returns a factor for all pixels of a run.
+// repeated returns the buffer that holds a per-channel factor, repeated for each pixel of a kernel call.
 func (j *pixelJob) repeated(factor int) []float32 {
 	return j.tiled[factor*j.run*j.Count:][:j.run*j.Count]
 }
 
-// repeat sets a factor from an element per channel.
+// repeat sets a per-channel factor to x, storing one copy of x for each pixel of a kernel call.
 func (j *pixelJob) repeat(factor int, x []float32) { repeat(j.repeated(factor), x[:j.Count]) }
 
 // repeat fills dst with copies of x.
@@ -58,7 +60,8 @@ func repeat(dst, x []float32) {
 	}
 }
 
-// pass runs do over all pixels. It makes that many sums for each image and channel, in j.totals.
+// pass calls do for all pixels of all images. results is the number of sums that do computes for each image and
+// channel. The finished sums are left in j.totals.
 func (j *pixelJob) pass(e *Engine, results int, do func(j *pixelJob, w *worker, at, n int, first, second []float32)) {
 	j.do, j.results, j.totals = do, results, grow(j.totals, j.Rows*results*j.Count)
 	if results == 0 || j.cuts == 1 {
@@ -91,7 +94,7 @@ func (j *pixelJob) part(w *worker, i int) {
 	}
 }
 
-// sumImage computes some of the 16 partial sums of image r.
+// sumImage computes the partial sums of image r whose indexes are in own, a subrange of the 16 strided partial sums.
 func (j *pixelJob) sumImage(w *worker, r int, own interval, partial []float32) {
 	first, second := partial, partial[(j.results-1)*sums*j.Count:]
 	clear(first[own.from*j.Count : own.to*j.Count])
@@ -103,7 +106,8 @@ func (j *pixelJob) sumImage(w *worker, r int, own interval, partial []float32) {
 	}
 }
 
-// join adds up the partial sums of image r by halves, as tree does.
+// join reduces the 16 partial sums of each channel of image r, and stores the results in j.totals. It adds them in the
+// same order as the function tree.
 func (j *pixelJob) join(w *worker, r int, partial []float32) {
 	for i := range j.results {
 		p := partial[i*sums*j.Count:]
@@ -114,7 +118,7 @@ func (j *pixelJob) join(w *worker, r int, partial []float32) {
 	}
 }
 
-// total sets dst to sum i of all images, ascending.
+// total sets dst to the per-channel totals of result i of the last pass. It adds the images in ascending order.
 func (j *pixelJob) total(e *Engine, dst []float32, i int) {
 	clear(dst[:j.Count])
 	for r := range j.Rows {
@@ -124,7 +128,7 @@ func (j *pixelJob) total(e *Engine, dst []float32, i int) {
 
 func sumPixels(j *pixelJob, w *worker, at, n int, sum, _ []float32) { w.add(sum[:n], j.X[at:][:n]) }
 
-// affinePixels is ChannelAffine for channels-last images.
+// affinePixels implements ChannelAffine for channels-last images.
 func (e *Engine) affinePixels(y, x, scale, shift []float32, c Channels) {
 	if c.size() == 0 {
 		return
@@ -138,7 +142,8 @@ func (e *Engine) affinePixels(y, x, scale, shift []float32, c Channels) {
 	j.normJob = normJob{}
 }
 
-// imageSums returns the sum of every plane of channels-last images, (Rows, Count), in memory of the engine.
+// imageSums returns the sum over the pixels of each channel of each channels-last image, with shape (Rows, Count). The
+// result is scratch memory that the engine reuses.
 func (e *Engine) imageSums(x []float32, c Channels) []float32 {
 	j := e.startPixels(normJob{ChannelNorm: ChannelNorm{Channels: c, X: x}})
 	j.pass(e, 1, sumPixels)

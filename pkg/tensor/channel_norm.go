@@ -1,56 +1,61 @@
 package tensor
 
-// ChannelNorm normalizes every channel to mean 0 and variance 1 over all rows and planes,
-// which have n = Rows*Plane elements:
+// ChannelNorm describes a batch normalization. Each channel is normalized to mean 0 and variance 1 over its n =
+// Rows*Plane elements in the whole batch:
 //
 //	mean = sum(x)/n    d = x - mean    variance = sum(d²)/n
 //	y = act(d*(weight*root) + bias + plus)    root = 1/sqrt(variance + epsilon)
 //
-// Each plane is summed in 16 strided partial sums. The sums of planes are added row by row,
-// ascending.
+// Each plane (one channel of one image) is summed in 16 strided partial sums. The sums of the planes are then added
+// image by image, in ascending order.
 type ChannelNorm struct {
 	Channels
 	Epsilon float32
-	// X has the size of y.
+	// X is the input. It has the same size as the output y.
 	X []float32
-	// Weight and Bias have Count elements; nil means 1 and 0.
+	// Weight and Bias have Count elements each. A nil Weight counts as all ones, and a nil Bias as all zeros.
 	Weight, Bias []float32
-	// Plus is nil, or has the size of x.
+	// Plus is an optional residual input that is added before the activation. It has the same size as X.
 	Plus []float32
-	// Mean and Variance have Count elements. Forward sets them.
+	// Mean and Variance have Count elements each. ChannelNormForward sets them.
 	Mean, Variance []float32
-	// Act is an activation. With Plus its derivative must follow from y.
+	// Act is the activation that is applied last. If Plus is set, Act must be an activation whose derivative can be
+	// computed from the output y.
 	Act Act
-	// N is the number of elements of a channel behind Mean, Variance and the sums
-	// given to ChannelNormInput; 0 means Rows*Plane.
+	// N is the number of elements per channel over which Mean, Variance and the sums passed to ChannelNormInput were
+	// computed. 0 means Rows*Plane.
 	N int
 }
 
-// normJob is a pass of a ChannelNorm. A pass that makes sums goes channel by channel, and
-// its parts are runs of channels. A pass that only needs them goes along the memory, which
-// is faster if the images do not fit the cache, and its parts are runs of planes.
-// Planes of one element are processed row by row, in one part. Channels-last images take a pixelJob.
+// normJob is one pass of a ChannelNorm over its images.
+//
+// A pass that computes sums works channel by channel, and threads divide the channels. A pass that only uses the sums
+// works in memory order, which is faster if the images do not fit in the cache, and threads divide the planes. If each
+// plane has a single element, one thread processes the batch row by row. Channels-last images are handled by a pixelJob
+// instead.
 type normJob struct {
 	ChannelNorm
-	channel             func(j *normJob, w *worker, ch int)
-	factor              func(j *normJob, ch int) // sets the factors for perPlane
-	perPlane            func(j *normJob, w *worker, r, ch int)
-	rows                func(j *normJob, w *worker)
-	pixels              func(j *pixelJob, e *Engine)
-	y, dx, dy, dw, db   []float32
-	spare               []float32 // 5*Count: factors of the channels, and rows
-	count, cuts, rounds int       // channels or planes, and how they are divided
+	channel           func(j *normJob, w *worker, ch int)
+	factor            func(j *normJob, ch int) // factor precomputes the values that perPlane needs for a channel.
+	perPlane          func(j *normJob, w *worker, r, ch int)
+	rows              func(j *normJob, w *worker)
+	pixels            func(j *pixelJob, e *Engine)
+	y, dx, dy, dw, db []float32
+	spare             []float32 // spare holds five scratch rows of Count elements, for per-channel factors and intermediate results.
+	// count is the number of channels or planes to process. They are split into cuts ranges, and each range into rounds
+	// pieces.
+	count, cuts, rounds int
 }
 
-// ChannelNormForward sets y, n.Mean and n.Variance. It is ChannelMoments and
-// ChannelNormApply in one pass.
+// ChannelNormForward computes n.Mean and n.Variance, and writes the normalized input to y. It is equivalent to
+// ChannelMoments followed by ChannelNormApply, but needs only one pass.
 func (e *Engine) ChannelNormForward(y []float32, n ChannelNorm) {
 	n.check("ChannelNormForward", len(y))
 	n.separate("ChannelNormForward", y[:n.size()], n.Mean[:n.Count], n.Variance[:n.Count])
 	e.runNorm(normJob{ChannelNorm: n, channel: (*normJob).forward, rows: (*normJob).forwardRows, pixels: (*pixelJob).forward, y: y})
 }
 
-// ChannelMoments sets mean and variance of every channel of x.
+// ChannelMoments computes the mean and the variance of every channel of x.
 func (e *Engine) ChannelMoments(mean, variance, x []float32, c Channels) {
 	n := ChannelNorm{Channels: c, X: x, Mean: mean, Variance: variance}
 	n.check("ChannelMoments", len(x))
@@ -58,8 +63,8 @@ func (e *Engine) ChannelMoments(mean, variance, x []float32, c Channels) {
 	e.runNorm(normJob{ChannelNorm: n, channel: (*normJob).measure, rows: (*normJob).measureRows, pixels: (*pixelJob).measure})
 }
 
-// ChannelNormApply sets y from n.Mean and n.Variance, which may cover more rows than
-// those of n.
+// ChannelNormApply normalizes n.X with the given n.Mean and n.Variance, and writes the result to y. The statistics may
+// come from a larger batch than n.X.
 func (e *Engine) ChannelNormApply(y []float32, n ChannelNorm) {
 	n.check("ChannelNormApply", len(y))
 	n.separate("ChannelNormApply", y[:n.size()])
@@ -68,38 +73,42 @@ func (e *Engine) ChannelNormApply(y []float32, n ChannelNorm) {
 		pixels: (*pixelJob).apply, y: y})
 }
 
-// ChannelNormBackward sets, with dy the gradient before the activation and xhat =
-// d*root,
+// ChannelNormBackward computes the gradients of a ChannelNorm. In these formulas, dy has already been backpropagated
+// through the activation, and xhat = d*root is the normalized input:
 //
 //	db = sum(dy)    dw = sum(dy*xhat)
 //	dx = weight*root * (dy - db/n - xhat*dw/n)
 //
-// dw and db have Count elements. With n.Plus dy becomes the gradient with respect to
-// it, otherwise its contents are undefined afterwards. The elements of n.Plus are not read.
-// dx may be nil or dy. y is what ChannelNormForward made of n; it may be nil unless
-// n.BackwardReadsY. It is ChannelNormSums and ChannelNormInput in one pass.
+// dw and db have Count elements. dx may be nil, or the same slice as dy. y is the output of ChannelNormForward for n,
+// and may be nil unless n.BackwardReadsY returns true.
+//
+// If n.Plus is set, dy is overwritten with the gradient with respect to n.Plus, whose elements are not read. Otherwise
+// the contents of dy are undefined afterwards.
+//
+// The call is equivalent to ChannelNormSums followed by ChannelNormInput, but needs only one pass.
 func (e *Engine) ChannelNormBackward(dx, dw, db, dy, y []float32, n ChannelNorm) {
 	e.normBackward("ChannelNormBackward", normJob{ChannelNorm: n, channel: (*normJob).backward, rows: (*normJob).backwardRows,
 		pixels: (*pixelJob).backward, y: y, dx: dx, dy: dy, dw: dw, db: db})
 }
 
-// ChannelNormSums sets dw and db as ChannelNormBackward does, and takes dy back through
-// the activation as far as ChannelNormInput expects.
+// ChannelNormSums is the first half of ChannelNormBackward: it computes dw and db. It may also backpropagate dy through
+// the activation, in place, and leaves dy in the form that ChannelNormInput expects.
 func (e *Engine) ChannelNormSums(dw, db, dy, y []float32, n ChannelNorm) {
 	e.normBackward("ChannelNormSums", normJob{ChannelNorm: n, channel: (*normJob).sumBack, rows: (*normJob).sumBackRows,
 		pixels: (*pixelJob).sumBack, y: y, dy: dy, dw: dw, db: db})
 }
 
-// ChannelNormInput sets dx as ChannelNormBackward does, from the sums dw and db over
-// n.N elements. dy is as ChannelNormSums left it, and dx may be dy.
+// ChannelNormInput is the second half of ChannelNormBackward: it computes dx from dw and db, which are sums over n.N
+// elements per channel. dy must be as ChannelNormSums left it. dx may be the same slice as dy.
 func (e *Engine) ChannelNormInput(dx, dw, db, dy, y []float32, n ChannelNorm) {
 	need("ChannelNormInput", "dx", len(dx), n.volume("ChannelNormInput"))
 	e.normBackward("ChannelNormInput", normJob{ChannelNorm: n, factor: (*normJob).setSlope, perPlane: (*normJob).slopePlane,
 		rows: (*normJob).slopeRows, pixels: (*pixelJob).slope, y: y, dx: dx, dy: dy, dw: dw, db: db})
 }
 
-// BackwardReadsY reports whether the backward pass of a ChannelNorm of this shape reads y, given its
-// activation and whether it has a Plus. Otherwise the derivative of the activation follows from X.
+// BackwardReadsY reports whether the backward pass of a ChannelNorm with this shape needs the forward output y. act is
+// the activation, and plus is whether ChannelNorm.Plus is set. If y is not needed, the derivative of the activation is
+// computed from the input X.
 func (c Channels) BackwardReadsY(act Act, plus bool) bool {
 	return act != ActNone && !act.ReadsX() && (!act.rectifies() || plus || c.Plane == 1)
 }
@@ -143,7 +152,7 @@ func (n *ChannelNorm) check(op string, y int) {
 	}
 }
 
-// separate panics if some results share elements, or share them with an operand.
+// separate panics if any of the results overlap each other or an input of n.
 func (n *ChannelNorm) separate(op string, results ...[]float32) {
 	separate(op, results...)
 	for _, s := range [...][]float32{n.X, n.Plus, n.Weight, n.Bias} {
@@ -201,7 +210,7 @@ func (j *normJob) part(w *worker, i int) {
 	}
 }
 
-// factors returns weight, bias and 1/deviation of a channel.
+// factors returns the weight, the bias and the inverse standard deviation of channel ch.
 func (j *normJob) factors(ch int) (weight, bias, root float32) {
 	weight, root = 1, 1/sqrt32(j.Variance[ch]+j.Epsilon)
 	if j.Weight != nil {
@@ -213,7 +222,7 @@ func (j *normJob) factors(ch int) (weight, bias, root float32) {
 	return weight, bias, root
 }
 
-// each returns 1/n.
+// each returns 1/n, where n is the number of elements per channel that the statistics cover.
 func (j *normJob) each() float32 {
 	if j.N > 0 {
 		return 1 / float32(j.N)
@@ -245,13 +254,13 @@ func (j *normJob) measure(w *worker, ch int) {
 	j.Variance[ch] = float32(squares * j.each())
 }
 
-// setScale sets the factors of a channel for applyPlane.
+// setScale precomputes the scale and the shift that applyPlane uses for channel ch.
 func (j *normJob) setScale(ch int) {
 	weight, bias, root := j.factors(ch)
 	j.part5(0)[ch], j.part5(1)[ch] = weight*root, -bias
 }
 
-// applyPlane normalizes a plane.
+// applyPlane normalizes channel ch of image r, adds the optional residual input, and applies the activation.
 func (j *normJob) applyPlane(w *worker, r, ch int) {
 	y := j.plane(j.y, r, ch)
 	v := w.resetVec(j.Plane)
@@ -267,10 +276,11 @@ func (j *normJob) applyPlane(w *worker, r, ch int) {
 	}
 }
 
-// rectifies reports whether the kernels for planes include the activation.
+// rectifies reports whether a is ReLU or ReLU6, the two activations that are fused into the normalization kernels.
 func (a Act) rectifies() bool { return a == ActReLU || a == ActReLU6 }
 
-// rectified chooses among the forms of a kernel: without an activation, or with one that it includes.
+// rectified returns the variant of a kernel that has act fused into it. For any activation other than ReLU and ReLU6,
+// it returns plain.
 func rectified(act Act, plain, relu, relu6 func(*vector)) func(*vector) {
 	switch act {
 	case ActReLU:
@@ -281,8 +291,8 @@ func rectified(act Act, plain, relu, relu6 func(*vector)) func(*vector) {
 	return plain
 }
 
-// included returns the activation that the kernels of the backward pass include. Any other one
-// changes dy before the sums.
+// included returns the activation that is fused into the backward kernels, or ActNone. If the activation is not fused,
+// the caller must backpropagate dy through it before computing the sums.
 func (j *normJob) included() Act {
 	if j.Act.rectifies() && j.Plus == nil {
 		return j.Act
@@ -301,12 +311,14 @@ func (j *normJob) backward(w *worker, ch int) {
 	}
 }
 
-// sumBack sets dw and db of a channel.
+// sumBack computes the weight gradient dw and the bias gradient db of channel ch.
 func (j *normJob) sumBack(w *worker, ch int) {
 	var sum, dots float32
 	sums := rectified(j.included(), w.k.opPlaneSums, w.k.opPlaneSumsReLU, w.k.opPlaneSumsReLU6)
 	weight, bias, root := j.factors(ch)
 	for r := range j.Rows {
+		// Backpropagate dy through the activation, unless the kernel does that itself. The input of the activation was
+		// not stored, so recompute it if the derivative needs it.
 		if j.Act.ReadsX() {
 			w.sum = grow(w.sum, j.Plane)
 			v := w.resetVec(j.Plane)
@@ -326,7 +338,8 @@ func (j *normJob) sumBack(w *worker, ch int) {
 	j.setSums(ch, sum, dots)
 }
 
-// setSlope sets the factors of a channel for slopePlane: dx = a*dy - b*d - shift.
+// setSlope precomputes the factors a, b and shift of channel ch, from which slopePlane computes dx = a*dy - b*(x -
+// mean) - shift.
 func (j *normJob) setSlope(ch int) {
 	weight, bias, root := j.factors(ch)
 	a := float32(weight * root)
@@ -334,7 +347,7 @@ func (j *normJob) setSlope(ch int) {
 	j.part5(0)[ch], j.part5(1)[ch], j.part5(2)[ch], j.part5(3)[ch] = a, b, float32(a*j.db[ch])*j.each(), -bias
 }
 
-// slopePlane sets dx of a plane.
+// slopePlane computes the input gradient dx for channel ch of image r.
 func (j *normJob) slopePlane(w *worker, r, ch int) {
 	v := j.setBackward(w, r, ch)
 	v.p, v.s1, v.s2 = start(j.plane(j.dx, r, ch)), bits(j.part5(0)[ch]), bits(j.part5(1)[ch])
@@ -342,14 +355,14 @@ func (j *normJob) slopePlane(w *worker, r, ch int) {
 	rectified(j.included(), w.k.opPlaneBack, w.k.opPlaneBackReLU, w.k.opPlaneBackReLU6)(v)
 }
 
-// setBackward sets the arguments of a backward kernel for a plane.
+// setBackward returns the arguments that the backward kernels have in common, for channel ch of image r.
 func (j *normJob) setBackward(w *worker, r, ch int) *vector {
 	v := w.resetVec(j.Plane)
 	v.x, v.y, v.s0 = start(j.plane(j.dy, r, ch)), start(j.plane(j.X, r, ch)), bits(j.Mean[ch])
 	return v
 }
 
-// setSums sets db and dw of a channel from sum(dy) and sum(dy*d).
+// setSums stores db and dw of channel ch, given sum = sum(dy) and dots = sum(dy*(x - mean)).
 func (j *normJob) setSums(ch int, sum, dots float32) {
 	_, _, root := j.factors(ch)
 	j.db[ch], j.dw[ch] = sum, float32(dots*root)

@@ -1,6 +1,6 @@
 package tensor
 
-// The passes of a ChannelNorm over channels-last images.
+// This file implements the forward and backward passes of ChannelNorm for channels-last images.
 
 func (j *pixelJob) forward(e *Engine) {
 	j.measure(e)
@@ -22,7 +22,7 @@ func (j *pixelJob) measure(e *Engine) {
 	w.scale(variance, variance, j.each())
 }
 
-// setScales sets the factors that normalize.
+// setScales precomputes the mean, scale and shift with which each channel is normalized.
 func (j *pixelJob) setScales() {
 	for ch := range j.Count {
 		j.setScale(ch)
@@ -32,7 +32,8 @@ func (j *pixelJob) setScales() {
 	j.repeat(factorShift, j.part5(1))
 }
 
-// vector returns the arguments of a kernel for n elements, with the factors that normalize.
+// vector returns the arguments for a kernel call over n elements, with the per-channel mean, scale and shift already
+// set.
 func (j *pixelJob) vector(w *worker, n int) *vector {
 	v, size := w.resetVec(n), j.run*j.Count
 	v.z, v.u, v.a = start(j.tiled[factorMean*size:]), start(j.tiled[factorScale*size:]), start(j.tiled[factorShift*size:])

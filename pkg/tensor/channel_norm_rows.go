@@ -1,9 +1,9 @@
 package tensor
 
-// The passes of a ChannelNorm with planes of one element: vectors run along the
-// channels, so that the sum of a channel is one chain over the rows.
+// This file implements ChannelNorm for inputs with one element per channel and row, such as the output of a dense
+// layer. SIMD vectors run along the channels, so each channel is summed sequentially over the rows.
 
-// part5 returns part i of the spare rows.
+// part5 returns the i-th of the five scratch rows. Each has one element per channel.
 func (j *normJob) part5(i int) []float32 { return j.spare[i*j.Count:][:j.Count] }
 
 func (j *normJob) forwardRows(w *worker) {
@@ -43,7 +43,7 @@ func (j *normJob) applyRows(w *worker) {
 	}
 }
 
-// centred returns x - mean of a row. It is valid until the next call.
+// centred returns row r of the input minus the channel means. The result is valid until the next call.
 func (j *normJob) centred(w *worker, r int) []float32 {
 	d := j.part5(4)
 	v := w.resetVec(j.Count)
@@ -52,7 +52,7 @@ func (j *normJob) centred(w *worker, r int) []float32 {
 	return d
 }
 
-// addProduct adds x*y, rounded, to dst.
+// addProduct adds x*y to dst, element by element. The product is rounded before it is added.
 func (j *normJob) addProduct(w *worker, dst, x, y []float32) {
 	product := j.part5(3)
 	v := w.resetVec(j.Count)

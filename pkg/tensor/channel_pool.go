@@ -2,15 +2,15 @@ package tensor
 
 import "math"
 
-// Pool describes windows over the planes of x (N, C, H, W); y is (N, C, OH, OW).
-// A zero stride counts as 1. Padding is narrower than the window.
+// Pool describes a two-dimensional pooling operation with input x (N, C, H, W) and output y (N, C, OH, OW). A stride of
+// zero counts as 1. The padding must be smaller than the window.
 type Pool struct {
 	N, C, H, W       int
 	KH, KW           int
 	StrideH, StrideW int
 	PadH, PadW       int
-	// Ceil adds a last window, which reaches beyond the padding, if the others leave a rest
-	// of the plane. It begins before the end of the plane.
+	// Ceil rounds the output size up, like PyTorch's ceil_mode. If the regular windows do not cover the padded input, a
+	// last window is added that extends beyond the padding. That window must still start before the end of the input.
 	Ceil bool
 	// Last means that x, y and argmax are stored channels-last: (N, H, W, C). The results are
 	// bit-identical in both layouts.
@@ -36,7 +36,7 @@ func (p Pool) windows(in, kernel, stride, pad int) int {
 	return n
 }
 
-// full returns p with 1 in place of zeros that count as 1.
+// full returns a copy of p in which zero strides are replaced by 1.
 func (p Pool) full() Pool {
 	if p.StrideH == 0 {
 		p.StrideH = 1
@@ -68,14 +68,15 @@ func (p Pool) check(op string, x, y []float32, argmax int) {
 	}
 }
 
-// whole reports whether all windows are 2 by 2 at stride 2 and lie in the plane, for
-// which there are kernels.
+// whole reports whether all windows are 2 x 2 with stride 2 and lie entirely inside the input. This common case has
+// dedicated kernels.
 func (p Pool) whole() bool {
 	return p.KH == 2 && p.KW == 2 && p.StrideH == 2 && p.StrideW == 2 && p.PadH == 0 && p.PadW == 0 &&
 		(!p.Ceil || p.H%2 == 0 && p.W%2 == 0)
 }
 
-// poolJob is a pass of pooling; its parts are runs of planes.
+// poolJob is a forward or backward pooling pass over channels-first images. Threads divide the planes, each of which is
+// one channel of one image.
 type poolJob struct {
 	Pool
 	plane    func(j *poolJob, w *worker, x, y []float32, argmax []int32)
@@ -84,7 +85,7 @@ type poolJob struct {
 	outH     int
 	outW     int
 	step     int
-	quotient float32 // of a mean
+	quotient float32 // quotient is 1/(KH*KW), which turns the sum of a window into its mean.
 }
 
 func newPoolJob(p Pool, x, y []float32, argmax []int32) poolJob {
@@ -113,14 +114,14 @@ func (j *poolJob) part(w *worker, i int) {
 	}
 }
 
-// window returns the part of a plane that output element (h, w) covers.
+// window returns the input rows [h0, h1) and columns [w0, w1) that output element (h, w) covers, without the padding.
 func (j *poolJob) window(h, w int) (h0, h1, w0, w1 int) {
 	h0, w0 = h*j.StrideH-j.PadH, w*j.StrideW-j.PadW
 	return max(h0, 0), min(h0+j.KH, j.H), max(w0, 0), min(w0+j.KW, j.W)
 }
 
-// MaxPoolForward sets y to the greatest element of each window and argmax to its place in
-// its plane, h*W + w. The first of equal elements counts. A NaN counts as the greatest.
+// MaxPoolForward sets y to the maximum of each window, and argmax to the position of that maximum within its channel,
+// as h*W + w. If several elements are equal, the first one wins. A NaN counts as greater than any number.
 func (e *Engine) MaxPoolForward(y []float32, argmax []int32, x []float32, p Pool) {
 	p.check("MaxPoolForward", x, y, len(argmax))
 	if p.Last {
@@ -142,7 +143,7 @@ func maxPlane(j *poolJob, _ *worker, x, y []float32, argmax []int32) {
 	}
 }
 
-// maxWindows computes columns from to to of a row of the output.
+// maxWindows computes the columns [from, to) of one output row of max pooling.
 func (j *poolJob) maxWindows(x, y []float32, argmax []int32, row, from, to int) {
 	for col := from; col < to; col++ {
 		h0, h1, w0, w1 := j.window(row, col)
@@ -158,8 +159,9 @@ func (j *poolJob) maxWindows(x, y []float32, argmax []int32, row, from, to int) 
 	}
 }
 
-// maxPlaneThree computes windows of 3 by 3 that are two columns apart. The kernel takes those
-// that have all their columns, and reads the last row again in place of missing ones.
+// maxPlaneThree computes max pooling for 3 x 3 windows with a horizontal stride of 2. The SIMD kernel handles the
+// windows whose three columns all lie inside the input, and maxWindows handles those at the edges. If a window has
+// fewer than three rows inside the input, the kernel reads its last row again.
 func maxPlaneThree(j *poolJob, w *worker, x, y []float32, argmax []int32) {
 	from, to := (j.PadW+1)/2, min((j.W+j.PadW-1)/2, j.outW)
 	for h := range j.outH {
@@ -188,9 +190,11 @@ func maxPlaneWhole(j *poolJob, w *worker, x, y []float32, argmax []int32) {
 	}
 }
 
-// MaxPoolBackward computes dx: it adds each element of dy at the place of its window's
-// maximum, windows ascending. Windows of 2 by 2 at stride 2 without padding do not overlap;
-// there the element is stored, not added, and -0 stays -0.
+// MaxPoolBackward computes the input gradient dx. It adds each element of dy to the position of its window's maximum,
+// visiting the windows in ascending order.
+//
+// Windows of 2 x 2 with stride 2 and no padding do not overlap. In that case the element is stored instead of added, so
+// -0 stays -0.
 func (e *Engine) MaxPoolBackward(dx, dy []float32, argmax []int32, p Pool) {
 	p.check("MaxPoolBackward", dx, dy, len(argmax))
 	if p.Last {
@@ -225,8 +229,8 @@ func maxPlaneBackWhole(j *poolJob, w *worker, dx, dy []float32, argmax []int32) 
 	}
 }
 
-// AvgPoolForward sets y to the sum of each window, added up in order, times 1/(KH*KW).
-// Elements outside the plane count as zeros.
+// AvgPoolForward sets y to the mean of each window. The elements are added in row-major order, and the sum is
+// multiplied by 1/(KH*KW). Elements outside the input count as zeros.
 func (e *Engine) AvgPoolForward(y, x []float32, p Pool) {
 	p.check("AvgPoolForward", x, y, math.MaxInt)
 	if p.Last {
@@ -238,12 +242,13 @@ func (e *Engine) AvgPoolForward(y, x []float32, p Pool) {
 		plane = avgPlaneWhole
 	} else if p.KH == p.H && p.KW == p.W && p.PadH == 0 && p.PadW == 0 && p.C%4 == 0 {
 		plane = avgFourPlanes
-		p.C, p.H, p.StrideH = p.C/4, 4*p.H, p.H // as one plane with four windows
+		p.C, p.H, p.StrideH = p.C/4, 4*p.H, p.H // Treat four channels as one tall plane with four windows.
 	}
 	e.pooled(p, x, y, nil, plane)
 }
 
-// avgFourPlanes is global pooling of four planes. Their chains of additions do not wait for each other.
+// avgFourPlanes computes global average pooling for four channels at once. The four sums are independent, so the CPU
+// can overlap their additions.
 func avgFourPlanes(j *poolJob, _ *worker, x, y []float32, _ []int32) {
 	n := len(x) / 4
 	x0, x1, x2, x3 := x[:n], x[n:][:n], x[2*n:][:n], x[3*n:][:n]
@@ -276,8 +281,8 @@ func avgPlaneWhole(j *poolJob, w *worker, x, y []float32, _ []int32) {
 	}
 }
 
-// AvgPoolBackward computes dx: it adds each element of dy, times 1/(KH*KW), to its whole
-// window, windows ascending.
+// AvgPoolBackward computes the input gradient dx. It multiplies each element of dy by 1/(KH*KW) and adds the result to
+// every position of its window, visiting the windows in ascending order.
 func (e *Engine) AvgPoolBackward(dx, dy []float32, p Pool) {
 	p.check("AvgPoolBackward", dx, dy, math.MaxInt)
 	if p.Last {
@@ -288,7 +293,8 @@ func (e *Engine) AvgPoolBackward(dx, dy []float32, p Pool) {
 }
 
 func avgPlaneBack(j *poolJob, w *worker, dx, dy []float32, _ []int32) {
-	if h0, h1, w0, w1 := j.window(0, 0); len(dy) == 1 && (h1-h0)*(w1-w0) == len(dx) { // global pooling
+	// In global pooling one window covers the whole plane, so all elements get the same gradient.
+	if h0, h1, w0, w1 := j.window(0, 0); len(dy) == 1 && (h1-h0)*(w1-w0) == len(dx) {
 		v := w.resetVec(len(dx))
 		v.p, v.s0 = start(dx), bits(0+float32(dy[0]*j.quotient))
 		w.k.opFill(v)

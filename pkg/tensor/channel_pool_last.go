@@ -1,10 +1,11 @@
 package tensor
 
-// windowJob is a pass of pooling over channels-last images. Its parts are runs of lines of y, or of
-// whole images in the backward pass, where windows may overlap.
+// windowJob is a pooling pass over channels-last images. In the forward pass, threads divide the output rows. In the
+// backward pass they divide whole images, because overlapping windows add to the same elements.
 type windowJob struct {
 	poolJob
-	pixel func(j *windowJob, w *worker, x []float32, at, row, col int) // at is its place in y
+	// pixel processes all channels of the output pixel (row, col), which starts at index at of y.
+	pixel func(j *windowJob, w *worker, x []float32, at, row, col int)
 	back  bool
 	parts int
 }
@@ -61,8 +62,10 @@ func maxPixelBack(j *windowJob, _ *worker, dx []float32, at, _, _ int) {
 func avgPixel(j *windowJob, w *worker, x []float32, at, row, col int) {
 	h0, h1, w0, w1 := j.window(row, col)
 	y, v := j.y[at:][:j.C], w.resetVec(j.C)
-	if v.p, v.s0 = start(y), 0; j.whole() { // such sums begin with their first element
-		v.s0 = 1 << 31 // -0
+	// The channels-first kernel for 2 x 2 windows starts each sum from its first element. Starting from -0 gives the
+	// same bits, because adding -0 changes no number.
+	if v.p, v.s0 = start(y), 0; j.whole() {
+		v.s0 = 1 << 31 // the bits of -0
 	}
 	w.k.opFill(v)
 	for h := h0; h < h1; h++ {

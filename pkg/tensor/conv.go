@@ -11,14 +11,17 @@ import "math"
 //
 // # Winograd's algorithm
 //
-// All three passes use F(4x4, 3x3) in place of the chains that their comments describe, if
+// The forward pass and both backward passes use Winograd's algorithm F(4x4, 3x3), instead of the summation order that
+// their comments describe, if all of these conditions hold:
 //
-//   - filters are 3 x 3, with stride and dilation 1, one group, and padding of at most 1,
-//   - InC and OutC are multiples of 16 from 32 to 2048, InC*OutC is at least 2^12, and OW is from 5 to 2048,
-//   - InC*OutC*OH*OW is at least 2^21 or OH*OW at least 196, and y fills half of the tiles of 4 x 4 that cover it.
+//   - The filters are 3 x 3, with stride and dilation 1, one group, and padding of at most 1.
+//   - InC and OutC are multiples of 16 from 32 to 2048, InC*OutC is at least 2^12, and OW is from 5 to 2048.
+//   - InC*OutC*OH*OW is at least 2^21, or OH*OW is at least 196.
+//   - The output fills at least half of the area of the 4 x 4 tiles that cover it.
 //
-// A NaN or Inf may then make all results NaN that share a tile or a filter with it. The
-// gradient of the weights is computed lane by lane, and added, in fast arithmetic too.
+// With this algorithm, a NaN or Inf may turn every result that shares a tile or a filter with it into NaN. The weight
+// gradient is computed separately for each lane (a fixed slice of the batch) and then added, even if the gradient is
+// accumulated in float32.
 type Conv struct {
 	N, InC, H, W     int
 	OutC, KH, KW     int
@@ -26,8 +29,8 @@ type Conv struct {
 	PadH, PadW       int
 	DilH, DilW       int
 	Groups           int
-	// XLast means that x and dx are stored channels-last, (N, H, W, InC); YLast says so of y and
-	// dy. The results are bit-identical in all layouts.
+	// XLast means that x and dx are stored channels-last, as (N, H, W, InC). YLast means the same for y and dy. The
+	// results are bit-identical in all layouts.
 	XLast, YLast bool
 }
 
@@ -43,7 +46,7 @@ func outSize(in, kernel, stride, pad, dil int) int {
 	return (places + max(stride, 1) - 1) / max(stride, 1)
 }
 
-// full returns c with 1 in place of zeros that count as 1.
+// full returns a copy of c in which zero strides, dilations and groups are replaced by 1.
 func (c Conv) full() Conv {
 	for _, p := range []*int{&c.StrideH, &c.StrideW, &c.DilH, &c.DilW, &c.Groups} {
 		if *p == 0 {
@@ -53,11 +56,11 @@ func (c Conv) full() Conv {
 	return c
 }
 
-// depth returns the number of products in an element of y.
+// depth returns the number of weights in one filter, which is the number of products summed for each output element.
 func (c Conv) depth() int { return c.InC / c.Groups * c.KH * c.KW }
 
-// maxImage is the largest number of elements in a group of an image with its border. Their
-// places in bytes must fit into int32.
+// maxImage is the maximum number of elements in one channel group of a padded image. Kernels address these elements by
+// byte offsets, which must fit in an int32.
 const maxImage = 1 << 29
 
 // check panics unless the convolution is valid and all slices are long enough.
@@ -73,7 +76,8 @@ func (c Conv) check(op string, x, y, w int) {
 	if c.OutH() < 1 || c.OutW() < 1 {
 		fail(op, "taps of %d x %d, %d x %d apart, do not fit into %d x %d", c.KH, c.KW, c.DilH, c.DilW, high, wide)
 	}
-	// The image of dy has a border as wide as a filter.
+	// Check that the padded images stay within maxImage. For the input gradient, dy is padded by up to the size of a
+	// filter on each side.
 	image := volume(op, c.InC, high+c.StrideH, wide+c.StrideW)
 	dy := volume(op, c.OutC, c.OutH()+2*c.DilH*c.KH, c.OutW()+2*c.DilW*c.KW)
 	if max(image, dy)/c.Groups > maxImage {
@@ -89,9 +93,10 @@ func (c Conv) size() (x, y, w int) {
 	return c.N * c.InC * c.H * c.W, c.N * c.OutC * c.OutH() * c.OutW(), c.OutC * c.depth()
 }
 
-// ConvForward computes y. Each element is one chain of fused multiply-adds over (input
-// channel, kh, kw), ascending, from +0. Taps in the padding multiply +0. Then it adds bias,
-// which may be nil, and applies act.
+// ConvForward computes the output y of the convolution, adds bias unless it is nil, and applies act.
+//
+// Each output element is accumulated from +0 with fused multiply-adds, in ascending order of (input channel, kh, kw).
+// Weights that fall on the padding are multiplied by +0.
 func (e *Engine) ConvForward(y, x, w, bias []float32, c Conv, act Act) {
 	c = c.full()
 	c.check("ConvForward", len(x), len(y), len(w))
@@ -107,9 +112,11 @@ func (e *Engine) ConvForward(y, x, w, bias []float32, c Conv, act Act) {
 	e.convolve(&convCall{plan: e.convPlan(c), kind: convForward, n: c.N, src: x, dst: y, w: w, bias: bias, act: act})
 }
 
-// ConvBackwardInput computes dx. Each element is one chain of fused multiply-adds over
-// (output channel, kh descending, kw descending), that is over dy ascending, from +0. Taps
-// that fall between strides are left out. Taps outside dy multiply +0.
+// ConvBackwardInput computes the input gradient dx of the convolution.
+//
+// Each element is accumulated from +0 with fused multiply-adds, in the order (output channel, kh descending, kw
+// descending), which visits dy in ascending order. Filter positions that the stride skips are left out. Weights that
+// fall outside dy are multiplied by +0.
 func (e *Engine) ConvBackwardInput(dx, dy, w []float32, c Conv) {
 	c = c.full()
 	c.check("ConvBackwardInput", len(dx), len(dy), len(w))
@@ -121,7 +128,7 @@ func (e *Engine) ConvBackwardInput(dx, dy, w []float32, c Conv) {
 	e.convolve(&convCall{plan: e.convPlan(c), kind: convInput, n: c.N, src: dy, dst: dx, w: w})
 }
 
-// convJobs holds the state of the current convolution, or of a stage of it.
+// convJobs holds the state of the convolution that is running. Each algorithm or stage has its own field.
 type convJobs struct {
 	conv         convJob
 	winograd     winogradJob
@@ -143,7 +150,7 @@ type convCall struct {
 	plan     *convPlan
 	kind     convKind
 	n        int
-	src, dst []float32 // x and y, or dy and dx
+	src, dst []float32 // src and dst are x and y in the forward pass, and dy and dx in the backward pass.
 	w, bias  []float32
 	act      Act
 }
@@ -155,7 +162,7 @@ const (
 	convInput
 )
 
-// channels returns the number of channels in a group of the result.
+// channels returns the number of channels per group in the result, which is y or dx.
 func (c *convCall) channels() int {
 	if c.kind == convInput {
 		return c.plan.c.InC / c.plan.c.Groups
@@ -163,7 +170,7 @@ func (c *convCall) channels() int {
 	return c.plan.c.OutC / c.plan.c.Groups
 }
 
-// convolve computes y or dx with the algorithm of the plan.
+// convolve computes y or dx with the algorithm that was planned for the shape of the convolution.
 func (e *Engine) convolve(c *convCall) {
 	switch {
 	case c.plan.winograd != nil:
@@ -181,16 +188,21 @@ func (e *Engine) convolve(c *convCall) {
 	}
 }
 
-// ConvBackwardWeightLanes adds the gradient of w to dst; rows are the boundaries of the
-// lanes, in images. Each element is a chain of fused multiply-adds over (image, oh, ow),
-// ascending. Taps in the padding multiply +0. The gradient is narrow, as in Gemm, if a
-// filter has fewer than 16 weights and either a plane of dy has at least 20 elements per
-// weight, or a group has fewer than 8 filters, unless the convolution is depthwise with at
-// least 16 channels of more than one row. It is then a chain of additions over the
-// images, ascending, each of 16 strided chains over (oh, ow) that are joined by halves.
-// Planes of more than 1024 elements are cut into the fewest runs of whole lines that have
-// no more, or into single lines: run i of n begins at line OH*i/n, rounded down. Longer
-// lines are cut in the same way.
+// ConvBackwardWeightLanes adds the weight gradient of the convolution to dst. The batch is divided into lanes (fixed
+// slices), and lane i has the images rows[i] to rows[i+1].
+//
+// Normally each element is accumulated with fused multiply-adds in ascending order of (image, oh, ow). Weights that
+// fall on the padding are multiplied by +0.
+//
+// Small filters use the "narrow" summation order instead, as in Gemm. This applies if a filter has fewer than 16
+// weights, and either a channel of dy has at least 20 pixels per weight or a group has fewer than 8 filters. It does
+// not apply to depthwise convolutions with at least 16 channels and more than one row. In the narrow order, the
+// products over (oh, ow) of one image go to 16 strided partial sums, which are reduced by halving. The results of the
+// images are added in ascending order.
+//
+// The narrow order sums at most 1024 pixels at a time. A larger image is split into the fewest runs of whole rows that
+// stay within this limit, or else into single rows. Run i of n begins at row OH*i/n, rounded down. Rows of more than
+// 1024 pixels are split in the same way.
 func (e *Engine) ConvBackwardWeightLanes(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	c = c.full()
 	c.N = laneRows("ConvBackwardWeightLanes", rows)
@@ -203,8 +215,9 @@ func (e *Engine) ConvBackwardWeightLanes(dst *Grad, x, dy []float32, c Conv, row
 	e.convWeight(dst, x, dy, c, rows)
 }
 
-// ConvBiasLanes adds the gradient of the bias to dst: for each channel a chain of additions
-// over the images, ascending. It adds the sums of planes, each in 16 strided partial sums.
+// ConvBiasLanes adds the bias gradient of the convolution to dst. Lane i of the batch has the images rows[i] to
+// rows[i+1]. Each channel of each image of dy is summed in 16 strided partial sums, and these sums are then added in
+// ascending order of the images.
 func (e *Engine) ConvBiasLanes(dst *Grad, dy []float32, c Conv, rows []int) {
 	c = c.full()
 	c.N = laneRows("ConvBiasLanes", rows)
@@ -225,7 +238,8 @@ func (e *Engine) ConvBiasLanes(dst *Grad, dy []float32, c Conv, rows []int) {
 	}
 }
 
-// sumPlanes returns the sum of every plane, (Rows, Count), in memory of the engine.
+// sumPlanes returns the sum over the pixels of each channel of each image, with shape (Rows, Count). The result is
+// scratch memory that the engine reuses.
 func (e *Engine) sumPlanes(x []float32, c Channels) []float32 {
 	if c.Last && c.Rows > 0 {
 		return e.imageSums(x, c)
@@ -238,7 +252,7 @@ func (e *Engine) sumPlanes(x []float32, c Channels) []float32 {
 	return e.spare
 }
 
-// planeSumJob sums some planes of x. Its parts are runs of planes.
+// planeSumJob computes the sum of each plane (one channel of one image) of x. Threads divide the planes.
 type planeSumJob struct {
 	sums, x     []float32
 	planes      interval
@@ -252,15 +266,16 @@ func (j *planeSumJob) part(w *worker, i int) {
 	}
 }
 
-// interval is the range from from up to, but not including, to.
+// interval is the half-open range [from, to).
 type interval struct{ from, to int }
 
 func (r interval) len() int { return r.to - r.from }
 
-// piece returns piece i of n, which are about equally long.
+// piece splits r into n pieces of about equal length and returns piece i.
 func (r interval) piece(i, n int) interval { return r.alignedPiece(i, n, 1) }
 
-// alignedPiece returns piece i of n, which are cut at multiples of unit from the beginning.
+// alignedPiece splits r into n pieces of about equal length and returns piece i. Each piece starts a multiple of unit
+// after r.from.
 func (r interval) alignedPiece(i, n, unit int) interval {
 	units := pieceCount(r.len(), unit)
 	return interval{r.from + units*i/n*unit, min(r.from+units*(i+1)/n*unit, r.to)}

@@ -1,10 +1,12 @@
 package tensor
 
-// whole rounds n up to whole vectors.
+// whole rounds n up to a multiple of the SIMD vector width.
 func (k *kernels) whole(n int) int { return (n + k.width - 1) / k.width * k.width }
 
-// multiplyAcross computes some rows of C, which begin with a panel, from packed weights.
+// multiplyAcross computes a range of output channels of a convolution, with kernels whose SIMD vectors run across the
+// channels. The weights must already be packed, and rows must start at a panel boundary.
 func (w *worker) multiplyAcross(p *product, rows interval) {
+	// First try the faster kernels, which skip multiplications with the zero padding.
 	if p.banded {
 		if p.taps.bands[0].bare {
 			p.b = p.image
@@ -15,13 +17,15 @@ func (w *worker) multiplyAcross(p *product, rows interval) {
 			return
 		}
 	}
+	// Skipping the padding was not allowed or may have changed a result, so compute everything on the padded image.
 	w.prefetchX, w.prefetchY = prefetcher{}, prefetcher{}
 	p.border(w)
 	w.acrossBands(p, rows, p.taps.whole)
 }
 
-// acrossBands computes C band by band and returns whether the taps that it left out
-// certainly do not matter.
+// acrossBands computes the given output channels for each band of output rows. The kernels may skip multiplications
+// with the zero padding. The result is true if that cannot have changed any sum, which is the case unless a sum ended
+// as -0.
 func (w *worker) acrossBands(p *product, rows interval, bands []band) bool {
 	t := &w.across
 	t.cRow, t.relu, t.minus, t.threes = uintptr(4*p.cRow), flag(p.relu), 0, flag(p.taps.threes)
@@ -37,7 +41,7 @@ func (w *worker) acrossBands(p *product, rows interval, bands []band) bool {
 	return t.minus == 0
 }
 
-// acrossLines computes the lines of a band, beginning with channel at.
+// acrossLines computes the output rows of band b, for the panel of output channels that starts at channel at.
 func (w *worker) acrossLines(p *product, at int, b *band) {
 	g := p.taps
 	n, shared := strips(g.outW, len(w.k.across[(w.across.channels-1)/w.k.width]))
@@ -46,15 +50,18 @@ func (w *worker) acrossLines(p *product, at int, b *band) {
 		w.acrossStrips(p, at, b, span{line: line, to: g.outW, lines: b.lines, step: 1}, n)
 		return
 	}
+	// Process the rows in pairs, so that the end of the first row and the start of the second share a tile. The last
+	// call finishes a row that has no partner.
 	w.acrossStrips(p, at, b, span{line: line, to: own, lines: b.lines - pairs, step: 2}, n-1)
 	w.acrossStrips(p, at, b, span{line: line, from: own, to: g.outW + shared, lines: pairs, step: 2, gap: b.rowStep - g.outW}, 1)
 	w.acrossStrips(p, at, b, span{line: line + 1, from: shared, to: g.outW, lines: pairs, step: 2}, n-1)
 	w.acrossStrips(p, at, b, span{line: line + 2*pairs, from: own, to: g.outW, lines: b.lines % 2, step: 1}, 1)
 }
 
-// strips cuts a line into n tiles of about the same size. If two lines together need one
-// tile less, the last places of a line share a tile with the first of the next one: shared
-// of each.
+// strips splits an output row of width pixels into n tiles of about equal size, each with at most most pixels.
+//
+// Sometimes a pair of rows needs one tile fewer if the end of the first row and the start of the second share a tile.
+// In that case, shared is the number of pixels that each row contributes to that tile. Otherwise shared is 0.
 func strips(width, most int) (n, shared int) {
 	n = (width + most - 1) / most
 	tiles := 2*n - 1
@@ -65,11 +72,13 @@ func strips(width, most int) (n, shared int) {
 	return n, shared
 }
 
-// span describes columns of some lines that lie step apart. After the first half of its
-// columns, gap numbers of the image are left out.
+// span is a set of output pixels: the columns [from, to) of several rows. There are lines rows, which start at row line
+// and lie step rows apart. If the columns continue into the next row, gap is the number of input elements to skip after
+// the first half of the columns.
 type span struct{ line, from, to, lines, step, gap int }
 
-// acrossStrips computes a span of a band in n strips, beginning with channel at.
+// acrossStrips computes the output pixels r of band b, for the panel of output channels that starts at channel at. It
+// splits the columns into n strips and makes one kernel call for each.
 func (w *worker) acrossStrips(p *product, at int, b *band, r span, n int) {
 	if r.lines == 0 {
 		return

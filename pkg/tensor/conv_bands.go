@@ -1,25 +1,28 @@
 package tensor
 
-// Taps in the padding multiply +0. That changes nothing unless a weight is not finite, or a
-// sum is -0, which becomes +0. So kernels across channels leave out some of these taps: the
-// rows that lie in the padding for a whole line and, in filters three wide, the taps that
-// lie there for the first or the last place of a line. The image then needs no border and
-// is read where it is. Without those taps a sum is the same, or -0 instead of +0 until
-// something else is added. So only a sum that ends as -0 can be wrong, which is very rare.
-// Kernels report it, and the image is then computed with all taps.
+// This file lets the convolution kernels that vectorize across channels skip multiplications with the zero padding.
+//
+// Multiplying a weight by the padding adds a zero to the sum. That changes nothing, unless the weight is not finite, or
+// the sum is -0 and becomes +0. The kernels therefore skip the filter rows that lie in the padding for a whole output
+// row. For filters of width 3, they also skip the taps (filter positions) that lie in the padding at the first and last
+// pixel of a row. The image then needs no padded copy and can be read in place.
+//
+// Skipping these taps leaves a sum unchanged, or leaves it at -0 instead of +0 until something else is added. So only a
+// sum that ends as -0 can be wrong, which is very rare. The kernels report such a sum, and the image is then recomputed
+// with all taps.
 
-// band is a run of output lines that have the same taps outside the padding: in each
-// channel, some that follow each other.
+// band is a range of output rows for which the same filter taps lie outside the top and bottom padding. These are the
+// taps [from, from+taps) of each input channel.
 type band struct {
 	line, lines int
 	from, taps  int
-	offsets     []int32 // in bytes
-	rowStep     int     // elements of the image from output row to output row
-	filters     int     // where its filters begin, behind those of the grid, in steps of k
-	bare        bool    // it reads no border at all, so the image needs none
+	offsets     []int32 // offsets holds the byte offset of each tap in the input image.
+	rowStep     int     // rowStep is the distance in the input, in elements, between consecutive output rows.
+	filters     int     // filters locates the band's packed weights, in steps of k from the start of the grid's weights.
+	bare        bool    // bare means that the band never reads the padding, so the image needs no padded copy.
 }
 
-// next returns the distance of channels in bytes, 0 if there is only one.
+// next returns the distance in bytes between consecutive input channels, or 0 if there is only one channel.
 func (b *band) next() uintptr {
 	if len(b.offsets) == b.taps {
 		return 0
@@ -27,13 +30,16 @@ func (b *band) next() uintptr {
 	return uintptr(b.offsets[b.taps] - b.offsets[0])
 }
 
-// cut finds the bands of an image. bare allows images without a border. It returns the
-// steps of k in the filters of all bands together.
+// cut divides the output rows into bands, within which the same filter taps lie outside the padding. If bare is true,
+// the bands may read the unpadded image. It returns the number of packed weights per output channel that the full
+// filter and all bands need together.
 func (g *grid) cut(channels int, bare bool) int {
 	all := len(g.offsets) / channels
 	whole := band{lines: g.outH, taps: all, offsets: g.offsetsBytes, rowStep: g.outRowStep}
 	g.whole = []band{whole}
 	bare = bare && g.threes
+	// Group consecutive output rows that use the same taps. A row that sees only padding keeps all its taps, so it
+	// needs the padded image.
 	for line := range g.outH {
 		from, taps := g.inside(line, all)
 		if taps == 0 {
@@ -48,6 +54,7 @@ func (g *grid) cut(channels int, bare bool) int {
 	if bare {
 		whole.offsets, whole.rowStep = g.bareOffsets(), g.outRowStep/g.rowStep*g.width
 	}
+	// A band that skips taps needs its own offsets and its own copy of the weights, which follows the full filter.
 	depth := len(g.offsets)
 	for i := range g.bands {
 		b := &g.bands[i]
@@ -64,8 +71,8 @@ func (g *grid) cut(channels int, bare bool) int {
 	return depth
 }
 
-// inside returns which taps of a channel do not lie in the padding above or below an output
-// line.
+// inside returns the range of filter taps that lie outside the top and bottom padding for the given output row. all is
+// the number of taps per channel.
 func (g *grid) inside(line, all int) (from, taps int) {
 	for i, at := range g.offsets[:all] {
 		if row := (int(at)+line*g.outRowStep)/g.rowStep - g.top; row >= 0 && row < g.height {
@@ -78,7 +85,7 @@ func (g *grid) inside(line, all int) (from, taps int) {
 	return from, taps
 }
 
-// bareOffsets returns the offsets of taps, in bytes, for an image without a border.
+// bareOffsets returns the byte offsets that the filter taps have in the unpadded image.
 func (g *grid) bareOffsets() []int32 {
 	bare := *g
 	bare.planeStep = g.height * g.width

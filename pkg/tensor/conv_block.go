@@ -2,9 +2,9 @@ package tensor
 
 import "unsafe"
 
-// Depthwise and Winograd convolutions compute on channel blocks: copies of some rows of 16
-// planes in which the 16 channels of each pixel lie side by side (the nChw16c layout). Vectors
-// are then full whatever the size of a plane. The copies are small enough to stay in the caches.
+// Depthwise and Winograd convolutions work on channel blocks. A channel block is a copy of some rows of 16 channels, in
+// which the 16 values of each pixel are adjacent (the nChw16c layout). This keeps the SIMD vectors full for any image
+// size. The copies are small enough to stay in the caches.
 
 const (
 	blockWidth = 16
@@ -14,12 +14,12 @@ const (
 // blockScratch holds a worker's buffers for channel blocks.
 type blockScratch struct {
 	in, out, filters []float32
-	temp             []float32 // of transforms
+	temp             []float32 // temp holds the intermediate result of a Winograd transform.
 	a, b, c          pointMatrices
-	bias             [16 * blockWidth]float32 // that of a block, repeated
+	bias             [16 * blockWidth]float32 // bias holds the biases of one channel block, repeated for 16 pixels.
 }
 
-// images describes the storage of some images.
+// images describes the shape and memory layout of the images in a batch.
 type images struct {
 	channels, height, width int
 	last                    bool // channels-last
@@ -30,7 +30,7 @@ func (c *Conv) yImages() images { return images{c.OutC, c.OutH(), c.OutW(), c.YL
 
 func (m *images) size() int { return m.channels * m.height * m.width }
 
-// at returns the place of a pixel of channel ch in image n.
+// at returns the index of the element for the given pixel and channel ch of image n.
 func (m *images) at(n, ch, pixel int) int {
 	if m.last {
 		return n*m.size() + pixel*m.channels + ch
@@ -38,15 +38,15 @@ func (m *images) at(n, ch, pixel int) int {
 	return n*m.size() + ch*m.height*m.width + pixel
 }
 
-// padding describes images inside a border of zeros: top rows lie above them, left columns
-// before them, and a padded row has cols pixels.
+// padding describes zero-padded images. There are top rows of zeros above each image and left columns of zeros before
+// it. A padded row has cols pixels in total.
 type padding struct {
 	images
 	top, left, cols int
 }
 
-// loadBlock returns some padded rows of image n as a channel block, beginning with channel ch and
-// padded row first. The block is valid until the next call.
+// loadBlock copies rows of image n into a zero-padded block of 16 interleaved channels, and returns the block. The copy
+// starts at channel ch and at row first of the padded image. The block is valid until the next call.
 func (w *worker) loadBlock(p *padding, src []float32, n, ch, first, rows int) []float32 {
 	step := p.cols * blockWidth
 	w.blocks.in = grow(w.blocks.in, rows*step)
@@ -67,8 +67,9 @@ func (w *worker) loadBlock(p *padding, src []float32, n, ch, first, rows int) []
 	return dst
 }
 
-// loadRows copies rows of image n, from channel ch on, to a channel block whose rows are step apart.
-// It may overwrite 7 pixels behind each row. Missing channels are unspecified.
+// loadRows copies rows of image n into dst, as a block of 16 interleaved channels that starts at channel ch. The rows
+// of dst are step elements apart. It may overwrite 7 pixels past the end of each row. If fewer than 16 channels remain,
+// the values of the missing channels are unspecified.
 func (w *worker) loadRows(dst []float32, step int, m *images, src []float32, n, ch int, rows interval) {
 	channels, src := min(blockWidth, m.channels-ch), src[m.at(n, ch, rows.from*m.width):]
 	if !m.last {
@@ -80,11 +81,13 @@ func (w *worker) loadRows(dst []float32, step int, m *images, src []float32, n, 
 	}
 }
 
-// planes describes rows of width elements in at most 16 channels.
+// planes describes a region of a channels-first image: up to 16 channels, each with rows rows of width elements.
+// channelStep and rowStep are the strides, in elements.
 type planes struct{ channels, channelStep, rows, rowStep, width int }
 
-// interleave copies planes to a channel block whose rows are step apart. It may overwrite 7
-// pixels behind each row. Missing channels are unspecified.
+// interleave copies the channels-first region p of src into dst, as a block of 16 interleaved channels whose rows are
+// step elements apart. It may overwrite 7 pixels past the end of each row. If p has fewer than 16 channels, the values
+// of the missing channels are unspecified.
 func (w *worker) interleave(dst []float32, step int, src []float32, p planes) {
 	if p.rowStep == p.width && step == p.width*blockWidth {
 		p.rows, p.width = 1, p.rows*p.width
@@ -101,14 +104,14 @@ func (w *worker) interleave(dst []float32, step int, src []float32, p planes) {
 	w.k.turn(&w.p)
 }
 
-// deinterleave copies n pixels of a channel block to planes that are step apart, and writes
-// nothing else.
+// deinterleave copies n pixels from a block of 16 interleaved channels to separate channels in dst, which are step
+// elements apart. Unlike interleave, it never writes past the end.
 func (w *worker) deinterleave(dst []float32, step int, src []float32, channels, n int) {
 	w.transposeBlock(dst, step, src, blockWidth, n, channels)
 }
 
-// storeBlock adds the bias to a channel block, applies the activation, and copies it to some pixels
-// of image n of the result, from channel ch on.
+// storeBlock adds the bias to src, a block of 16 interleaved channels, and applies the activation. It then copies the
+// block to the given pixels of image n of the result, starting at channel ch.
 func (c *convCall) storeBlock(w *worker, m *images, src []float32, n, ch int, pixels interval) {
 	channels, dst := min(blockWidth, m.channels-ch), c.dst[m.at(n, ch, pixels.from):]
 	src = src[:pixels.len()*blockWidth]
@@ -136,8 +139,8 @@ func (c *convCall) storeBlock(w *worker, m *images, src []float32, n, ch int, pi
 	}
 }
 
-// blockOffsets returns the offsets in bytes of rows by cols pixels of a channel block, which
-// lie rowStep and colStep pixels apart, beginning with pixel first.
+// blockOffsets returns the byte offsets of a grid of rows x cols pixels within a block of 16 interleaved channels. The
+// grid starts at pixel first, and rowStep and colStep are its strides in pixels.
 func blockOffsets(first, rows, rowStep, cols, colStep int) []int32 {
 	all := make([]int32, rows*cols)
 	for i := range all {
@@ -146,12 +149,12 @@ func blockOffsets(first, rows, rowStep, cols, colStep int) []int32 {
 	return all
 }
 
-// pixel is one element of a channel block.
+// pixel holds the 16 channel values of one pixel in a channel block.
 type pixel [blockWidth]float32
 
 func pixelAt(p unsafe.Pointer, offset int) *pixel { return (*pixel)(unsafe.Add(p, offset)) }
 
-// run is the portable form of kernels.winograd.
+// run is the pure Go implementation of the Winograd transform kernels, kernels.winograd.
 func (t *transform) run() {
 	m := t.matrix
 	from, to := unsafe.Slice((*int32)(t.from), m.cols*m.cols), unsafe.Slice((*int32)(t.to), m.rows*m.rows)
@@ -172,7 +175,8 @@ func (t *transform) run() {
 	}
 }
 
-// chain returns the product of a row of the matrix and x.
+// chain returns the dot product of a row of the matrix with x, for each of the 16 channels. It skips zero coefficients
+// and adds the others in descending order.
 func (m *winogradMatrix) chain(row int, x *[winogradSize]pixel) (sum pixel) {
 	begun := false
 	for j := m.cols - 1; j >= 0; j-- {
@@ -192,7 +196,7 @@ func (m *winogradMatrix) chain(row int, x *[winogradSize]pixel) (sum pixel) {
 	return sum
 }
 
-// run is the portable form of kernels.depthwise.
+// run is the pure Go implementation of the depthwise convolution kernel, kernels.depthwise.
 func (s *stencil) run() {
 	ins, outs := unsafe.Slice((*[stencilGroup]int32)(s.ins), s.groups), unsafe.Slice((*[stencilGroup]int32)(s.outs), s.groups)
 	for g := range ins {

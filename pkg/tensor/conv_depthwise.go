@@ -1,45 +1,49 @@
 package tensor
 
-// A depthwise convolution computes bands of rows of channel blocks. One kernel serves all
-// filter sizes, strides and dilations, since it takes places from tables, and all three passes:
-// for y and dx a chain runs over the taps of a pixel, and for dw over the pixels of a tap.
+// A depthwise convolution is computed for 16 channels and a band of rows at a time. The kernel reads all offsets from
+// tables, so a single kernel serves every filter size, stride and dilation. It also serves all three passes. For y and
+// dx, each sum runs over the filter taps of one pixel. For dw, each sum runs over the pixels of one tap.
 
-// stencilGroup is the number of chains that the kernel computes at once.
+// stencilGroup is the number of independent sums that the depthwise kernel computes at once.
 const stencilGroup = 10
 
-// maxBlockPlane is the largest number of pixels in a padded plane whose channel block has
-// offsets that certainly fit into int32.
+// maxBlockPlane is the maximum number of pixels in a padded image for the depthwise kernel. Up to this size, byte
+// offsets into a block of 16 channels are certain to fit in an int32.
 const maxBlockPlane = 1 << 24
 
-// depthwise returns whether the convolution has one filter per channel, and enough channels for
-// a channel block. Planes of a single row, as in conv1d, fill vectors as they are.
+// depthwise reports whether the convolution uses the depthwise kernel. That requires one filter per channel and at
+// least 16 channels. Images with a single row, as in conv1d, are excluded, because they fill SIMD vectors well in their
+// own layout.
 func (c *Conv) depthwise() bool {
 	return c.Groups >= blockWidth && c.InC == c.Groups && c.OutC == c.Groups && c.H > 1 &&
 		(c.H+2*c.PadH+c.DilH*c.KH+c.StrideH)*(c.W+2*c.PadW+c.DilW*c.KW) <= maxBlockPlane
 }
 
-// depthwisePass describes how y or dx is computed.
+// depthwisePass is the plan for computing either y or dx of a depthwise convolution.
 type depthwisePass struct {
 	in     padding
-	images // the result
-	// A band has rows of the result and reads inRows padded rows. Those of the next band
-	// begin advance rows later.
+	images // The embedded images is the shape of the result.
+	// The result is computed in horizontal bands. Each band has rows rows, and reads inRows rows of the padded input.
+	// The input of the next band starts advance rows further down.
 	rows, inRows, advance int
 	phases                []depthwisePhase
-	// Not nil: both sides are channels-last, and these are the phases of a whole band and of the last one.
+	// direct is set if both the input and the result are channels-last, so that the kernel can write the result in
+	// place. It holds the phases for a full band and for the last band, which may be shorter.
 	direct *[2][]depthwisePhase
 }
 
-// depthwisePhase has the pixels of a band that have the same taps: width in each of the rows
-// first, first+stride, ….
+// depthwisePhase is the set of pixels in a band of rows that use the same filter taps. Only the input gradient of a
+// strided convolution has several phases. A phase has width pixels in each of the rows first, first+stride, and so on.
 type depthwisePhase struct {
 	first, stride, width int
-	ins, outs, taps      []int32 // see stencil
-	kernel               []int   // places of its taps in a filter
+	// These are the kernel's tables of byte offsets for inputs, outputs and filter taps; see stencil.
+	ins, outs, taps []int32
+	kernel          []int // kernel holds the index in the filter of each tap of the phase.
 }
 
-// bandRows cuts height rows of width pixels into bands of about equal size and returns the
-// rows of one. Channels-last bands must stay in L2 with all their channels, and with the next band.
+// bandRows splits an image of height x width pixels into horizontal bands of about equal size, and returns the number
+// of rows per band. Channels-last bands may be smaller, because the current and the next band must fit in L2 with all
+// their channels.
 func (k *kernels) bandRows(c *Conv, height, width int) int {
 	most := k.depthwiseBand
 	if c.XLast || c.YLast {
@@ -48,7 +52,8 @@ func (k *kernels) bandRows(c *Conv, height, width int) int {
 	return pieceCount(height, pieceCount(height*width, most))
 }
 
-// wholeGroups repeats the last offset until the kernel's last group of chains is full.
+// wholeGroups pads offsets to a multiple of stencilGroup by repeating the last offset, because the kernel always
+// computes that many sums at once.
 func wholeGroups(offsets []int32) []int32 {
 	for len(offsets)%stencilGroup != 0 {
 		offsets = append(offsets, offsets[len(offsets)-1])
@@ -91,7 +96,8 @@ func depthwiseInput(c Conv, k *kernels) depthwisePass {
 	return p
 }
 
-// depthwiseJob computes y or dx. A part is a run of channel blocks, band after band and image after image.
+// depthwiseJob computes y or dx of a depthwise convolution. The unit of work is 16 channels of one band of rows. Units
+// are ordered by image, band and channel, and each thread gets a consecutive range of them.
 type depthwiseJob struct {
 	convCall
 	parts int
@@ -118,7 +124,7 @@ func (j *depthwiseJob) part(w *worker, i int) {
 	}
 }
 
-// block computes a band of image n, for the channel block that begins with channel first.
+// block computes one band of rows of image n, for the 16 channels that start at channel first.
 func (j *depthwiseJob) block(w *worker, n, band, first int) {
 	c, p := &j.plan.c, &j.plan.depthwise[j.kind]
 	taps, rows := c.KH*c.KW, min(p.rows, p.height-band*p.rows)
@@ -139,7 +145,8 @@ func (j *depthwiseJob) block(w *worker, n, band, first int) {
 	j.storeBlock(w, &p.images, w.blocks.out, n, first, interval{at, at + rows*p.width})
 }
 
-// depthwiseFilters returns filters as a channel block, with taps in the order of the phases.
+// depthwiseFilters returns the filters of up to 16 channels with the channels interleaved. The weights are reordered
+// into the sequence in which the phases of p read them.
 func (w *worker) depthwiseFilters(p *depthwisePass, filters []float32, channels, taps int) []float32 {
 	w.blocks.filters = grow(w.blocks.filters, 2*taps*blockWidth)
 	ordered, stored := w.blocks.filters, w.blocks.filters[taps*blockWidth:]
@@ -153,11 +160,12 @@ func (w *worker) depthwiseFilters(p *depthwisePass, filters []float32, channels,
 	return w.blocks.filters
 }
 
-// depthwisePart computes the gradient of the filters of run i of channel blocks.
+// depthwisePart computes the weight gradient of a depthwise convolution for the i-th range of channels.
 func (j *weightJob) depthwisePart(w *worker, i int) {
 	c := &j.plan.c
 	all, taps := interval{0, c.InC}.alignedPiece(i, j.blocks, blockWidth), c.KH*c.KW
-	each := taps + stencilGroup // sums of a channel, with room for the last group of chains
+	// Reserve extra sums per channel, because the kernel always writes whole groups of stencilGroup sums.
+	each := taps + stencilGroup
 	w.spare, w.sum = grow(w.spare, pieces(all.len(), 1, blockWidth)*each), grow(w.sum, all.len()*taps)
 	sums := w.spare
 	store := func(dst []float32) {
@@ -165,6 +173,7 @@ func (j *weightJob) depthwisePart(w *worker, i int) {
 			w.deinterleave(dst[ch*taps:], taps, sums[ch*each:], min(blockWidth, all.len()-ch), taps)
 		}
 	}
+	// A float32 gradient is accumulated over all images at once, starting from its current values.
 	if j.dst.Float != nil {
 		grad := j.dst.Float[all.from*taps:]
 		for ch := 0; ch < all.len(); ch += blockWidth {
@@ -174,6 +183,7 @@ func (j *weightJob) depthwisePart(w *worker, i int) {
 		store(grad)
 		return
 	}
+	// An integer gradient is summed from zero and quantized separately for each lane (slice of the batch).
 	for lane := range len(j.rows) - 1 {
 		clear(sums)
 		j.depthwiseImages(w, sums, all, j.rows[lane], j.rows[lane+1])
@@ -183,7 +193,7 @@ func (j *weightJob) depthwisePart(w *worker, i int) {
 	}
 }
 
-// depthwiseImages continues the chains of some channels over images n0 to n1.
+// depthwiseImages adds the weight gradients of the images [n0, n1) to sums, for the given channels.
 func (j *weightJob) depthwiseImages(w *worker, sums []float32, channels interval, n0, n1 int) {
 	c, p := &j.plan.c, &j.plan.depthwise[convForward]
 	ph, each := &p.phases[0], c.KH*c.KW+stencilGroup

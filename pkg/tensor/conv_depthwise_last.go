@@ -2,10 +2,12 @@ package tensor
 
 import "slices"
 
-// Channels-last images need no channel blocks for y and dx: the kernel of depthwise convolutions
-// reads a padded copy of a band with all its channels, and writes the result where it belongs.
+// This file computes y and dx of depthwise convolutions on channels-last images. Their channels are already
+// interleaved, so they need not be copied into blocks of 16 channels. The kernel reads a padded copy of a band of rows
+// with all its channels, and writes directly into the result.
 
-// planDirect sets p.direct, if both sides are channels-last and the offsets fit into int32.
+// planDirect sets p.direct, the offset tables for working directly on channels-last images. It does nothing unless both
+// the input and the result are channels-last and the offsets fit in an int32.
 func (p *depthwisePass) planDirect() {
 	if !p.last || !p.in.last || max(p.inRows*p.in.cols, p.rows*p.width) > maxImage/2/p.channels {
 		return
@@ -27,7 +29,8 @@ func (p *depthwisePass) planDirect() {
 	}
 }
 
-// directPart computes a run of bands. The last channel block may overlap the one before.
+// directPart computes the i-th range of row bands of a channels-last depthwise convolution. It processes 16 channels at
+// a time. If the number of channels is not a multiple of 16, the last 16 overlap the previous ones.
 func (j *depthwiseJob) directPart(w *worker, i int) {
 	c, p := &j.plan.c, &j.plan.depthwise[j.kind]
 	bands, taps := pieceCount(p.height, p.rows), c.KH*c.KW
@@ -67,7 +70,8 @@ func (j *depthwiseJob) directBand(w *worker, filters []float32, n, band int) {
 	}
 }
 
-// padBand returns some padded rows of channels-last image n, beginning with padded row first.
+// padBand returns a zero-padded copy of some rows of the channels-last image n. The copy starts at row first of the
+// padded image.
 func (w *worker) padBand(p *padding, src []float32, n, first, rows int) []float32 {
 	step, line, done := p.cols*p.channels, p.width*p.channels, 0
 	w.blocks.in = grow(w.blocks.in, rows*step)
@@ -81,8 +85,9 @@ func (w *worker) padBand(p *padding, src []float32, n, first, rows int) []float3
 	return dst
 }
 
-// lookAhead makes the kernel prefetch, during some groups of chains, the share that a channel block
-// has in the next band of the input x and the result y.
+// lookAhead sets up the kernel arguments s to prefetch the next band of rows of the input x and the result y. Each
+// block of 16 channels prefetches its own fraction of that band. The prefetches are spread over the given number of
+// kernel iterations, groups.
 func (p *depthwisePass) lookAhead(s *stencil, x, y []float32, n, band, ch, groups int) {
 	read := func(band int) int { return min(max(band*p.advance+p.inRows-p.in.top, 0), p.in.height) }
 	written := func(band int) int { return min((band+1)*p.rows, p.height) }
@@ -95,8 +100,9 @@ func (p *depthwisePass) lookAhead(s *stencil, x, y []float32, n, band, ch, group
 	s.aheadY, s.linesY = p.share(y, n+1, ch, interval{0, written(0)}, groups)
 }
 
-// share divides some rows of channels-last image n, in the order of memory, among the channel
-// blocks. It returns the address of the share of one, and its cache lines for each of some steps.
+// share divides the memory of some rows of the channels-last image n among the blocks of 16 channels, for prefetching.
+// It returns the start address of the range for the block at channel ch, and the number of cache lines to prefetch in
+// each of steps steps.
 func (m *images) share(x []float32, n, ch int, rows interval, steps int) (at uintptr, lines int) {
 	first, pixels := m.at(n, 0, rows.from*m.width), rows.len()*m.width
 	if !m.last || first >= len(x) {

@@ -1,34 +1,37 @@
 package tensor
 
-// tapForm is a way to compute a product whose B consists of the taps of an image.
+// tapForm is a strategy for computing a convolution as the product of the weights and the im2col matrix of an image.
 type tapForm int
 
 const (
-	tapPanels tapForm = iota // copies taps into panels
-	tapDirect                // reads the image where it is; vectors are places of a line
-	tapAcross                // reads the image where it is; vectors are channels
+	tapPanels tapForm = iota // tapPanels copies the im2col matrix into packed panels.
+	tapDirect                // tapDirect reads the image in place, with SIMD vectors along the pixels of a row.
+	tapAcross                // tapAcross reads the image in place, with SIMD vectors across the output channels.
 )
 
-// far returns whether chains are so long, and the image so large, that what a tile reads
-// does not stay in the caches.
+// far reports whether the filters and the image are so large that the input of one output tile does not stay in the
+// caches.
 func (g *grid) far(k *kernels) bool {
 	last := len(g.offsets) - 1
 	return last >= k.directDepth && int(g.offsets[last]) > k.directImage
 }
 
-// tapForm chooses the fastest way for m channels.
+// tapForm returns the fastest strategy for a convolution with m output channels and depth weights per filter.
 func (k *kernels) tapForm(g *grid, m, depth int) tapForm {
 	form, _ := k.tapCost(g, m, depth)
 	return form
 }
 
-// tapCost also returns what the planes cost, in multiply-adds, those of missing elements
-// included. The copy into panels costs as much as about six channels, the loads and address
-// sums of places that are not aligned one product in fifteen. A tile across channels is
-// transposed, which costs as much as four steps of k; with one vector of channels it needs 17
-// loads for 16 products, unless taps are threes. Only panels may read a borderless image,
-// which belongs to the caller: the other forms read past the end of a line. Flat planes are
-// for vectors of places alone.
+// tapCost returns the fastest strategy for a convolution with m output channels, and its estimated cost per image. The
+// cost is counted in multiply-adds, including those wasted on partly filled vectors. The estimates are:
+//
+//   - tapPanels: copying the panels costs as much as about six more channels.
+//   - tapDirect: unaligned loads and address arithmetic add one fifteenth.
+//   - tapAcross: transposing a tile costs as much as four steps of k. With a single vector
+//     of channels, the kernel needs 17 loads for 16 products, unless g.threes is set.
+//
+// Only tapPanels may be used on an unpadded image, because that memory belongs to the caller and the other kernels read
+// past the end of a row. The flat layout (see flatPlane) works only with tapDirect.
 func (k *kernels) tapCost(g *grid, m, depth int) (form tapForm, least int) {
 	plane := g.outH * g.outW
 	form, least = tapPanels, (m+6)*plane*depth
@@ -52,7 +55,8 @@ func (k *kernels) tapCost(g *grid, m, depth int) (form tapForm, least int) {
 	return form, least
 }
 
-// multiplyTaps computes some rows of C, where B consists of the taps of an image.
+// multiplyTaps computes a range of output channels of a convolution for one image. p is the product of the weights and
+// the image's im2col matrix.
 func (w *worker) multiplyTaps(p *product, rows interval) {
 	switch w.k.tapForm(p.taps, p.m, p.k) {
 	case tapPanels:
@@ -68,14 +72,15 @@ func (w *worker) multiplyTaps(p *product, rows interval) {
 	p.activate(w, rows.from, rows.to, 0, p.n)
 }
 
-// border stores the image with its border in b, unless that has been done.
+// border points p.b at the zero-padded form of p.image. If p.image is nil, the caller has already done that.
 func (p *product) border(w *worker) {
 	if p.image != nil {
 		p.b = w.image(p.taps, p.image, p.channels)
 	}
 }
 
-// multiplyDirect computes some rows of C, with vectors of places.
+// multiplyDirect computes a range of output channels of a convolution. It reads the image in place, with SIMD vectors
+// along the pixels of a row.
 func (w *worker) multiplyDirect(p *product, rows interval) {
 	for _, g := range groups(rows.len(), w.k.rows) {
 		for n := range g.panels {
@@ -84,8 +89,8 @@ func (w *worker) multiplyDirect(p *product, rows interval) {
 	}
 }
 
-// directRows computes rows r to r+rows of C. It cuts the lines of a plane into strips as
-// wide as the kernels.
+// directRows computes the output channels [r, r+rows) of a convolution. Each output row is split into strips that are
+// as wide as the kernels.
 func (w *worker) directRows(p *product, r, rows int) {
 	t, g := &w.t, p.taps
 	t.a, t.aRow = pointer(p.a, r*p.aRow), uintptr(4*p.aRow)
@@ -102,7 +107,8 @@ func (w *worker) directRows(p *product, r, rows int) {
 	w.directLines(p, r, rows, span{from: plane / wide * wide, to: plane, lines: 1})
 }
 
-// directLines computes rows r to r+rows of columns of lines.
+// directLines computes the output pixels in s for the output channels [r, r+rows). It always uses the widest kernel
+// that fits the remaining columns.
 func (w *worker) directLines(p *product, r, rows int, s span) {
 	t, kernels := &w.t, w.k.direct[rows-1]
 	t.lines = s.lines

@@ -1,15 +1,16 @@
 package tensor
 
-// transposeJob stores filters in the order in which phases read them: for each group and phase
-// (input channel, output channel, taps descending). A part has some input channels, and some output
-// channels if those are too few.
+// transposeJob reorders convolution weights for computing the input gradient. For each group and stride phase (see
+// phase), the new layout is (input channel, output channel, taps in descending order). Threads divide the input
+// channels, and also the output channels if there are too few input channels.
 type transposeJob struct {
 	plan            *convPlan
 	dst, src        []float32
 	inCuts, outCuts int
 }
 
-// transposeFilters returns the filters for the input gradient, in memory of the engine.
+// transposeFilters returns the weights w in the layout that the input gradient needs. The result is scratch memory that
+// the engine reuses.
 func (e *Engine) transposeFilters(p *convPlan, w []float32) []float32 {
 	size, j := p.c.OutC*p.c.depth(), &e.transposeJob
 	e.transposed = grow(e.transposed, size)
@@ -38,7 +39,8 @@ func (j *transposeJob) part(w *worker, i int) {
 	}
 }
 
-// move stores the filters of a few input channels of a group, element by element.
+// move reorders the weights of the given input and output channels of one group. It copies element by element, without
+// SIMD.
 func (j *transposeJob) move(dst, src []float32, channels, outs interval) {
 	c := &j.plan.c
 	taps, depth := c.KH*c.KW, c.depth()
@@ -55,15 +57,15 @@ func (j *transposeJob) move(dst, src []float32, channels, outs interval) {
 	}
 }
 
-// packJob stores the weights of a convJob in the order in which vectors across channels read
-// them: whole vectors of channels, step by step of k, in panels of two, first for all taps and
-// then for those of bands. Its parts are runs of panels, group after group.
+// packJob packs convolution weights for the kernels whose SIMD vectors run across output channels. The weights are
+// stored in panels of two vectors of channels, one step of k after another. The full filters come first, followed by
+// the shortened filters for the bands of rows that skip the padding. Threads divide the panels of all groups.
 type packJob struct {
 	*convJob
 	parts int
 }
 
-// packFilters packs the weights of a job. The bias follows them.
+// packFilters packs the weights of j into the engine's scratch memory, followed by a copy of the bias.
 func (e *Engine) packFilters(j *convJob) {
 	c, depth := &j.plan.c, j.plan.packedY
 	if j.kind == convInput {
@@ -79,6 +81,7 @@ func (e *Engine) packFilters(j *convJob) {
 	if size == 0 {
 		return
 	}
+	// Skipping the padding is correct only if all weights are finite. If their sum is finite, so are they.
 	if j.n >= e.k.bandImages {
 		sum := e.pool.workers[0].sum32(e.sumPlanes(j.w, Channels{Rows: 1, Count: c.OutC, Plane: c.depth()})[:c.OutC])
 		j.banded = sum-sum == 0
@@ -104,13 +107,13 @@ func (j *packJob) part(w *worker, i int) {
 	}
 }
 
-// groupFilters returns the packed filters of a group with m channels, beginning with those of g.
+// groupFilters returns the packed weights for grid g of the given group, which has m channels.
 func (j *convJob) groupFilters(k *kernels, g *grid, m, group int) []float32 {
 	return j.filters[group*j.packed+k.whole(m)*g.filters:]
 }
 
-// packPanel packs the panel of a group that begins with channel first, for one grid. It goes
-// through a buffer, since transposes write behind the panel.
+// packPanel packs the weights of one panel of channels, starting at channel first of the group, for grid g. It goes
+// through a temporary buffer, because the transpose kernel writes past the end of the panel.
 func (j *packJob) packPanel(w *worker, g *grid, weights []float32, group, first int) {
 	if g.bands == nil {
 		return

@@ -2,26 +2,29 @@ package tensor
 
 import "slices"
 
-// Lines that do not fill vectors waste part of each. If the output is as wide as the image,
-// planes can be stored so that each tap of all elements of an output plane lies side by
-// side. A plane is then stored once per column of a filter, shifted by it, with zeros in
-// place of numbers from the next line. Vectors run across the ends of lines, and only the
-// last one of a plane has missing elements.
+// This file implements the flat layout of a convolution's input.
+//
+// If the image width is not a multiple of the SIMD width, part of the last vector of every row is wasted. That can be
+// avoided if the output is as wide as the input. Each channel is stored once for every filter column, shifted by that
+// column, with zeros in place of the values that would wrap around from a neighboring row. For any filter tap, the
+// inputs of all output pixels are then contiguous. Vectors can run across row boundaries, and only the last vector of a
+// channel is partly filled.
 
-// flatPlane describes how a plane is stored for one column of a filter: element i is
-// element i+move of the image where keep[i] is 1, otherwise +0.
+// flatPlane describes the shifted copy of an input channel for one filter column. Element i of the copy is element
+// i+move of the channel if keep[i] is 1, and +0 otherwise.
 type flatPlane struct {
 	move int
 	keep []float32
 }
 
-// flatten makes the planes of an image flat if that is faster for m channels.
+// flatten switches g to the flat layout, in which vectors run across row boundaries, if that is estimated to be faster.
+// m is the number of output channels, and channels the number of input channels.
 func (k *kernels) flatten(g *grid, m, channels int) {
 	f := g.flattened(k, channels)
 	if f == nil {
 		return
 	}
-	// Storing a number takes about a third of a cycle.
+	// Include the cost of the extra copies. Storing one element takes about a third of a cycle.
 	depth, columns := len(g.offsets), len(f.flat)
 	store := k.width * 3 / 4 * channels * (columns - 1) * f.planeStep / columns
 	_, lined := k.tapCost(g, m, depth)
@@ -30,13 +33,14 @@ func (k *kernels) flatten(g *grid, m, channels int) {
 	}
 }
 
-// flattened returns the grid with flat planes, or nil if planes cannot be flat or would be
-// too large.
+// flattened returns a copy of g in the flat layout, which stores each channel once per filter column. It returns nil if
+// the shape does not allow that layout or the copies would be too large.
 func (g *grid) flattened(k *kernels, channels int) *grid {
 	if g.borderless || len(g.offsets) == 0 || g.split > 1 || g.outRowStep != g.rowStep || g.outW != g.width {
 		return nil
 	}
-	// The image begins with a cache line, so most copies do not cross one.
+	// Offset the copies so that the first image row starts on a cache line. Most stores then do not straddle two cache
+	// lines.
 	lead := -g.top * g.width & 15
 	size := (lead + g.planeStep/g.rowStep*g.width + 15) &^ 15
 	var moves []int
@@ -57,8 +61,8 @@ func (g *grid) flattened(k *kernels, channels int) *grid {
 	return &f
 }
 
-// place sets the offsets of the taps of was. f returns the place of a row and column in a
-// plane.
+// place recomputes the offsets of the filter taps after a change of layout from was to g. f maps a row and column of
+// the old layout to an index within a channel of the new one.
 func (g *grid) place(was *grid, f func(row, col int) int) {
 	g.offsets, g.offsetsBytes = nil, nil
 	for _, at := range was.offsets {
@@ -68,9 +72,11 @@ func (g *grid) place(was *grid, f func(row, col int) int) {
 	}
 }
 
-// align makes lines that fill vectors begin at multiples of a vector, if they are read
-// directly. Then no copy of a line crosses cache lines, and at most two in three loads for
-// a filter three wide do. The zeros right of a line are those left of the next.
+// align changes the padding of g so that each image row starts at a multiple of the vector width. It applies only if
+// rows consist of whole vectors and the kernels read the image in place.
+//
+// With aligned rows, no store of the copy straddles two cache lines, and for a filter of width 3 at most two of three
+// loads do. The zeros to the right of one row also serve as the left padding of the next.
 func (k *kernels) align(g *grid, m, channels int) {
 	if g.flat != nil || g.split > 1 || g.width%k.width != 0 || g.rowStep-g.width > k.width {
 		return
@@ -87,8 +93,8 @@ func (k *kernels) align(g *grid, m, channels int) {
 	}
 }
 
-// keep returns 1 for elements that come from their own line after a shift by move, and 0
-// for the others.
+// keep returns a mask for shifting a channel horizontally by move. The mask is 1 where the shifted value comes from the
+// same row, and 0 where it would wrap around.
 func (g *grid) keep(move int) []float32 {
 	keep := make([]float32, g.height*g.width)
 	for i := range keep {
@@ -99,7 +105,8 @@ func (g *grid) keep(move int) []float32 {
 	return keep
 }
 
-// copyFlat stores the channels of an image as flat planes.
+// copyFlat copies the image x to w.img in the flat layout, which has one shifted copy of each channel per filter
+// column.
 func (w *worker) copyFlat(g *grid, x []float32, channels int) {
 	plane, size := g.height*g.width, g.planeStep/len(g.flat)
 	for ch := range channels {

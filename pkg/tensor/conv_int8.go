@@ -1,20 +1,26 @@
 package tensor
 
-// Int8Channels is the least number of channels, on both sides, of a convolution that suits int8.
-// Narrower ones gain no time with AVX2, and those of ResNet-50 cause most of its error.
+// Int8Channels is the minimum number of input channels, and of output channels, for which a convolution is worth
+// computing in int8. Convolutions with fewer channels are no faster with AVX2, and in ResNet-50 they cause most of the
+// quantization error.
 const Int8Channels = 2 * Int8Block
 
-// SuitsInt8 returns whether the convolution is worth computing in int8. That depends on its shape
-// alone, so that all CPUs decide alike. It needs one group and Int8Channels. Winograd's algorithm
-// stays in float32, where it is 1.5 to 3.5 times as fast as int8 with AVX2.
+// SuitsInt8 reports whether the convolution is worth computing in int8. The answer depends only on the shape, so that
+// all CPUs make the same decision.
+//
+// The convolution must have one group and at least Int8Channels input and output channels. Convolutions that use
+// Winograd's algorithm stay in float32, where they are 1.5 to 3.5 times as fast as int8 with AVX2.
 func (c Conv) SuitsInt8() bool {
 	c = c.full()
 	return c.Groups == 1 && min(c.InC, c.OutC) >= Int8Channels && !c.winograd()
 }
 
-// ConvForwardInt8 is ConvForward with one group and weights in int8. w is (OutC, KH*KW*InC): the
-// channels of a filter come last. Each pixel of y is GemmInt8 of its patch of x, in that order and
-// with zeros for the padding, so no scale spans pixels of y. It is fastest with channels-last images.
+// ConvForwardInt8 is like ConvForward, but takes int8 weights and supports only one group. w has the shape (OutC,
+// KH*KW*InC), so each filter is stored channels-last.
+//
+// Each output pixel is the GemmInt8 product of the weights and the pixel's input patch, which is gathered in the same
+// order and has zeros for the padding. No quantization scale is shared between output pixels. The operation is fastest
+// with channels-last images.
 func (e *Engine) ConvForwardInt8(y, x []float32, w *Int8Matrix, bias []float32, c Conv, act Act) {
 	const op = "ConvForwardInt8"
 	c = c.full()
@@ -28,9 +34,11 @@ func (e *Engine) ConvForwardInt8(y, x []float32, w *Int8Matrix, bias []float32, 
 	e.convolveInt8(y, x, c.yImages(), c.xImages())
 }
 
-// ConvBackwardInputInt8 is ConvBackwardInput for ConvForwardInt8. GemmInt8 gives the gradient of
-// each patch. An element of dx is a chain of additions of those over the pixels of dy, ascending,
-// from +0. If the pixels of x are the patches, it is that gradient itself.
+// ConvBackwardInputInt8 computes the input gradient dx of ConvForwardInt8.
+//
+// It computes the gradient of each input patch with GemmInt8. Each element of dx is then the sum of the patch gradients
+// that cover it, added from +0 in ascending order of the pixels of dy. If each patch is exactly one pixel, as in a 1 x
+// 1 convolution with stride 1, the patch gradients are stored directly.
 func (e *Engine) ConvBackwardInputInt8(dx, dy []float32, w *Int8Matrix, c Conv) {
 	const op = "ConvBackwardInputInt8"
 	c = c.full()
@@ -40,7 +48,8 @@ func (e *Engine) ConvBackwardInputInt8(dx, dy []float32, w *Int8Matrix, c Conv) 
 	e.convolveInt8(dx, dy, c.xImages(), c.yImages())
 }
 
-// checkInt8 is check for weights in int8. It returns the sizes of x and y.
+// checkInt8 panics unless the convolution is valid, w has the right shape, and the slice lengths x and y are
+// sufficient. It returns the numbers of input and output elements.
 func (c Conv) checkInt8(op string, x, y int, w *Int8Matrix) (sizeX, sizeY int) {
 	c.check(op, x, y, w.rows*w.cols)
 	if c.Groups != 1 || w.rows != c.OutC || w.cols != c.depth() {
@@ -50,24 +59,28 @@ func (c Conv) checkInt8(op string, x, y int, w *Int8Matrix) (sizeX, sizeY int) {
 	return sizeX, sizeY
 }
 
-// patchJob holds an int8 or mixed convolution. As a job it copies patches of channels-last images to the
-// rows of a matrix, or for the input gradient adds those rows to the images.
+// patchJob holds the state of an int8 or mixed-precision convolution. When run as a job, it copies the patches of
+// channels-last images into the rows of a matrix (im2col). For the input gradient, it adds these rows back to the
+// images instead (col2im).
 type patchJob struct {
 	c       Conv
-	w       *Int8Matrix // nil if it is mixed
-	filters []float32   // in its place
-	least   int         // pixels that are worth a product
-	g       Gemm        // TransB means forward
+	w       *Int8Matrix // w holds the int8 weights. It is nil in a mixed-precision convolution.
+	filters []float32   // filters holds the float32 weights of a mixed-precision convolution.
+	least   int         // least is the minimum number of pixels for which a matrix product is efficient.
+	g       Gemm        // g describes the matrix product. g.TransB is set in the forward pass.
 
 	images, matrix []float32
-	pixels         interval // of y, counted through the images: one for each row
-	parts          int
+	// pixels is the range of output pixels, numbered across all images, whose patches are the rows of matrix.
+	pixels interval
+	parts  int
 }
 
-// pixelsArePatches returns whether each patch is one pixel of x, and each pixel a patch.
+// pixelsArePatches reports whether the channels-last input is already its own im2col matrix. That is true for a
+// pointwise convolution with stride 1.
 func (c *Conv) pixelsArePatches() bool { return c.pointwise() && c.StrideH*c.StrideW == 1 }
 
-// convolveInt8 computes y or dx, a few images at a time. It transposes those that are in planes.
+// convolveInt8 computes y or dx of a quantized convolution. The products need channels-last data, so channels-first
+// images are transposed, a few at a time.
 func (e *Engine) convolveInt8(dst, src []float32, to, from images) {
 	j, s := &e.patches, &e.planar
 	step := max(e.k.planarChunk/(from.size()+to.size()), pieceCount(j.least, j.c.OutH()*j.c.OutW()))
@@ -88,7 +101,8 @@ func (e *Engine) convolveInt8(dst, src []float32, to, from images) {
 	*j = patchJob{}
 }
 
-// toLast returns n images channels-last: x itself, or a copy in a buffer.
+// toLast returns the first n images of x in the channels-last layout. It returns x itself if x already has that layout,
+// and otherwise a transposed copy in *buf.
 func (e *Engine) toLast(buf *[]float32, x []float32, m *images, n int) []float32 {
 	if m.last {
 		return x
@@ -98,7 +112,8 @@ func (e *Engine) toLast(buf *[]float32, x []float32, m *images, n int) []float32
 	return *buf
 }
 
-// multiplyPatches computes n channels-last images of y or dx, in slabs of patches.
+// multiplyPatches computes n channels-last images of y or dx. It builds and multiplies the im2col matrix in chunks of
+// rows, which limits the scratch memory.
 func (e *Engine) multiplyPatches(dst, src []float32, n int) {
 	j, c := &e.patches, &e.patches.c
 	all := interval{0, n * c.OutH() * c.OutW()}
@@ -121,7 +136,7 @@ func (e *Engine) multiplyPatches(dst, src []float32, n int) {
 	}
 }
 
-// multiplyPixels multiplies a row for each pixel by the weights.
+// multiplyPixels multiplies src, which has one row per output pixel, by the weights of the convolution.
 func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
 	j := &e.patches
 	if j.g.M = pixels; j.w != nil {
@@ -131,14 +146,16 @@ func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
 	}
 }
 
-// placePatches prepares the job for the patches of some pixels.
+// placePatches allocates the im2col matrix for a range of output pixels, and sets up e.patches to copy between that
+// matrix and images.
 func (e *Engine) placePatches(images []float32, pixels interval) {
 	j, size := &e.patches, pixels.len()*e.patches.c.depth()
 	e.spare = grow(e.spare, size)
 	j.images, j.pixels, j.matrix, j.parts = images, pixels, e.spare, threadsFor(size, e.k.eachPart, e.threads)
 }
 
-// gatherPatches returns a row for each of some pixels of y, with its patch of the channels-last x.
+// gatherPatches returns the im2col matrix of the channels-last input x. It has one row for each output pixel in the
+// given range.
 func (e *Engine) gatherPatches(x []float32, pixels interval) []float32 {
 	j := &e.patches
 	if j.c.pixelsArePatches() {
@@ -149,7 +166,8 @@ func (e *Engine) gatherPatches(x []float32, pixels interval) []float32 {
 	return j.matrix
 }
 
-// part copies some patches. Patches overlap, so a part that adds has some channels of all of them.
+// part copies the i-th range of patches into the matrix or, in the backward pass, adds patches to the images. Patches
+// overlap, so the backward pass divides the channels among the threads instead of the patches.
 func (j *patchJob) part(w *worker, i int) {
 	c := &j.c
 	pixels, channels := j.pixels.piece(i, j.parts), interval{0, c.InC}

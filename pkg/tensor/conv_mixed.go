@@ -2,12 +2,12 @@ package tensor
 
 import "math"
 
-// mixedPixels is the least number of pixels in a product of a mixed convolution, which quantizes the
-// weights again for each.
+// mixedPixels is the minimum number of output pixels to aim for in each matrix product of a mixed-precision
+// convolution. Every product quantizes the weights again, so small products would be wasteful.
 const mixedPixels = 1024
 
-// ConvForwardMixed is ConvForwardInt8 with GemmMixed, for the weights of ConvForward. A patch has at most
-// MaxMixedDepth elements, and a pixel of y as many channels.
+// ConvForwardMixed is like ConvForwardInt8, but takes the float32 weights of ConvForward and multiplies with GemmMixed.
+// Neither the number of weights in a filter nor OutC may exceed MaxMixedDepth.
 func (e *Engine) ConvForwardMixed(y, x, w, bias []float32, c Conv, act Act) {
 	const op = "ConvForwardMixed"
 	c = c.full()
@@ -21,7 +21,8 @@ func (e *Engine) ConvForwardMixed(y, x, w, bias []float32, c Conv, act Act) {
 	e.convolveInt8(y, x, c.yImages(), c.xImages())
 }
 
-// ConvBackwardInputMixed is ConvBackwardInputInt8 for ConvForwardMixed.
+// ConvBackwardInputMixed computes the input gradient dx of ConvForwardMixed. It works like ConvBackwardInputInt8, but
+// multiplies with GemmMixed.
 func (e *Engine) ConvBackwardInputMixed(dx, dy, w []float32, c Conv) {
 	const op = "ConvBackwardInputMixed"
 	c = c.full()
@@ -31,8 +32,8 @@ func (e *Engine) ConvBackwardInputMixed(dx, dy, w []float32, c Conv) {
 	e.convolveInt8(dx, dy, c.xImages(), c.yImages())
 }
 
-// ConvBackwardWeightLanesMixed is ConvBackwardWeightLanes for ConvForwardMixed: GemmLanesMixed of the
-// pixels of dy and their patches.
+// ConvBackwardWeightLanesMixed adds the weight gradient of ConvForwardMixed to dst. It takes the same arguments as
+// ConvBackwardWeightLanes, and computes the GemmLanesMixed product of the pixels of dy and their input patches.
 func (e *Engine) ConvBackwardWeightLanesMixed(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	const op = "ConvBackwardWeightLanesMixed"
 	c = c.full()
@@ -59,14 +60,15 @@ func (e *Engine) ConvBackwardWeightLanesMixed(dst *Grad, x, dy []float32, c Conv
 	}
 }
 
-// addPatches adds to g the gradient of the weights over the first pixels of dy. Images are channels-last.
+// addPatches adds to g the weight gradient of the first pixels output pixels. Both x and dy must be channels-last.
 func (e *Engine) addPatches(g, x, dy []float32, c *Conv, pixels int) {
 	j, depth := &e.patches, c.depth()
 	*j = patchJob{c: *c, g: Gemm{TransB: true}}
 	for i, runs := 0, pieceCount(pixels, mixedRun); i < runs; i++ {
 		run := interval{0, pixels}.piece(i, runs)
 		patches, sum := e.gatherPatches(x, run), g
-		if c.KH*c.KW > 1 { // the channels of a patch come last, those of a filter first
+		// Patches are channels-last but filters are channels-first, so accumulate in a transposed copy of g.
+		if c.KH*c.KW > 1 {
 			e.filters = grow(e.filters, len(g))
 			e.transposeImages(e.filters, g, c.OutC, c.InC, c.KH*c.KW)
 			sum = e.filters
@@ -78,7 +80,8 @@ func (e *Engine) addPatches(g, x, dy []float32, c *Conv, pixels int) {
 	*j = patchJob{}
 }
 
-// checkMixed is check for mixed convolutions. It returns the sizes of x, y and w.
+// checkMixed panics unless the convolution is valid for mixed precision and the slice lengths x, y and w are
+// sufficient. It returns the numbers of input, output and weight elements.
 func (c Conv) checkMixed(op string, x, y, w int) (sizeX, sizeY, sizeW int) {
 	c.check(op, x, y, w)
 	if c.Groups != 1 || max(c.depth(), c.OutC) > MaxMixedDepth {
@@ -87,7 +90,8 @@ func (c Conv) checkMixed(op string, x, y, w int) (sizeX, sizeY, sizeW int) {
 	return c.size()
 }
 
-// channelsLast returns the filters as rows in the order of a patch.
+// channelsLast returns the weights with each filter stored channels-last, which is the order of the elements in an
+// im2col patch.
 func (e *Engine) channelsLast(w []float32, c *Conv) []float32 {
 	if c.KH*c.KW == 1 {
 		return w

@@ -2,52 +2,56 @@ package tensor
 
 import "slices"
 
-// The gradient of filters with few weights is, for each image and group, a product with few
-// columns
+// This file computes the weight gradient of filters with few weights. For each image and group, that gradient is a
+// matrix product with few columns:
 //
-//	dw (OutC, InC·KH·KW) += dy (OutC, OH·OW) · taps of x (InC·KH·KW, OH·OW)ᵀ
+//	dw (OutC, InC·KH·KW) += dy (OutC, OH·OW) · im2col of x (InC·KH·KW, OH·OW)ᵀ
 //
-// whose operands have OH·OW elements side by side: see multiplyNarrow. Large planes are cut
-// into runs of whole lines, and long lines into runs, so that the few rows of taps stay in
-// the first-level cache while they meet all rows of dy.
+// Both operands are contiguous along the summed axis OH·OW, which is what multiplyNarrow needs. Large images are split
+// into runs of whole rows, and very long rows are split further. The few rows of the im2col matrix then stay in L1
+// while they are multiplied by all channels of dy.
 
-// narrowRun is the largest number of elements in a run.
+// narrowRun is the maximum number of output pixels that one narrow product of a weight gradient sums over.
 const narrowRun = 1024
 
-// Gradients are narrow where that is faster: if a plane has at least narrowPlane elements
-// per weight of a filter, or if there are fewer than narrowFilters filters, which would not
-// fill the vectors of other kernels.
+// These thresholds decide when the weight gradient of small filters is faster with the narrow kernel, which vectorizes
+// along the pixels. That is the case if the output has at least narrowPlane pixels per filter weight. It is also the
+// case with fewer than narrowFilters filters, which would not fill the vectors of the other kernels.
 const (
 	narrowPlane   = 20
 	narrowFilters = 8
 )
 
-// narrow returns whether the gradient of the weights is a narrow product.
+// narrow reports whether the weight gradient uses the narrow kernel, which is meant for filters with few weights and
+// sums the pixels in 16 strided partial sums.
 func (c *Conv) narrow() bool {
 	depth := c.depth()
 	return depth <= narrowColumns && (c.OutH()*c.OutW() >= narrowPlane*depth || c.OutC/c.Groups < narrowFilters)
 }
 
-// runs returns the number of runs of lines in a plane, and the number of pieces in each
-// run.
+// runs splits the output pixels into runs of at most narrowRun pixels. It returns the number of groups of whole rows,
+// and the number of pieces into which each group is split because its rows are too long.
 func (g *grid) runs() (lines, pieces int) {
 	high := max(narrowRun/g.outW, 1)
 	return pieceCount(g.outH, high), pieceCount(g.outW, narrowRun)
 }
 
-// tapRows describes how the taps of an image become rows of OH·OW elements. If the lines of
-// a plane are as long as those of the output, the image itself has these rows. Otherwise
-// the lines of a run are copied once per column of a filter, and the rows of that column's
-// taps begin at different lines of the copy.
+// tapRows describes how to get the im2col matrix of an image, which has one row of OH·OW elements per filter tap.
+//
+// If the stored image has the same row length as the output, these rows already exist inside the image. Otherwise the
+// image rows are copied once per filter column. All taps of that column then share the copy, and start at different
+// rows of it.
 type tapRows struct {
 	grid
-	copies []int   // where their first lines are in the stored image, outRowStep apart
-	more   int     // lines of a copy that come behind those of a run
-	size   int     // elements of a copy
-	rows   []int64 // where each row begins, in bytes
+	// copies holds the index in the stored image at which each copy starts. Its source rows are outRowStep apart.
+	copies []int
+	more   int     // more is the number of extra rows that a copy needs beyond the number of output rows.
+	size   int     // size is the number of elements in one copy.
+	rows   []int64 // rows holds the byte offset at which each row of the im2col matrix starts.
 }
 
-// rowsOfTaps returns nil if the gradient of the weights is not narrow.
+// rowsOfTaps plans the im2col rows for a weight gradient that uses the narrow kernel. It returns nil if the convolution
+// does not use that kernel.
 func (p *convPlan) rowsOfTaps(k *kernels) *tapRows {
 	if !p.c.narrow() {
 		return nil
@@ -56,7 +60,7 @@ func (p *convPlan) rowsOfTaps(k *kernels) *tapRows {
 	if flat := p.x.flattened(k, p.c.InC/p.c.Groups); flat != nil && t.outH > 1 {
 		t.grid = *flat
 	}
-	var lines, of []int // of each tap: the line of its copy, the copy
+	var lines, of []int // For each tap, of records which copy it reads, and lines records its first row in that copy.
 	for _, at := range t.offsets {
 		if t.outRowStep == t.outW || t.outH == 1 {
 			t.rows = append(t.rows, 4*int64(at))
@@ -78,7 +82,8 @@ func (p *convPlan) rowsOfTaps(k *kernels) *tapRows {
 	return t
 }
 
-// narrowPart does what part does if the gradient is narrow.
+// narrowPart computes part i of the weight gradient with the narrow kernel. A part covers some output channels of one
+// group.
 func (j *weightJob) narrowPart(w *worker, i int) {
 	c := &j.plan.c
 	oc, depth := c.OutC/c.Groups, c.depth()
@@ -102,8 +107,8 @@ func (j *weightJob) narrowPart(w *worker, i int) {
 	}
 }
 
-// narrowImages adds the gradients of images n0 to n1 for some output channels of a group,
-// beginning with out.
+// narrowImages adds the weight gradients of the images [n0, n1) to sums. It covers as many output channels as fit in
+// sums, starting at channel out of the group.
 func (j *weightJob) narrowImages(w *worker, sums []float32, group, out, n0, n1 int) {
 	c, t, depth := &j.plan.c, j.plan.narrow, j.plan.c.depth()
 	ic, oc, plane := c.InC/c.Groups, c.OutC/c.Groups, t.outH*t.outW
@@ -125,8 +130,8 @@ func (j *weightJob) narrowImages(w *worker, sums []float32, group, out, n0, n1 i
 	}
 }
 
-// copyTaps returns the memory with the rows of taps for lines from to to of the output: the
-// image itself, or copies.
+// copyTaps returns the memory that holds the im2col rows for the output rows [from, to). That is the image itself if
+// its layout allows, and otherwise a buffer with copies.
 func (w *worker) copyTaps(t *tapRows, image []float32, from, to int) []float32 {
 	if len(t.copies) == 0 {
 		return image[from*t.outRowStep:]

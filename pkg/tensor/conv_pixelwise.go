@@ -1,7 +1,7 @@
 package tensor
 
-// pixelwise returns whether the convolution is one matrix product for all images, with a row
-// for each pixel: it is pointwise, and both sides are channels-last.
+// pixelwise reports whether the convolution can run as a single matrix product over the whole batch, with one row per
+// pixel. That requires a 1 x 1 convolution with stride 1 whose input and output are both channels-last.
 func (c *Conv) pixelwise() bool {
 	return c.XLast && c.YLast && c.pointwise() && c.StrideH == 1 && c.StrideW == 1 && !c.narrow()
 }
@@ -23,15 +23,15 @@ func (e *Engine) runPixelwise(call *convCall) {
 	e.product, e.thin = product{}, thinJob{}
 }
 
-// A product with at most thinChannels channels on one side is bound by memory, since it does little
-// with each element of the other side. It takes thinTiles tiles of pixels at a time, and meanwhile
-// prefetches the next ones.
+// A 1 x 1 convolution with at most thinChannels channels on one side is memory-bound, because it does little arithmetic
+// per element of the other side. It therefore processes thinTiles tiles of pixels at a time, and prefetches the next
+// ones meanwhile.
 const (
 	thinChannels = 48
 	thinTiles    = 12
 )
 
-// thinJob computes a product of few columns. Its parts are runs of rows.
+// thinJob computes a memory-bound matrix product with few columns. Threads divide the rows.
 type thinJob struct {
 	p     product
 	parts int
@@ -49,7 +49,8 @@ func (j *thinJob) part(w *worker, i int) {
 	}
 }
 
-// thinBlock multiplies some rows of A by the packed B, and prefetches n elements of next.
+// thinBlock multiplies a block of rows of A by the packed B. Meanwhile it prefetches n elements of next, starting at
+// index from.
 func (w *worker) thinBlock(p *product, a source, first, rows int, next []float32, from, n int) {
 	panel := w.k.panel()
 	each := pieceCount(n, pieces(p.n, 1, panel))
@@ -63,14 +64,16 @@ func (w *worker) thinBlock(p *product, a source, first, rows int, next []float32
 	w.ahead(nil, 0, 0, 0)
 }
 
-// sumPixels computes the product of the transposed dy and x.
+// sumPixels computes the product dyᵀ·x that p describes, which is the weight gradient of a channels-last 1 x 1
+// convolution.
 func (w *worker) sumPixels(p *product) {
 	if min(p.m, p.n) > thinChannels {
 		w.computeAll(p, p.betterSwapped(w.k))
 		return
 	}
 	panel := w.k.panel()
-	if !p.load && pieces(p.m, 1, panel)*p.n < pieces(p.n, 1, panel)*p.m { // the transpose fills panels better
+	// Compute the transposed product if it wastes less of the panels on padding.
+	if !p.load && pieces(p.m, 1, panel)*p.n < pieces(p.n, 1, panel)*p.m {
 		w.spare = grow(w.spare, p.m*p.n)
 		*p = p.swap(w.spare)
 		defer w.turnC(p, 0, p.m, 0, p.n)
@@ -87,7 +90,8 @@ func (w *worker) sumPixels(p *product) {
 	}
 }
 
-// pixelwisePart computes block i of the gradient of the weights.
+// pixelwisePart computes the i-th block of input and output channels of the weight gradient, for a channels-last 1 x 1
+// convolution.
 func (j *weightJob) pixelwisePart(w *worker, i int) {
 	c := &j.plan.c
 	cuts := pieceCount(c.OutC, j.outs)
@@ -98,11 +102,13 @@ func (j *weightJob) pixelwisePart(w *worker, i int) {
 		return product{m: outs, n: ins, k: (n1 - n0) * c.H * c.W, a: j.dy[first*c.OutC+out:], aRow: 1, aCol: c.OutC,
 			b: j.x[first*c.InC+in:], bRow: c.InC, bCol: 1}
 	}
+	// A float32 gradient is accumulated over all images in one product.
 	if n0, n1 := j.rows[0], j.rows[len(j.rows)-1]; j.dst.Float != nil && n0 < n1 {
 		*p = images(n0, n1)
 		p.c, p.cRow, p.load = j.dst.Float[out*c.InC+in:], c.InC, true
 		w.sumPixels(p)
 	}
+	// An integer gradient is computed and quantized separately for each lane (slice of the batch).
 	w.sum = grow(w.sum, ins*outs)
 	for lane := 0; lane < len(j.rows)-1 && j.dst.Float == nil; lane++ {
 		if j.rows[lane] == j.rows[lane+1] {

@@ -1,69 +1,75 @@
 package tensor
 
-// A convolution is a matrix product whose B is never stored:
+// A convolution is computed image by image, as a matrix product with the im2col matrix:
 //
-//	y   (OutC, OH·OW)  = w (OutC, InC·KH·KW)     · taps of x (InC·KH·KW, OH·OW)
-//	dx  (InC, H·W)     = transposed w (InC, OutC·KH·KW) · taps of dy (OutC·KH·KW, H·W)
-//	dwᵀ (InC·KH·KW, OutC) = taps of x (InC·KH·KW, OH·OW) · dyᵀ (OH·OW, OutC)
+//	y   (OutC, OH·OW)     = w (OutC, InC·KH·KW)            · im2col of x (InC·KH·KW, OH·OW)
+//	dx  (InC, H·W)        = transposed w (InC, OutC·KH·KW) · im2col of dy (OutC·KH·KW, H·W)
+//	dwᵀ (InC·KH·KW, OutC) = im2col of x (InC·KH·KW, OH·OW) · dyᵀ (OH·OW, OutC)
 //
-// image by image. A tap is a number of an image with a border of zeros. Its place is that
-// of the output element plus an offset that depends on k alone. So panels of B are copied
-// straight from the image, 8 elements at a time.
+// The im2col matrix is never stored as a whole. Its elements, which the code calls taps, are elements of the
+// zero-padded image. The address of a tap is the position of the output pixel plus an offset that depends only on the
+// row k of the matrix. Panels of the matrix can therefore be copied straight from the image, 8 elements at a time.
 
-// grid describes an image with a border, and its taps.
+// grid describes how the zero-padded input of a convolution is stored, and the offset in it that each filter tap reads.
 type grid struct {
-	// The rows and columns of each channel of the image.
+	// height and width are the size of the image without padding.
 	height, width int
-	// The stored form begins with top rows of zeros. Each row has left zeros, its elements,
-	// and more zeros. If split > 1, columns are stored by their remainder: columns 0,
-	// split, 2*split, … come first and take wide places.
+	// The stored image begins with top rows of zeros. Each row consists of left zeros, the pixels, and more zeros.
+	//
+	// If split > 1, the columns are grouped by their index modulo split, so that a strided convolution reads contiguous
+	// memory. Columns 0, split, 2*split, … come first and take up wide elements.
 	top, left  int
-	wide       int // columns of a row for one remainder
+	wide       int // wide is the number of columns per row that have the same index modulo split.
 	split      int
-	read       []bool // of lines by their remainder: whether there are taps
-	rowStep    int    // elements from row to row
-	planeStep  int    // elements from channel to channel
+	read       []bool // read[i] reports whether any filter tap reads the rows whose index modulo the vertical stride is i.
+	rowStep    int    // rowStep is the distance between stored rows, in elements.
+	planeStep  int    // planeStep is the distance between stored channels, in elements.
 	borderless bool
-	// Taps are groups of three side by side, which begin one place left of the output
-	// element. So the first tap lies in the padding for the first place of a line, and the
-	// last tap for the last place.
+	// threes means that the filter taps come in groups of three adjacent columns, centered on the output pixel. The
+	// first tap of a group then reads padding at the first pixel of a row, and the last tap reads padding at the last
+	// pixel.
 	threes bool
 
-	outH, outW   int // output elements
-	outRowStep   int // elements of the stored image from output row to output row
+	outH, outW int // outH and outW are the size of the output.
+	// outRowStep is the distance in the stored image, in elements, between the inputs of consecutive output rows.
+	outRowStep   int
 	offsets      []int32
 	offsetsBytes []int32
-	flat         []flatPlane // see flatten
-	lead         int         // flat: elements before the first row of a plane
-	bands, whole []band      // see cut; whole is one with all lines and taps
-	filters      int         // where the filters of a group begin, in steps of k
+	flat         []flatPlane // flat has one entry per filter column if the image is stored in the flat layout; see flatten.
+	lead         int         // lead is the number of unused elements before each channel in the flat layout.
+	// bands divides the output rows by the filter taps that they can skip as padding; see cut. whole is a single band
+	// with all rows and all taps.
+	bands, whole []band
+	filters      int // filters is the offset of this grid's packed weights within those of a group, in steps of k.
 }
 
-// phase is one of the products that make up dx: all elements (h0+stride*i, w0+stride*j)
-// have the same taps.
+// phase is one of the matrix products that make up the input gradient dx of a strided convolution. It covers the
+// elements (h0+stride*i, w0+stride*j), which all receive gradients through the same filter taps.
 type phase struct {
 	grid
 	h0, w0 int
-	kernel []int // places of its taps in a filter, descending
-	at, k  int   // where its transposed weights begin, for group 0; depth of its chains
+	kernel []int // kernel holds the index in the filter of each tap of the phase, in descending order.
+	at, k  int   // at is the offset of the phase's transposed weights within a group. k is the number of products per element.
 }
 
-// convPlan holds everything that follows from a shape.
+// convPlan holds the choice of algorithm and the offset tables for one shape of convolution.
 type convPlan struct {
 	c      Conv
-	x      grid // taps of x by y
-	y      grid // the same, as y itself is computed
+	x      grid // x is the layout of the padded input for the weight gradient.
+	y      grid // y is the layout of the padded input for the forward pass.
 	phases []phase
-	narrow *tapRows // not nil: the gradient of the weights is narrow
-	// Steps of k in the packed filters of a group, for y and for dx.
+	narrow *tapRows // narrow is set if the weight gradient uses the narrow kernel for filters with few weights.
+	// packedY and packedX are the numbers of packed weights per result channel, for the forward pass and for the input
+	// gradient.
 	packedY, packedX int
-	// Not nil: the convolution is depthwise, and these compute y and dx.
+	// depthwise is set for a depthwise convolution. It holds the plans for y and for dx.
 	depthwise *[2]depthwisePass
-	// Not nil: the convolution uses Winograd's algorithm, and these compute y and dx.
+	// winograd is set if the convolution uses Winograd's algorithm. It holds the plans for y and for dx.
 	winograd *[2]winogradPass
 }
 
-// convPlan returns the plan of a shape, and makes it at the first use.
+// convPlan returns the plan for the shape of c. Plans are built on first use and cached, and do not depend on the batch
+// size.
 func (e *Engine) convPlan(c Conv) *convPlan {
 	c.N = 0
 	p := e.plans[c]
@@ -85,7 +91,7 @@ func (e *Engine) convPlan(c Conv) *convPlan {
 	return p
 }
 
-// choose chooses how to compute y and dx.
+// choose picks the fastest image layout and kernels for the forward pass and for the input gradient.
 func (p *convPlan) choose(k *kernels) {
 	ic, oc := p.c.InC/p.c.Groups, p.c.OutC/p.c.Groups
 	p.y = p.x
@@ -107,8 +113,9 @@ func (p *convPlan) choose(k *kernels) {
 	}
 }
 
-// finish sets the fields that follow from rows and columns, and adds offsets for the taps
-// (dh, dw), which are places relative to the top left of the stored image.
+// finish completes g for a padded image of rows x cols pixels. It computes the strides, and the offset of every filter
+// tap in every channel. Each entry of taps is a (row, column) position relative to the top left corner of the padded
+// image.
 func (g *grid) finish(rows, cols, channels int, taps [][2]int) {
 	g.wide = (cols + g.split - 1) / g.split
 	g.rowStep = g.wide * g.split
@@ -142,8 +149,9 @@ func inputGrid(c Conv) grid {
 	return g
 }
 
-// shifts lists the taps k of output elements x = first + stride*i: those for which
-// x+pad-k*dil is a multiple of stride, descending. It also returns where in y they begin.
+// shifts finds the filter taps along one axis that contribute to dx at the positions x = first + stride*i. These are
+// the k for which x+pad-k*dil is a multiple of stride, and they are returned in descending order. For each tap, from
+// holds the position in dy that it reads for x = first.
 func shifts(first, kernel, stride, pad, dil int) (taps, from []int) {
 	for k := kernel - 1; k >= 0; k-- {
 		if at := first + pad - k*dil; at%stride == 0 {
@@ -153,7 +161,8 @@ func shifts(first, kernel, stride, pad, dil int) (taps, from []int) {
 	return taps, from
 }
 
-// outputPhases lists the phases, ordered by h0, then w0. All read the same stored image.
+// outputPhases splits the input gradient into one matrix product for each position (h0, w0) modulo the stride. The
+// phases are ordered by h0 and then by w0. All of them read the same padded copy of dy.
 func outputPhases(c Conv) []phase {
 	var all []phase
 	at := 0
@@ -184,11 +193,11 @@ func outputPhases(c Conv) []phase {
 	return all
 }
 
-// phaseSize returns how many of size elements are at first, first+stride, ….
+// phaseSize returns how many of the indexes first, first+stride, … are less than size.
 func phaseSize(size, first, stride int) int { return (size - first + stride - 1) / stride }
 
-// commonBorder returns the border of dy along one axis that serves all phases: the number
-// of zeros before it, and the length with all zeros.
+// commonBorder returns the zero padding that dy needs along one axis, so that all stride phases of the input gradient
+// can share one copy. before is the number of leading zeros, and length is the padded size.
 func commonBorder(in, kernel, stride, pad, dil, out int) (before, length int) {
 	var after int
 	for first := range min(stride, in) {
@@ -199,8 +208,8 @@ func commonBorder(in, kernel, stride, pad, dil, out int) (before, length int) {
 	return before, before + after
 }
 
-// border returns the number of zeros needed before size elements, and the length with all
-// zeros, so that n elements can be read from each place in from.
+// border computes the zero padding for an axis of size elements, so that n consecutive elements can be read from every
+// start position in from. It returns the number of leading zeros and the padded size.
 func border(from []int, n, size int) (before, length int) {
 	length = size
 	for _, f := range from {

@@ -1,25 +1,25 @@
 package tensor
 
-// The kernels of direct convolutions read and write planes. Channels-last images are transposed
-// for them, a few at a time, so that the copies stay in the caches. That is cheap beside the
-// products of a filter with several taps.
+// The general convolution kernels read and write channels-first images. This file transposes channels-last images for
+// them, a few at a time, so that the copies stay in the caches. The transposition is cheap compared with the arithmetic
+// of a filter larger than 1 x 1.
 
-// planarScratch holds the copies.
+// planarScratch holds the buffers for converting images between the channels-last and channels-first layouts.
 type planarScratch struct {
 	x, y  []float32
 	rows  []int
 	grad  Grad
-	round Rounding // of grad
+	round Rounding // round is the storage for grad.Round.
 }
 
-// chunkImages returns the number of images that are copied at once. Each chunk packs the filters
-// again, so it must be larger than they are.
+// chunkImages returns the number of images to transpose and convolve at a time. The filters are packed again for every
+// chunk, so a chunk should be larger than the filters.
 func (e *Engine) chunkImages(c *Conv) int {
 	x, y := c.xImages(), c.yImages()
 	return pieces(max(e.k.planarChunk, min(8*c.OutC*c.depth(), 16*e.k.planarChunk))/(x.size()+y.size())+1, 1, e.threads)
 }
 
-// convolvePlanar computes y or dx on copies.
+// convolvePlanar computes y or dx for channels-last images by running the channels-first kernels on transposed copies.
 func (e *Engine) convolvePlanar(call *convCall) {
 	c, s := call.plan.c, &e.planar
 	from, to := c.xImages(), c.yImages()
@@ -44,7 +44,8 @@ func (e *Engine) convolvePlanar(call *convCall) {
 	}
 }
 
-// forWeights returns the convolution with the layouts that the gradient of its weights can read.
+// forWeights returns c with XLast and YLast set to the layouts that the weight gradient kernels can read. If the result
+// differs from c, the images must be transposed first.
 func (c Conv) forWeights() Conv {
 	if !c.winograd() && !c.depthwise() && !c.pixelwise() {
 		c.XLast, c.YLast = false, c.YLast && !c.narrow() && c.OutC/c.Groups%blockWidth == 0
@@ -52,7 +53,8 @@ func (c Conv) forWeights() Conv {
 	return c
 }
 
-// convWeightPlanar computes the gradient of the weights on copies of whole lanes.
+// convWeightPlanar computes the weight gradient for channels-last images, by transposing them to the layouts given in
+// planar. It transposes a few lanes (slices of the batch) at a time, and never splits a lane.
 func (e *Engine) convWeightPlanar(dst *Grad, x, dy []float32, c, planar Conv, rows []int) {
 	s, in, out, most := &e.planar, c.xImages(), c.yImages(), e.chunkImages(&c)
 	for lane := 0; lane < len(rows)-1; lane += len(s.rows) - 1 {
@@ -80,21 +82,23 @@ func (e *Engine) convWeightPlanar(dst *Grad, x, dy []float32, c, planar Conv, ro
 	s.grad, s.round = Grad{}, Rounding{}
 }
 
-// toPlanes copies n channels-last images to a buffer, and returns it.
+// toPlanes transposes n channels-last images to the channels-first layout. It stores them in *buf and returns that
+// buffer.
 func (e *Engine) toPlanes(buf *[]float32, x []float32, m *images, n int) []float32 {
 	*buf = grow(*buf, n*m.size())
 	e.transposeImages(*buf, x, n, m.height*m.width, m.channels)
 	return *buf
 }
 
-// relayoutJob transposes n matrices. Its parts are runs of tiles.
+// relayoutJob transposes n matrices of rows x cols elements. The matrices are split into tiles, which the threads
+// divide.
 type relayoutJob struct {
 	dst, src      []float32
 	n, rows, cols int
 	parts         int
 }
 
-// relayoutTile is the side of a tile, which stays in L1.
+// relayoutTile is the side length of the square tiles that relayoutJob transposes. A tile of this size fits in L1.
 const relayoutTile = 64
 
 func (e *Engine) transposeImages(dst, src []float32, n, rows, cols int) {
@@ -114,8 +118,8 @@ func (j *relayoutJob) part(w *worker, i int) {
 	}
 }
 
-// transposeBlock stores the transpose of a block of src in dst, and writes nothing else. Blocks of 8 by 8
-// at the edges overlap the others.
+// transposeBlock writes the transpose of a rows x cols block of src to dst, and never writes outside that block. The
+// kernels work on 8 x 8 tiles, so the tiles at the edges overlap their neighbors.
 func (w *worker) transposeBlock(dst []float32, dstStep int, src []float32, srcStep, rows, cols int) {
 	if rows < 8 || cols < 8 {
 		for r := range rows {

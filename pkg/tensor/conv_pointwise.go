@@ -5,20 +5,22 @@ func (c *Conv) pointwise() bool {
 	return c.KH == 1 && c.KW == 1 && c.PadH == 0 && c.PadW == 0 && c.Groups == 1
 }
 
-// pointwiseJob computes y or dx of a pointwise convolution. A part has some channels of the
-// result, and some pixels of an image or several whole images. Small planes would leave vectors
-// partly empty, so those of several images are copied side by side, as are pixels that lie a
-// stride apart.
+// pointwiseJob computes y or dx of a 1 x 1 convolution on channels-first images. Each parallel part covers some
+// channels of the result, for either some pixels of one image or several whole images.
+//
+// Small images would leave SIMD vectors partly empty, so several of them are copied side by side into one matrix. The
+// pixels of a strided convolution are gathered in the same way.
 type pointwiseJob struct {
-	convCall // w is transposed for the input gradient
+	convCall // For the input gradient, the weights convCall.w are transposed.
 	m, k     int
-	plane    int // pixels of y
-	// The number of pieces into which images, pixels and channels are cut.
+	plane    int // plane is the number of pixels in an output image.
+	// These are the numbers of ranges into which the images, pixels and channels are split for the threads.
 	imageCuts, pixelCuts, channelCuts int
-	rounds                            int // of each piece of the images
+	rounds                            int // rounds is the number of shrinking pieces into which each range of images is split, for load balancing.
 }
 
-// joinedPanels is the least number of panels that the joined planes of a part should fill.
+// joinedPanels is the minimum number of panels that the pixels of one parallel part should fill when several images are
+// copied side by side.
 const joinedPanels = 6
 
 func (e *Engine) runPointwise(call *convCall) {
@@ -42,8 +44,8 @@ func (e *Engine) runPointwise(call *convCall) {
 	*j = pointwiseJob{}
 }
 
-// cut chooses the parts. Threads divide the images first, as long as joined planes fill several
-// panels, and then the pixels or the channels of an image, whichever are more.
+// cut decides how to split the work among the threads. It splits the images first, as long as each part still fills
+// several panels. It then splits either the pixels or the channels, whichever are more numerous.
 func (j *pointwiseJob) cut(k *kernels, threads int) {
 	j.imageCuts, j.pixelCuts, j.channelCuts = j.n, 1, 1
 	if k.whole(j.plane) > j.plane+j.plane/8 || j.strided() {
@@ -72,12 +74,14 @@ func (j *pointwiseJob) part(w *worker, i int) {
 	if j.bias != nil {
 		p.rowBias = j.bias[rows.from:]
 	}
+	// A single image without a stride is already a matrix, so multiply it in place.
 	if images.len() == 1 && !j.strided() {
 		p.n, p.bRow, p.cRow = pixels.len(), j.plane, j.plane
 		p.b, p.c = j.src[images.from*j.k*j.plane+pixels.from:], j.dst[(images.from*j.m+rows.from)*j.plane+pixels.from:]
 		w.multiply(p, 0, p.m, 0, p.n)
 		return
 	}
+	// Otherwise gather the pixels of all images into one matrix, multiply, and scatter the result.
 	p.n = images.len() * j.plane
 	step := pieces(p.n+8, 1, blockWidth) | blockWidth
 	w.blocks.in, w.blocks.out = grow(w.blocks.in, j.k*step), grow(w.blocks.out, p.m*step)
@@ -91,7 +95,8 @@ func (j *pointwiseJob) part(w *worker, i int) {
 	}
 }
 
-// gather copies the pixels that image n contributes to rows of dst, and up to 7 zeros.
+// gather copies the input pixels that the convolution reads from image n into dst, one row per channel. It may write up
+// to 7 zeros past the end of each row.
 func (j *pointwiseJob) gather(w *worker, dst []float32, step, n int) {
 	c := &j.plan.c
 	if !j.strided() || j.kind == convInput {
@@ -109,8 +114,8 @@ func (j *pointwiseJob) gather(w *worker, dst []float32, step, n int) {
 	}
 }
 
-// scatter copies rows of src to channels of image n of the result. Pixels of dx between the
-// strides become +0.
+// scatter copies the rows of src to the given channels of image n of the result. In the input gradient, the pixels that
+// the stride skips are set to +0.
 func (j *pointwiseJob) scatter(w *worker, src []float32, step, n int, channels interval) {
 	c := &j.plan.c
 	high, wide := c.OutH(), c.OutW()

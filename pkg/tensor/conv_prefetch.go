@@ -2,22 +2,23 @@ package tensor
 
 import "unsafe"
 
-// The steps of k that kernels of convolutions do between two prefetches. Kernels across
-// channels do acrossSteps.
+// These constants are the number of steps of k that a convolution kernel computes between two prefetches. acrossSteps
+// applies to the kernels that vectorize across channels, and tapSteps to the others.
 const (
 	tapSteps    = 4
 	acrossSteps = 3
 )
 
-// prefetcher holds memory that the next image reads or writes. Kernels prefetch it little by little
-// while they compute the current image.
+// prefetcher tracks the memory that a convolution will read or write for the next image. The kernels prefetch this
+// memory gradually while they compute the current image.
 type prefetcher struct {
 	x         []float32
-	done, all int // numbers that this image computes
+	done, all int // done counts the results of the current image that have been computed, out of a total of all.
 }
 
-// next returns image n+1 of a job for the current group, which has size elements. The
-// current image computes all numbers.
+// next returns a prefetcher for the given group of image n+1 in x, which has size elements. all is the number of
+// results that will be computed for image n. The prefetcher is empty if n is the last image, or if each thread has only
+// one image.
 func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
 	if n+1 == j.n || j.imageCuts == j.n {
 		return prefetcher{}
@@ -25,10 +26,11 @@ func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
 	return prefetcher{x: x[((n+1)*j.plan.c.Groups+group)*size:][:size], all: all}
 }
 
-// setRange sets what a kernel prefetches while it computes part numbers, in times prefetches:
-// the first address and the distance to the next. Kernels that could prefetch only a few
-// cache lines prefetch nothing. They still need a valid address, because prefetching nil
-// takes long.
+// setRange sets the start address and the step of the prefetches for one kernel call. The call computes part results
+// and issues times prefetches.
+//
+// If the call issues too few prefetches to touch every cache line of its range, it prefetches nothing useful. It still
+// gets a valid address, because prefetching nil is slow.
 func (s *prefetcher) setRange(at *unsafe.Pointer, step *uintptr, part, times int) {
 	*at, *step = unsafe.Pointer(s), 0
 	if len(s.x) == 0 {

@@ -2,17 +2,19 @@ package tensor
 
 import "slices"
 
-// convJob computes y or dx as a product with the taps of each image. Its parts are runs of
-// images or, if there are more threads than images, some groups or channels of one image.
+// convJob computes y or dx of a general convolution, as one matrix product per image and group. Threads divide the
+// images. If there are more threads than images, they also divide the groups or channels of an image.
 type convJob struct {
-	convCall // w is transposed for the input gradient
-	// The number of pieces into which images, groups and the channels of a group are cut.
+	convCall // For the input gradient, the weights convCall.w are transposed.
+	// These are the numbers of ranges into which the images, the groups and the channels of a group are split for the
+	// threads.
 	imageCuts, groupCuts, channelCuts int
-	rounds                            int // of each piece of the images
+	rounds                            int // rounds is the number of shrinking pieces into which each range of images is split, for load balancing.
 
-	filters []float32 // the weights as vectors across channels read them
-	packed  int       // how many of them a group has
-	banded  bool      // filters of bands are packed, and may be used
+	filters []float32 // filters holds the weights, packed for the kernels that vectorize across channels.
+	packed  int       // packed is the number of elements of filters per group.
+	// banded means that the kernels may skip the zero padding, and that the shortened filters for doing so are packed.
+	banded bool
 }
 
 func (e *Engine) runConv(call *convCall) {
@@ -46,7 +48,7 @@ func (j *convJob) part(w *worker, i int) {
 	}
 }
 
-// forward computes some planes of one group of one image.
+// forward computes the given output channels of one group of image n.
 func (j *convJob) forward(w *worker, n, group int, channels interval) {
 	c, g := &j.plan.c, &j.plan.y
 	ic, oc, out := c.InC/c.Groups, c.OutC/c.Groups, g.outH*g.outW
@@ -66,9 +68,11 @@ func (j *convJob) forward(w *worker, n, group int, channels interval) {
 	w.multiplyTaps(p, channels)
 }
 
-// input computes some planes of one group of one image of dx. It goes through runs of phases
-// that share lines: it computes them one after the other into a buffer, and joins them to
-// lines. With stride 1 there is one phase and no buffer.
+// input computes the given channels of dx for one group of image n.
+//
+// A strided convolution needs one product per phase, that is, per position modulo the stride. The phases that belong to
+// the same rows of dx are computed into a buffer and then interleaved. With stride 1 there is only one phase, which is
+// written directly to dx.
 func (j *convJob) input(w *worker, n, group int, channels interval) {
 	c := &j.plan.c
 	ic, oc, out := c.InC/c.Groups, c.OutC/c.Groups, c.OutH()*c.OutW()
@@ -77,6 +81,7 @@ func (j *convJob) input(w *worker, n, group int, channels interval) {
 	w.prefetchX, w.prefetchY = j.next(j.src, n, group, oc*out, len(dx)), j.next(j.dst, n, group, len(dx), len(dx))
 	whole := c.StrideH == 1 && c.StrideW == 1
 	one, run := len(j.plan.phases) == 1, min(c.StrideW, c.W)
+	// Several phases share one padded copy of dy. A single phase pads dy later, and only if its kernel needs that.
 	var img []float32
 	if !one {
 		img = w.image(&j.plan.phases[0].grid, dy, oc)
@@ -114,13 +119,14 @@ func (j *convJob) input(w *worker, n, group int, channels interval) {
 	}
 }
 
-// empty returns whether phases have no taps: a filter of 1 by 1 with stride 2 leaves out
-// every other line.
+// empty reports whether none of the phases receives a gradient through any filter tap. For example, a 1 x 1 filter with
+// stride 2 never reads every other input row.
 func empty(phases []phase) bool {
 	return !slices.ContainsFunc(phases, func(p phase) bool { return p.k > 0 })
 }
 
-// clearLines sets the lines of phases that have no taps to +0.
+// clearLines sets the rows of dx that belong to phase p to +0. It is used for input rows that the convolution never
+// reads.
 func clearLines(dx []float32, p *phase, c *Conv, channels interval) {
 	for ch := channels.from; ch < channels.to; ch++ {
 		for h := range p.outH {
@@ -129,7 +135,8 @@ func clearLines(dx []float32, p *phase, c *Conv, channels interval) {
 	}
 }
 
-// join copies the elements of phases that share lines to their places in dx.
+// join interleaves the columns of several stride phases, stored one after another in src, into the rows of dx that they
+// share. part is the range of channels to copy.
 func (w *worker) join(dx, src []float32, phases []phase, c *Conv, part interval) {
 	high, channels := phases[0].outH, c.InC/c.Groups
 	for ch := part.from; ch < part.to; ch++ {
@@ -157,12 +164,14 @@ func (w *worker) join(dx, src []float32, phases []phase, c *Conv, part interval)
 	}
 }
 
-// image returns the image in its stored form: x itself, or a copy in w.img.
+// image returns x in the padded layout that g describes. That is x itself if no padding or reordering is needed, and
+// otherwise a copy in w.img.
 func (w *worker) image(g *grid, x []float32, channels int) []float32 {
 	if g.borderless {
 		return x
 	}
 	n := channels * g.planeStep
+	// The zeros of the padding stay in place between calls, so clear the buffer only if the layout changes.
 	if w.imageOf != g || len(w.img) < n+slack {
 		w.img = grow(w.img, n)
 		clear(w.img)
@@ -182,15 +191,15 @@ func (w *worker) image(g *grid, x []float32, channels int) []float32 {
 	return w.img
 }
 
-// copyPlanes copies the channels of an image.
+// copyPlanes copies each channel of the image x into the interior of the padded buffer w.img.
 func (w *worker) copyPlanes(g *grid, x []float32, channels int) {
 	for ch := range channels {
 		w.copyLines(w.img[ch*g.planeStep+g.top*g.rowStep+g.left:], g.rowStep, x[ch*g.height*g.width:], g.width, g.width, g.height)
 	}
 }
 
-// copyLines copies lines of n floats, the last columns first: copies write up to 7
-// zeros behind each line.
+// copyLines copies lines rows of n floats each from src to dst. The kernels write up to 7 zeros past the end of each
+// row. It therefore copies the last columns first, so that these zeros cannot overwrite a row that is already complete.
 func (w *worker) copyLines(dst []float32, dstStep int, src []float32, srcStep, n, lines int) {
 	for at := (n - 1) / 32 * 32; at >= 0; at -= 32 {
 		wide := min(32, n-at)
@@ -201,10 +210,11 @@ func (w *worker) copyLines(dst []float32, dstStep int, src []float32, srcStep, n
 	}
 }
 
-// splitPlane stores the columns of a plane by their remainder, and leaves out lines that no
-// tap reads.
+// splitPlane copies one channel of an image for a strided convolution, grouping the columns by their index modulo the
+// stride. It skips the rows that the convolution never reads.
 func (w *worker) splitPlane(g *grid, dst, src []float32) {
-	remainder, firstPart, firstAt := g.top%len(g.read), g.left%g.split, g.left/g.split // a division takes longer than a short line
+	// Divide only once, outside the loop, because a division takes longer than copying a short row.
+	remainder, firstPart, firstAt := g.top%len(g.read), g.left%g.split, g.left/g.split
 	for h := range g.height {
 		read := g.read[remainder]
 		if remainder++; remainder == len(g.read) {
@@ -232,8 +242,8 @@ func (w *worker) splitPlane(g *grid, dst, src []float32) {
 	}
 }
 
-// packTaps copies rows k0 to k1 and columns j0 to j1 of the taps into one panel, 16 columns
-// at a time where they lie side by side.
+// packTaps copies the rows [k0, k1) and columns [j0, j1) of the im2col matrix from the image into one panel. It copies
+// 16 columns at a time where they are contiguous in the image.
 func (w *worker) packTaps(p *product, panel []float32, k0, k1, j0, j1 int) {
 	g, n := p.taps, j1-j0
 	wide := (n + w.k.width - 1) / w.k.width * w.k.width
@@ -256,8 +266,8 @@ func (w *worker) packTaps(p *product, panel []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// packEight copies the taps of n <= 8 output elements, beginning with j. They may lie in
-// two rows of the output, or anywhere.
+// packEight copies the im2col columns of n <= 8 output pixels, starting at pixel j. It uses two masked loads if the
+// pixels span at most two output rows, and a gather otherwise.
 func (w *worker) packEight(g *grid, j, n int) {
 	h, c := j/g.outW, j%g.outW
 	one := min(n, g.outW-c)

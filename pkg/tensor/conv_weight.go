@@ -2,33 +2,38 @@ package tensor
 
 import "unsafe"
 
-// weightJob computes the gradient of the weights of a convolution: for each lane and group
+// weightJob computes the weight gradient of a convolution. For each lane (a fixed slice of the batch) and each group,
+// it computes
 //
-//	dwᵀ (InC·KH·KW, OutC) = taps of x (InC·KH·KW, images·OH·OW) · dyᵀ (images·OH·OW, OutC)
+//	dwᵀ (InC·KH·KW, OutC) = im2col of x (InC·KH·KW, images·OH·OW) · dyᵀ (images·OH·OW, OutC)
 //
 // # How it is computed
 //
 //	for parts of dwᵀ               some input channels, some output channels
 //	  for lanes
-//	    for blocks of images, or of lines of an image
+//	    for blocks of images, or of rows of an image
 //	      for panels               some output channels; dy is transposed
-//	        for tiles              some taps; their sums stay in registers
+//	        for tiles              some filter taps; their sums stay in registers
 //	    round the sums to integers
 //
-// Taps are read from the bordered image, where they are. Chains continue from block to
-// block in float32. Sums and integers are stored in panels, too: the gradient is transposed
-// when a part begins and when it ends. Other algorithms share only the division into
-// parts: see narrowPart, pixelwisePart, depthwisePart and winogradPart.
+// The im2col matrix is read in place from the padded image. The float32 sums carry over from one block to the next.
+// Both the sums and the integers are kept in panel layout, so each part transposes its piece of the gradient at the
+// start and again at the end.
+//
+// The other algorithms share only the division into parts: see narrowPart, pixelwisePart, depthwisePart and
+// winogradPart.
 type weightJob struct {
 	plan  *convPlan
 	dst   *Grad
 	x, dy []float32
 	rows  []int
-	// The number of input and output channels of a part.
+	// ins and outs are the numbers of input and output channels in one block of the gradient.
 	ins, outs int
-	blocks    int // of channels
-	rounds    int // of the output channels of a block
-	// Not nil: a part has one lane only, whose gradient it stores here, lane after lane.
+	blocks    int // blocks is the number of channel blocks into which the gradient is split.
+	// rounds is the number of shrinking pieces into which a block's output channels are split, for load balancing.
+	rounds int
+	// lanes is set if the threads also divide the lanes (slices of the batch). It then holds a separate float32
+	// gradient for each lane, one after another.
 	lanes []float32
 }
 
@@ -38,7 +43,8 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 		return
 	}
 	if c.pointwise() && c.StrideH*c.StrideW == 1 && !c.narrow() && c.H*c.W <= e.k.weightBlock {
-		c.H, c.W = 1, c.H*c.W // the same chains, without the ends of short lines
+		// Treat the image as one long row. This keeps the summation order and avoids the overhead of short rows.
+		c.H, c.W = 1, c.H*c.W
 	}
 	j, lanes := &e.weight, len(rows)-1
 	*j = weightJob{plan: e.convPlan(c), dst: dst, x: x, dy: dy, rows: rows, rounds: 1}
@@ -51,7 +57,8 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 		}
 	default:
 		j.cut(e.k, e.threads)
-		if j.plan.x.borderless && j.plan.narrow == nil && j.blocks <= 2*e.threads { // no round copies x again
+		// Split blocks into rounds only if x is read in place, because otherwise every round would copy x again.
+		if j.plan.x.borderless && j.plan.narrow == nil && j.blocks <= 2*e.threads {
 			j.rounds = e.roundsOf(partsOf((rows[lanes]-rows[0])*c.OutH()*c.OutW()*j.ins*j.outs, e.k.workPart, j.outs/e.k.panel()))
 		}
 		e.runLanes(j, j.rounds*j.blocks, dst.maxima(lanes))
@@ -59,8 +66,8 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	*j = weightJob{}
 }
 
-// runByLanes computes the gradient of each of some lanes, from first on, in parts of its own, and then
-// quantizes them all.
+// runByLanes computes a separate float32 gradient for each of the lanes (slices of the batch) that rows delimits, and
+// then quantizes them and adds them to j.dst. first is the index of the first of these lanes.
 func (e *Engine) runByLanes(j *weightJob, first int, rows []int) {
 	lanes := len(rows) - 1
 	j.rows, j.lanes = rows, e.zeros.take(lanes*j.plan.c.OutC*j.plan.c.depth())
@@ -69,12 +76,12 @@ func (e *Engine) runByLanes(j *weightJob, first int, rows []int) {
 	e.sumLanes(j.dst, first, lanes, j.lanes)
 }
 
-// blockSide is the number of input channels, and of output channels, from which on a part
-// spends little of its time on copying x and dy.
+// blockSide is the number of input channels, and of output channels, at which a block of the weight gradient is large
+// enough that copying x and dy takes little of its time.
 const blockSide = 64
 
-// fewBlocks returns whether there are too few channels for the threads, so that they had
-// better divide the lanes as well.
+// fewBlocks reports whether there are too few channels to keep all threads busy. In that case the threads should divide
+// the batch as well.
 func (j *weightJob) fewBlocks(threads int) bool {
 	c := &j.plan.c
 	if j.plan.depthwise != nil {
@@ -83,9 +90,9 @@ func (j *weightJob) fewBlocks(threads int) bool {
 	return c.Groups*pieceCount(c.InC/c.Groups, blockSide)*pieceCount(c.OutC/c.Groups, blockSide) < threads
 }
 
-// cut chooses blocks of channels, at least the given number if there are enough channels.
-// Each block copies dy of its output channels and x of its input channels, so blocks are
-// about square.
+// cut splits the weight gradient into blocks of input and output channels. It makes at least least blocks if there are
+// enough channels. Each block copies x for its input channels and dy for its output channels, so roughly square blocks
+// copy the least.
 func (j *weightJob) cut(k *kernels, least int) {
 	c := &j.plan.c
 	ic, oc := c.InC/c.Groups, c.OutC/c.Groups
@@ -102,6 +109,7 @@ func (j *weightJob) cut(k *kernels, least int) {
 	case j.plan.narrow != nil:
 		inUnit, outUnit = ic, len(k.narrow)
 	}
+	// Keep halving the input or the output channels until there are enough blocks or neither can shrink.
 	for {
 		j.ins, j.outs = pieces(ic, inCuts, inUnit), pieces(oc, outCuts, outUnit)
 		if j.outs > k.panel() {
@@ -119,8 +127,7 @@ func (j *weightJob) cut(k *kernels, least int) {
 	}
 }
 
-// pieces returns the size of the pieces if size is cut into at most n pieces of whole
-// units.
+// pieces returns the piece size needed to split size into at most n pieces, rounded up to a multiple of unit.
 func pieces(size, n, unit int) int { return (size + n*unit - 1) / (n * unit) * unit }
 
 func pieceCount(size, piece int) int { return (size + piece - 1) / piece }
@@ -150,7 +157,7 @@ func (j *weightJob) part(w *worker, i int) {
 func (j *weightJob) directPart(w *worker, i int) {
 	p := j.weightPart(w, i)
 	size := p.cols * p.taps
-	if size == 0 { // the last block may be too small for all rounds
+	if size == 0 { // A round can be empty, because the last block may have fewer channels than the others.
 		return
 	}
 	w.sum = grow(w.sum, size)
@@ -174,7 +181,7 @@ func (j *weightJob) directPart(w *worker, i int) {
 	p.store(floats(j.dst.Int), w.spare)
 }
 
-// load turns the gradient into panels.
+// load transposes this part's piece of the gradient grad into panel layout.
 func (p *weightPart) load(panels, grad []float32) {
 	depth := p.plan.c.depth()
 	for o := 0; o < p.outs; o += p.panel {
@@ -182,8 +189,8 @@ func (p *weightPart) load(panels, grad []float32) {
 	}
 }
 
-// store turns panels back into the gradient. Kernels write blocks of 8 by 8, and a loop the
-// rest.
+// store transposes panels back into this part's piece of the gradient grad. A kernel handles whole 8 x 8 blocks, and a
+// scalar loop handles the remainder.
 func (p *weightPart) store(grad, panels []float32) {
 	w, depth := p.w, p.plan.c.depth()
 	for o := 0; o < p.outs; o += p.panel {

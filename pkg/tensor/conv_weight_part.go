@@ -1,16 +1,17 @@
 package tensor
 
-// weightPart is the part of a weightJob with some channels of a group. in and out are the
-// first ones, and tap is the place of the first tap in a filter.
+// weightPart is the piece of a convolution's weight gradient that one thread computes at a time. It covers some input
+// and output channels of one group. in and out are the first of these channels, and tap is the index within a filter of
+// the first weight.
 type weightPart struct {
 	*weightJob
 	w         *worker
-	in, ins   int // of x
-	out, outs int // of dy
+	in, ins   int // in is the first channel of x, and ins the number of channels.
+	out, outs int // out is the first channel of dy, and outs the number of channels.
 	tap, taps int
-	span      int // taps of a row of a tile
-	panel     int // columns of a panel
-	cols      int // outs that fill vectors
+	span      int // span is the number of adjacent filter taps that the kernel processes together: 1 or 3.
+	panel     int // panel is the number of output channels in a panel.
+	cols      int // cols is outs, rounded up to a multiple of the vector width.
 	ahead     ahead
 }
 
@@ -34,12 +35,13 @@ func (j *weightJob) weightPart(w *worker, i int) *weightPart {
 // wide returns the number of columns of the panel that begins with output channel o.
 func (p *weightPart) wide(o int) int { return min(p.panel, p.cols-o) }
 
-// kernels returns the kernels for panels with that many columns.
+// kernels returns the weight gradient kernels for a panel of wide output channels.
 func (p *weightPart) kernels(wide int) []func(*weigh) {
 	return p.w.k.weight[2*flag(p.span > 1)+wide/p.w.k.width-1]
 }
 
-// images continues the chains over images n0 to n1, or begins them.
+// images accumulates the weight gradient of the images [n0, n1) in the worker's sums. If load is false, the sums start
+// from zero.
 func (p *weightPart) images(n0, n1 int, load bool) {
 	c, g := &p.plan.c, &p.plan.x
 	plane, size := g.outH*g.outW, p.w.k.weightBlock
@@ -48,7 +50,7 @@ func (p *weightPart) images(n0, n1 int, load bool) {
 	}
 	together := max(size/plane, 1)
 	if p.ins < c.InC {
-		together = 1 // the channels of images do not follow each other
+		together = 1 // Process one image at a time, because a subset of the channels is not contiguous across images.
 	}
 	cuts := min(pieceCount(plane, size), g.outH)
 	for n := n0; n < n1; n += together {
@@ -61,7 +63,8 @@ func (p *weightPart) images(n0, n1 int, load bool) {
 	}
 }
 
-// block continues the chains over lines h0 to h1 of some images.
+// block accumulates the weight gradient for the output rows [h0, h1) of several images, starting at image n. If load is
+// false, the sums start from zero.
 func (p *weightPart) block(image []float32, n, images, h0, h1 int, load bool) {
 	c, g, w := &p.plan.c, &p.plan.x, p.w
 	plane, size := g.outH*g.outW, (h1-h0)*g.outW
@@ -83,7 +86,8 @@ func (p *weightPart) block(image []float32, n, images, h0, h1 int, load bool) {
 	}
 }
 
-// tiles continues the sums of a panel over size output elements.
+// tiles accumulates the weight gradient of one panel of output channels over size output pixels. Each kernel call
+// handles a few filter taps.
 func (p *weightPart) tiles(sums []float32, wide, size int) {
 	w, kernels, rows := p.w, p.kernels(wide), p.taps/p.span
 	n, step := pieceCount(rows, len(kernels)), 4
@@ -99,9 +103,9 @@ func (p *weightPart) tiles(sums []float32, wide, size int) {
 	}
 }
 
-// turn transposes n rows of count floats, which lie step apart, into a panel of wide
-// columns. It repeats the last column in place of missing ones, so that their sums are no
-// new maxima. It writes up to 7 rows after the last.
+// turn transposes n rows of count floats, which are step elements apart, into a panel with wide columns. If n is less
+// than wide, the last column is repeated, so that the unused columns cannot raise the recorded maximum of the gradient.
+// It may write up to 7 rows past the end of the panel.
 func (p *weightPart) turn(dst []float32, wide int, src []float32, step, n, count int) {
 	w, col := p.w, 0
 	for ; w.k.turn != nil && col+16 <= min(n, wide); col += 16 {
@@ -118,17 +122,17 @@ func (p *weightPart) turn(dst []float32, wide int, src []float32, step, n, count
 	}
 }
 
-// ahead is memory that will be needed soon, in two pieces. Kernels prefetch it while they
-// compute.
+// ahead tracks two memory ranges that will be needed soon. The kernels prefetch them while they compute.
 type ahead struct {
 	at, left [2]int
-	rate     float32 // bytes in a cycle
+	rate     float32 // rate is the prefetch rate, in bytes per CPU cycle.
 }
 
-// turnCycles estimates the cycles for transposing 16 columns of one element.
+// turnCycles is the estimated number of CPU cycles needed to transpose 16 channels of one pixel.
 const turnCycles = 4
 
-// lookAhead chooses what to prefetch during a block: the next images.
+// lookAhead schedules x and dy of the next images, starting at image n, to be prefetched while the current ones are
+// computed.
 func (p *weightPart) lookAhead(n, images int) {
 	c, plane := &p.plan.c, p.plan.x.outH*p.plan.x.outW
 	p.ahead = ahead{}
@@ -143,8 +147,8 @@ func (a *ahead) piece(i int, of []float32, from, n int) {
 	a.at[i], a.left[i] = int(uintptr(start(of)))+4*from, 4*n
 }
 
-// take returns the first address to prefetch during a number of steps, which take that many
-// cycles each, and the distance to the next.
+// take returns the start address and the address increment for the prefetches of one kernel call, and marks that memory
+// as done. The call runs for steps steps of about cycles CPU cycles each.
 func (a *ahead) take(cycles, steps int) (at uintptr, step int) {
 	i := flag(a.left[0] <= 0)
 	at, step = uintptr(a.at[i]), int(float32(cycles)*a.rate)

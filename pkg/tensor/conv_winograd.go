@@ -1,26 +1,31 @@
 package tensor
 
-// winogradJob computes y or dx with Winograd's algorithm, in two stages. The first transforms
-// the filters or, if they are larger, the tiles, for all threads. In the second a part has some
-// tile rows and some channels of the result: it transforms the other operand, multiplies, and
-// transforms the products back while they are in the caches.
+// winogradJob computes y or dx with Winograd's algorithm, in two stages.
+//
+// The first stage transforms one operand into a buffer that all threads share. That operand is normally the filters,
+// but it is the input tiles if the filters are larger. In the second stage, each parallel part covers some rows of
+// tiles and some channels of the result. It transforms the other operand, multiplies, and applies the output transform
+// while the products are still in the caches.
 type winogradJob struct {
 	convCall
-	pass       *winogradPass
-	shared     pointMatrices // rows are tiles, or steps of k of one panel after the other
+	pass *winogradPass
+	// shared is the operand that the first stage transformed. It has one row per tile or, for filters, one row per
+	// input channel of each panel.
+	shared     pointMatrices
 	shareTiles bool
-	second     bool     // the stage
-	rows       interval // tile rows
-	// The number of pieces into which tile rows and channels are cut.
+	second     bool     // second is true during the second stage.
+	rows       interval // rows is the range of tile rows that is being computed.
+	// These are the numbers of ranges into which the tile rows and the channels are split for the threads.
 	rowCuts, channelCuts int
-	unit                 int // the channels of the result that are multiplied at once: a panel, or a channel block
+	unit                 int // unit is the number of result channels that are multiplied at once: a whole panel, or 16.
 }
 
 func (e *Engine) runWinograd(call *convCall) {
 	j, p := &e.winograd, &call.plan.winograd[call.kind]
 	j.convCall, j.pass, j.unit = *call, p, e.k.panel()
 	all := interval{0, j.n * p.high}
-	most := max(e.k.winogradShared/winogradPoints/p.in.channels, 1) // tiles, or filters
+	// most is the number of transformed tiles or filters that fit in the shared buffer.
+	most := max(e.k.winogradShared/winogradPoints/p.in.channels, 1)
 	j.shareTiles = p.out.channels > min(all.len()*p.wide, most)
 	if j.shareTiles {
 		rounds := pieceCount(all.len(), max(most/p.wide, 1))
@@ -35,7 +40,8 @@ func (e *Engine) runWinograd(call *convCall) {
 	j.convCall = convCall{}
 }
 
-// minTiles is the number of tiles below which a part spends too much of its time on the filters.
+// minTiles is the minimum number of Winograd tiles per parallel part. With fewer, a part spends too much of its time on
+// the filters.
 const minTiles = 24
 
 func (j *winogradJob) runSharedTiles(e *Engine) {
@@ -49,19 +55,20 @@ func (j *winogradJob) runSharedTiles(e *Engine) {
 	j.run(e, true, partsOf(rows*p.wide, minTiles, min(pieceCount(e.threads, panels), rows)), panels)
 }
 
-// runSharedFilters cuts channels only if there are too few tiles for the threads, because
-// each piece transforms its tiles again.
+// runSharedFilters runs both stages, with the transformed filters shared among the threads. It splits the channels only
+// if there are too few tiles for all threads, because every range of channels must transform the tiles again.
 func (j *winogradJob) runSharedFilters(e *Engine) {
 	p, rows := j.pass, j.rows.len()
 	panels, cuts := pieceCount(p.out.channels, e.k.panel()), pieceCount(rows, max(e.k.winogradTiles/p.wide, 1))
 	j.shared.reshape(panels*p.in.channels, e.k.panel())
 	j.run(e, false, min(pieceCount(e.threads, panels), p.in.channels/blockWidth), panels)
 	channelCuts := min(pieceCount(e.threads, partsOf(rows*p.wide, minTiles, rows)), panels)
-	channelCuts = min(pieceCount(panels, panels/channelCuts), e.threads) // of about equally many panels
+	// Adjust the count so that all ranges have about the same number of panels.
+	channelCuts = min(pieceCount(panels, panels/channelCuts), e.threads)
 	j.run(e, true, min(pieces(cuts, 1, e.threads/channelCuts), rows), channelCuts)
 }
 
-// run runs one stage.
+// run runs the first or the second stage on the thread pool, split into rowCuts x channelCuts parts.
 func (j *winogradJob) run(e *Engine, second bool, rowCuts, channelCuts int) {
 	j.second, j.rowCuts, j.channelCuts = second, rowCuts, channelCuts
 	e.pool.run(j, rowCuts*channelCuts)
@@ -86,8 +93,8 @@ func (j *winogradJob) part(w *worker, i int) {
 	}
 }
 
-// transformFilters stores some steps of k of the panel that begins with channel first of the
-// result in m, from element at on.
+// transformFilters applies the Winograd filter transform for the panel of result channels that starts at channel first,
+// and for the input channels in steps. It stores the transformed filters in m, starting at element at.
 func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first int, steps interval) {
 	p, depth := j.pass, j.plan.c.depth()
 	src := planes{channels: blockWidth, channelStep: depth, rows: steps.len(), rowStep: 9, width: 9}
@@ -103,7 +110,8 @@ func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first in
 	}
 }
 
-// multiply computes some tile rows of the result for some panels of channels.
+// multiply runs the second stage for the given rows of tiles and panels of result channels. It transforms the operand
+// that is not shared, multiplies, and stores the result.
 func (j *winogradJob) multiply(w *worker, rows, panels interval) {
 	p, panel, own, sums := j.pass, j.unit, &w.blocks.a, &w.blocks.c
 	all, count := interval{0, p.in.channels}, rows.len()*p.wide
@@ -132,9 +140,11 @@ func (j *winogradJob) multiply(w *worker, rows, panels interval) {
 	}
 }
 
-// storeTiles transforms the channel block at column col of sums back, and stores it as the
-// channels of the result from ch on. The last tile of a row may reach into the beginning of
-// the next rows, so it goes from right to left, and overwrites that.
+// storeTiles applies the Winograd output transform to the 16 channels at column col of sums, and stores them in the
+// result, starting at channel ch.
+//
+// The last tile of a row may stick out and spill into the start of the following image rows. Tiles are therefore
+// written from right to left, so that the correct values overwrite the spill.
 func (j *winogradJob) storeTiles(w *worker, sums *pointMatrices, col int, rows interval, ch int) {
 	p := j.pass
 	plane, size := p.out.height*p.out.width, winogradStep*p.out.width

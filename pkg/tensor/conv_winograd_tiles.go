@@ -1,21 +1,22 @@
 package tensor
 
-// Winograd's algorithm F(4x4, 3x3) computes a tile Y of 4 by 4 outputs from a tile X of 6 by 6
-// inputs and filters W with 36 products per pair of channels in place of 144:
+// Winograd's algorithm F(4x4, 3x3) computes a 4 x 4 output tile Y from a 6 x 6 input tile X and 3 x 3 filters W. It
+// needs 36 multiplications per pair of channels instead of 144:
 //
 //	Y  = Aᵀ·(Σ over input channels of (G·W·Gᵀ) ⊙ (Bᵀ·X·B))·A
 //	dW = Gᵀ·(Σ over tiles of (A·dY·Aᵀ) ⊙ (Bᵀ·X·B))·G
 //
-// dx is y for flipped filters. Each of the 36 points of a transformed tile is a matrix product.
-// See Lavin and Gray, "Fast Algorithms for Convolutional Neural Networks" (2015).
+// The input gradient dx is computed like y, with flipped filters. For each of the 36 points (positions) of a
+// transformed tile, the sums over all tiles and channels form one matrix product. See Lavin and Gray, "Fast Algorithms
+// for Convolutional Neural Networks" (2015).
 
 const (
-	winogradStep   = 4 // from tile to tile
+	winogradStep   = 4 // winogradStep is the side of an output tile, and the distance between tiles.
 	winogradSize   = 6
 	winogradPoints = winogradSize * winogradSize
 )
 
-// The transforms, by their matrices.
+// These constants identify the Winograd transforms. Each is annotated with its matrix in the formulas above.
 const (
 	transformInput      = iota // Bᵀ
 	transformFilter            // G
@@ -25,15 +26,16 @@ const (
 	winogradTransforms
 )
 
-// winogradMatrix is the matrix of a transform. Kernels know which coefficients are 0 or 1.
+// winogradMatrix is the matrix of a Winograd transform. The assembly kernels hard-code which of its coefficients are 0
+// or 1.
 type winogradMatrix struct {
 	at         [winogradSize][winogradSize]float32
 	rows, cols int
 }
 
-// winogradMatrices returns the matrices for the interpolation points 0, ±a, ±b and infinity.
-// With these a and b, rounding errors are smaller than with the usual 1 and 2, and only G is
-// rounded.
+// winogradMatrices returns the transform matrices for the interpolation points 0, ±a, ±b and infinity. The chosen a and
+// b give smaller rounding errors than the usual 1 and 2. All matrices except the filter transform G are exact in
+// float32.
 func winogradMatrices() [winogradTransforms]winogradMatrix {
 	const (
 		a, b   = 0.625, 1.5
@@ -68,9 +70,9 @@ func (m *winogradMatrix) transposed() winogradMatrix {
 	return t
 }
 
-// winograd returns whether the convolution uses Winograd's algorithm: where it has enough
-// channels to pay for the transforms, and needs at most half of the products. Results depend on
-// this, so it may depend on nothing but the shape of one image.
+// winograd reports whether the convolution uses Winograd's algorithm. It does if there are enough channels to pay for
+// the transforms, and if the algorithm saves at least half of the multiplications. The choice affects the rounding of
+// the results, so it must depend only on the shape of a single image.
 func (c *Conv) winograd() bool {
 	oh, ow := c.OutH(), c.OutW()
 	return c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.StrideW == 1 && c.DilH == 1 && c.DilW == 1 && c.Groups == 1 &&
@@ -80,18 +82,20 @@ func (c *Conv) winograd() bool {
 		2*winogradPoints*pieceCount(oh, winogradStep)*pieceCount(ow, winogradStep) <= 9*oh*ow
 }
 
-// winogradPass describes how y or dx is computed. Tiles are counted in tile rows, which go on
-// from image to image.
+// winogradPass is the plan for computing either y or dx with Winograd's algorithm. Work is measured in rows of tiles,
+// which are numbered consecutively across all images.
 type winogradPass struct {
 	matrices   [winogradTransforms]winogradMatrix
-	high, wide int // tiles of a plane
-	// The input, and the result as an input, which dy is for the gradient of the weights.
+	high, wide int // high and wide are the numbers of tiles down and across one image.
+	// in describes the tiles of the input. out describes the tiles of the result, which the weight gradient reads from
+	// dy.
 	in, out tiling
-	// Offsets in channel blocks: of the taps of a filter, and of a tile of the result.
+	// taps and result are byte offsets into blocks of 16 interleaved channels. taps locates the 9 weights of a filter,
+	// and result the 16 pixels of an output tile.
 	taps, result []int32
 }
 
-// tiling describes the tiles that are read from some planes.
+// tiling describes how Winograd tiles are read from padded images, and which transform is applied to them.
 type tiling struct {
 	padding
 	transform int
@@ -113,15 +117,15 @@ func newWinogradPass(c Conv, taps []int32) winogradPass {
 	return p
 }
 
-// pointMatrices holds a matrix for each point of a transformed tile.
+// pointMatrices holds 36 matrices, one for each point (position) of a transformed 6 x 6 Winograd tile.
 type pointMatrices struct {
 	data       []float32
-	row, point int // distances
+	row, point int // row and point are the distances between rows and between matrices, in elements.
 	offsets    [winogradPoints]int32
 }
 
-// reshape makes room for matrices whose rows are step apart. Matrices are an odd number of
-// cache lines apart, so that the points of a tile fall into different sets of the caches.
+// reshape allocates matrices of rows rows that are step elements apart. The matrices are placed an odd number of cache
+// lines apart, so that the 36 values of a tile map to different cache sets.
 func (m *pointMatrices) reshape(rows, step int) {
 	m.row, m.point = step, rows*step|blockWidth
 	m.data = grow(m.data, winogradPoints*m.point)
@@ -130,7 +134,7 @@ func (m *pointMatrices) reshape(rows, step int) {
 	}
 }
 
-// applyTransform runs a transform, whose places are in t.
+// applyTransform runs the Winograd transform with index which. The caller sets the source and destination in t.
 func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
 	w.blocks.temp = grow(w.blocks.temp, winogradPoints*blockWidth)
 	t.matrix, t.temp = &p.matrices[which], start(w.blocks.temp)
@@ -138,8 +142,8 @@ func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
 	w.k.winograd[which](&w.transform)
 }
 
-// transformTiles transforms tile rows of some channels of the images in src. It stores them in
-// m from element at on, one tile in each row.
+// transformTiles applies the Winograd transform of t to the given tile rows and channels of the images in src. It
+// stores one tile per row of m, starting at element at.
 func (p *winogradPass) transformTiles(w *worker, m *pointMatrices, at int, t *tiling, src []float32, rows, channels interval) {
 	overlap := p.matrices[t.transform].cols - winogradStep
 	for r := rows.from; r < rows.to; {
@@ -157,8 +161,8 @@ func (p *winogradPass) transformTiles(w *worker, m *pointMatrices, at int, t *ti
 	}
 }
 
-// pointProduct is the product of A (rows, k) and B (k, cols) for each point. cols is whole
-// channel blocks, and at most a panel.
+// pointProduct describes the 36 matrix products of a Winograd convolution, one for each position in a transformed tile.
+// Each multiplies A (rows, k) by B (k, cols). cols is a multiple of 16 and at most the width of a panel.
 type pointProduct struct {
 	a, b, c          []float32
 	aRow, aCol, bRow int
@@ -169,7 +173,8 @@ type pointProduct struct {
 	load             bool
 }
 
-// multiplyPoints computes the products. While it works on one it prefetches B of the next.
+// multiplyPoints computes the 36 matrix products of p. While it computes one product, it prefetches the matrix B of the
+// next.
 func (w *worker) multiplyPoints(p *pointProduct) {
 	t, kernels := &w.t, w.k.tile[p.cols/w.k.width-1]
 	*t = tile{aRow: uintptr(4 * p.aRow), aCol: uintptr(4 * p.aCol), bRow: uintptr(4 * p.bRow), cRow: uintptr(4 * p.cRow), k: p.k, load: flag(p.load)}

@@ -2,15 +2,15 @@ package tensor
 
 import "unsafe"
 
-// A part of the gradient of the weights has at most winogradSide input and output channels.
-// It multiplies winogradRows input channels by a panel of output channels at a time.
+// One parallel part of a Winograd weight gradient has at most winogradSide input channels and as many output channels.
+// Each of its products covers winogradRows input channels and one panel of output channels.
 const (
 	winogradSide = 128
 	winogradRows = 48
 )
 
-// winogradPart computes the gradient of block i of the filters. Meanwhile the gradient is in
-// w.spare, as a channel block for each 16 output channels.
+// winogradPart computes the i-th block of input and output channels of the weight gradient with Winograd's algorithm.
+// It works on a copy of that block in w.spare, in which each 16 output channels are interleaved.
 func (j *weightJob) winogradPart(w *worker, i int) {
 	c, depth := &j.plan.c, j.plan.c.depth()
 	cuts := pieceCount(c.OutC, j.outs)
@@ -32,8 +32,10 @@ func (j *weightJob) winogradPart(w *worker, i int) {
 	}
 }
 
-// winogradLane adds the gradient of one lane. If its tiles take several rounds, all sums are kept
-// from one to the next. Otherwise each product reuses the memory of the one before.
+// winogradLane adds the weight gradient of one lane (slice of the batch) to w.spare.
+//
+// If the lane has too many tiles to transform at once, they are processed in several rounds, and all sums must be kept
+// between rounds. Otherwise every product reuses the same small buffer for its sums.
 func (j *weightJob) winogradLane(w *worker, lane int, ins, outs interval) {
 	p, panel := &j.plan.winograd[convForward], w.k.panel()
 	x, dy, sums := &w.blocks.a, &w.blocks.b, &w.blocks.c
@@ -65,7 +67,8 @@ func (j *weightJob) winogradLane(w *worker, lane int, ins, outs interval) {
 	}
 }
 
-// addFilters transforms sums of a lane back and adds them to grad, a channel block.
+// addFilters converts a lane's sums from the Winograd domain back to 3 x 3 filter gradients, and adds them to grad.
+// grad holds 16 interleaved output channels.
 func (j *weightJob) addFilters(w *worker, lane int, grad, sums []float32) {
 	p, m := &j.plan.winograd[convForward], &w.blocks.c
 	w.sum = grow(w.sum, len(grad))

@@ -7,35 +7,39 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// Config chooses how an Engine computes. It never changes a result.
+// Config selects the instruction set and the number of threads of an Engine. These settings affect speed, but never a
+// result.
 type Config struct {
 	// ISA is the instruction set: one of ISAs, or "" for the best one.
 	ISA string
-	// Threads is the number of goroutines that one operation may use. 0 means one per core, within
-	// GOMAXPROCS and CPU quotas; SMT siblings and efficiency cores that would not help are left out.
+	// Threads is the number of goroutines that one operation may use. 0 means one per core, limited by GOMAXPROCS and
+	// CPU quotas. That default leaves out SMT siblings and efficiency cores that would not help.
 	Threads int
 }
 
-// Engine runs the operations. Only one goroutine at a time may call its methods. Shapes
-// that do not match are programming errors: methods check them first and panic with a
-// message that names the operation.
+// Engine runs tensor operations on a pool of threads. Only one goroutine at a time may call its methods. Mismatched
+// shapes are programming errors: each method checks its arguments first, and panics with a message that includes the
+// name of the operation.
 type Engine struct {
-	k       *kernels
-	threads int // that operations are cut for; a performance core beside efficiency cores counts several times
-	extra   int // what that adds to threads
-	pool    *pool
+	k *kernels
+	// threads is the number of parts into which operations are split. On a CPU that also has efficiency cores, each
+	// performance core counts several times.
+	threads int
+	// extra is the amount by which threads exceeds the value of Threads, because performance cores count several times.
+	extra int
+	pool  *pool
 
-	// The state of the current operation, kept here so that no operation allocates.
+	// The following fields hold the state of the running operation. They live here so that operations do not allocate.
 	product     product
 	laneProduct laneProduct
 	laneBlocks  laneBlocks
 	addLane     addLane
 	batchJob    batchJob
 	tasksJob    tasksJob
-	scratch     []float32 // see Scratch
-	lane        []float32 // the gradient of one lane
+	scratch     []float32 // scratch is the buffer that Scratch returns.
+	lane        []float32 // lane holds the gradient of one lane (slice of the batch).
 	zeros       zeroBuffer
-	roundTable  []uint32 // see Rounding
+	roundTable  []uint32 // roundTable holds the random numbers for stochastic rounding.
 	topsJob     topsJob
 	gatherJob   gatherJob
 	scatterJob  scatterJob
@@ -55,8 +59,8 @@ type Engine struct {
 	windowJob   windowJob
 	pixelJob    pixelJob
 	convJobs
-	transposed []float32 // weights, for the input gradient
-	filters    []float32 // weights and bias, for vectors across channels
+	transposed []float32 // transposed holds convolution weights, reordered for the input gradient.
+	filters    []float32 // filters holds packed convolution weights and their bias.
 	plans      map[Conv]*convPlan
 }
 
@@ -69,7 +73,7 @@ func ISAs() []string {
 	return names
 }
 
-// New returns an engine. It fails if the machine lacks the instruction set.
+// New returns an engine. It returns an error if the machine cannot run the requested instruction set.
 func New(c Config) (*Engine, error) {
 	if c.Threads < 0 {
 		return nil, fmt.Errorf("tensor: %d threads; use 0 for one per core", c.Threads)
@@ -97,7 +101,8 @@ func New(c Config) (*Engine, error) {
 	return e, nil
 }
 
-// cutFor makes the engine cut operations into that many parts, without changing its Threads.
+// cutFor makes the engine split operations into the given number of parts, without changing the value that Threads
+// returns.
 func (e *Engine) cutFor(parts int) {
 	e.extra = parts - e.Threads()
 	e.threads = parts
@@ -107,12 +112,14 @@ func newEngine(k *kernels, threads int) *Engine {
 	if k.limits == (limits{}) {
 		k.limits = usualLimits()
 	}
-	// Operations are cut for all threads, but goroutines that cannot run at once would only take turns.
+	// Operations are split for the requested number of threads. But start only as many goroutines as can run at once,
+	// because any more would just take turns.
 	running := machine.Running(threads)
 	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: min(threads, max(8*running, maxCuts)), pool: newPool(k, running)}
 }
 
-// Operations are cut for at most maxCuts threads, or for eight times the running ones if that is more.
+// maxCuts limits the number of threads for which an operation is split. If eight times the number of running threads is
+// greater, that is the limit instead.
 const maxCuts = 256
 
 // Close stops the goroutines of the engine and waits for them. The engine must not be used
@@ -128,23 +135,23 @@ func (e *Engine) Release() {
 	*e = Engine{plans: map[Conv]*convPlan{}, k: e.k, threads: e.threads, extra: e.extra, pool: e.pool}
 }
 
-// KeepAwake marks the beginning and the end of a series of operations, such as a training step. Within it, idle
-// threads spin through longer gaps, because waking many of them takes milliseconds. Results do not change.
+// KeepAwake marks the start (true) and the end (false) of a series of operations, such as a training step. In between,
+// idle threads spin for longer before they sleep, because waking many threads takes milliseconds. It does not affect
+// results.
 func (e *Engine) KeepAwake(on bool) { e.pool.threads.KeepAwake(on) }
 
 // ISA returns the name of the instruction set in use.
 func (e *Engine) ISA() string { return e.k.name }
 
-// Threads returns the number of threads that operations are cut for. No more goroutines work on one.
+// Threads returns the number of threads for which operations are split. No operation uses more goroutines than this.
 func (e *Engine) Threads() int { return e.threads - e.extra }
 
-// Progress returns a function that counts the parts of operations that the engine has finished. Any
-// goroutine may call that function, to tell a long operation from one that hangs.
+// Progress returns a function that reports how many pieces of work the engine has finished so far. Any goroutine may
+// call that function, to distinguish a long operation from one that hangs.
 func (e *Engine) Progress() func() uint64 { return e.pool.threads.Ended }
 
-// Spin runs rounds of fused multiply-adds in registers, on one thread, and returns the
-// number of floating-point operations. Their rate is the peak of a core, to which
-// benchmarks relate their results.
+// Spin runs the given number of rounds of fused multiply-adds on one thread, without touching memory, and returns the
+// number of floating-point operations. Benchmarks time it to measure the peak throughput of a core.
 func (e *Engine) Spin(rounds int) float64 {
 	e.k.peak(&pack{n: max(rounds, 1)})
 	return float64(max(rounds, 1) * 24 * 2 * e.k.width)

@@ -6,11 +6,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// Arena allocates slices that begin on cache lines, side by side and in large pages where
-// the system has them. Pages of 4 KiB slow a product of 1024 by 1024 by 1024 down by a
-// tenth: they lie anywhere in memory, so some compete for the same places in the caches,
-// and the processor remembers the addresses of only a few. All memory is freed at once,
-// when the arena and all its slices are unreachable. The zero Arena is ready for use.
+// Arena allocates cache-line-aligned slices next to each other, in huge pages if the system supports them.
+//
+// Ordinary 4 KiB pages slow a 1024 x 1024 x 1024 matrix product down by a tenth. They are scattered over physical
+// memory, so some of them compete for the same cache sets, and the TLB can hold only a few of them.
+//
+// All memory is freed at once, when the arena and all its slices are unreachable. The zero Arena is ready for use.
 type Arena struct {
 	free []float32
 	used int
@@ -19,13 +20,14 @@ type Arena struct {
 const (
 	cacheLine = 64
 	largePage = machine.LargePage
-	// An arena grows by pieces as large as all it has, up to this size.
+	// largestPiece limits the growth of an arena. Each new allocation doubles the arena, but adds at most this many
+	// bytes unless a single slice needs more.
 	largestPiece = 16 << 20
-	// From this many bytes on, a piece asks for large pages.
+	// largePiece is the size in bytes from which an allocation requests huge pages.
 	largePiece = 1 << 19
 )
 
-// Float32 returns n zeros that begin on a cache line.
+// Float32 returns a zeroed slice of n elements that starts on a cache line.
 func (a *Arena) Float32(n int) []float32 {
 	size := (n + cacheLine/4 - 1) / (cacheLine / 4) * (cacheLine / 4)
 	from := a.free
@@ -42,13 +44,13 @@ func (a *Arena) Float32(n int) []float32 {
 // Used returns how many bytes the arena has handed out.
 func (a *Arena) Used() int { return a.used }
 
-// Int32 returns n zeros that begin on a cache line.
+// Int32 returns a zeroed slice of n elements that starts on a cache line.
 func (a *Arena) Int32(n int) []int32 {
 	f := a.Float32(n)
 	return unsafe.Slice((*int32)(unsafe.Pointer(unsafe.SliceData(f))), n)
 }
 
-// piece returns at least that many bytes, as floats.
+// piece allocates at least the given number of bytes as an aligned float32 slice. Large allocations request huge pages.
 func piece(bytes int) []float32 {
 	if bytes < largePiece {
 		return aligned(bytes, cacheLine)
@@ -58,7 +60,7 @@ func piece(bytes int) []float32 {
 	return s
 }
 
-// aligned returns that many bytes, as floats, beginning at a multiple of at.
+// aligned allocates the given number of bytes as a float32 slice whose address is a multiple of at.
 func aligned(bytes, at int) []float32 {
 	buf := make([]float32, (bytes+at)/4)
 	skip := (at - int(uintptr(unsafe.Pointer(unsafe.SliceData(buf)))%uintptr(at))) % at / 4

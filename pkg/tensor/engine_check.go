@@ -7,22 +7,21 @@ import (
 	"unsafe"
 )
 
-// Arguments are checked before an operation begins, because kernels read and write wherever
-// they are told to. A mistake is a programming error, so it is a panic that names the
-// operation.
+// Every operation checks its arguments before it starts, because the assembly kernels do no bounds checking. An invalid
+// argument is a programming error, so the checks panic with a message that includes the name of the operation.
 
 func fail(op, format string, args ...any) {
 	panic("tensor: " + op + ": " + fmt.Sprintf(format, args...))
 }
 
-// need panics unless a slice is as long as the shapes say.
+// need panics if the argument called name has got elements but the shapes require more, namely want.
 func need(op, name string, got, want int) {
 	if got < want {
 		fail(op, "%s has %d elements, needs %d", name, got, want)
 	}
 }
 
-// need2 panics unless both operands are as long as the result.
+// need2 panics if either operand length, a or b, is less than the result length dst.
 func need2(op string, dst, a, b int) {
 	need(op, "a", a, dst)
 	need(op, "b", b, dst)
@@ -36,7 +35,8 @@ func volume(op string, sizes ...int) int {
 		if s < 0 {
 			fail(op, "a size is %d", s)
 		}
-		high, low := words.Mul64(uint64(n), uint64(s)) // a division would take as long as a small product
+		// Detect overflow with a wide multiplication, because a division would take as long as a small matrix product.
+		high, low := words.Mul64(uint64(n), uint64(s))
 		if high != 0 || low > math.MaxInt/8 {
 			fail(op, "a size is %d; that is too large", s)
 		}
@@ -54,7 +54,7 @@ func positive(op string, sizes ...int) {
 	}
 }
 
-// apart panics if a result shares elements with an operand.
+// apart panics if dst overlaps any of the operands.
 func apart(op string, dst []float32, operands ...[]float32) {
 	for _, s := range operands {
 		if overlap(dst, s) {
@@ -63,15 +63,15 @@ func apart(op string, dst []float32, operands ...[]float32) {
 	}
 }
 
-// separate panics if any two of the slices share elements.
+// separate panics if any two of the slices overlap.
 func separate(op string, all ...[]float32) {
 	for i, s := range all {
 		apart(op, s, all[i+1:]...)
 	}
 }
 
-// inPlace panics if a result shares elements with an operand, unless both begin at the same
-// element.
+// inPlace panics if dst overlaps an operand without starting at the same element. It thus permits exact in-place
+// operation, but no partial overlap.
 func inPlace(op string, dst []float32, operands ...[]float32) {
 	for _, s := range operands {
 		if overlap(dst, s) && &dst[0] != &s[0] {
@@ -88,8 +88,8 @@ func overlap(a, b []float32) bool {
 	return p < q+4*uintptr(len(b)) && q < p+4*uintptr(len(a))
 }
 
-// laneRows panics unless rows are valid boundaries of lanes: at least one number,
-// ascending. It returns the end of the last lane.
+// laneRows validates the row boundaries that divide a batch into lanes, and returns the end of the last lane. It panics
+// if rows is empty, starts below 0 or decreases.
 func laneRows(op string, rows []int) int {
 	if len(rows) == 0 {
 		fail(op, "rows is empty; it has the first row of every lane and the end of the last")
@@ -104,8 +104,8 @@ func laneRows(op string, rows []int) int {
 	return last
 }
 
-// check panics unless dst has room for n elements and the maxima of all lanes, and shares
-// nothing with the operands. It also accepts a Grad that wants no gradient.
+// check panics unless g can hold a gradient of n elements for the given number of lanes (slices of the batch). It also
+// panics if g.Float overlaps an operand. A Grad with neither Float nor Int set is always accepted.
 func (g *Grad) check(op string, n, lanes int, operands ...[]float32) {
 	switch {
 	case g.Float != nil:

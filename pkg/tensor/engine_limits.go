@@ -1,92 +1,98 @@
 package tensor
 
-// limits are the sizes at which the engine chooses another path through an operation: how
-// much fits into a cache, when a copy pays off, and which work is worth waking a goroutine.
-// They decide the speed of an operation and never a bit of its result. Tests make them
-// small, so that small operations take every path. A field may be any number from 1 on, but
-// pageApart and farApart are powers of two, and sharedN and manyN are multiples of 32,
-// which is a whole number of panels on every machine.
+// limits holds the size thresholds at which the engine switches to another code path: how much fits in a cache, when a
+// copy pays off, and how much work justifies waking a goroutine. They affect the speed of an operation but never its
+// result. Tests make them small, so that small inputs exercise every path.
 //
-// Sizes are in elements unless a field says otherwise. L1 and L2 are the caches of a core.
+// A field may be any positive number, with two exceptions. pageApart and farApart must be powers of two. sharedN and
+// manyN must be multiples of 32, which is a whole number of panels on every machine.
+//
+// Sizes are in elements unless noted otherwise. L1 and L2 are the caches of one core.
 type limits struct {
-	// multiplyBlocks: a block of A has at most blockA elements, which stay in L2 while
-	// panels of B pass by, blockRows rows, so that C does not go from page to page, and
-	// blockDepth steps of k.
+	// These fields limit a block of A in multiplyBlocks. It has at most blockA elements, so that it stays in L2 while
+	// it is multiplied by the panels of B. It has at most blockRows rows, so that the writes to C do not touch too many
+	// pages, and at most blockDepth steps of k.
 	blockA, blockRows, blockDepth int
-	// Several blocks of A share copies of B, which also pass through L2: blocks are then
-	// this small, and a copy has at most sharedN columns.
+	// If several blocks of A share one packed copy of B, that copy also passes through L2. A block of A is then limited
+	// to sharedRows rows and sharedDepth steps of k, and the copy of B to sharedN columns.
 	sharedRows, sharedDepth, sharedN int
-	// multiplyMany and multiplyShallow: a block of B stays in L2 while panels of A, each
-	// in L1, pass by.
+	// In multiplyMany and multiplyShallow, a block of B has at most manyDepth rows and manyN columns. It stays in L2
+	// while it is multiplied by one panel of A after another, each of which stays in L1.
 	manyDepth, manyN int
-	// More rows than fewRows are worth a copy of B in long lines, for many panels at once.
-	// Up to here, rows of B half a page apart do not yet evict each other either.
+	// With more than fewRows rows of A, it pays to pack many panels of B at once, which reads long contiguous runs. Up
+	// to this number, rows of B that are half a page apart also do not yet evict each other from the cache.
 	fewRows int
-	// A panel of B that ends inside its matrix for fewer steps of k is copied as a whole.
+	// partDepth applies to a partial last panel of B, whose vectors can be read in place only while they stay inside
+	// the matrix. If that holds for fewer than partDepth steps of k, the whole panel is copied instead.
 	partDepth int
 
-	// multiplyInPlace: more than widePanels panels of rows are worth a copy of B.
+	// widePanels is the number of row panels of A above which copying B is faster than reading it in place with
+	// multiplyInPlace.
 	widePanels int
-	// More rows than steepRows, or than two panels if B has more than steepB elements, are
-	// better off with high tiles, which read B less often.
+	// With more than steepRows rows of A, tall tiles are faster than wide ones, because they read B less often. If B
+	// has more than steepB elements, that is already true above two panels of rows.
 	steepRows, steepB int
-	// Rows of B that are a multiple of pageApart from each other map to the same sets of
-	// L1, and so do, in twice as many sets, those half of that apart. crowdedDepth steps of
-	// k still fit in the second case, half of them in the first.
+	// Rows of B that are a multiple of pageApart elements apart map to the same L1 sets. Rows that are half that far
+	// apart map to twice as many sets. In the second case, crowdedDepth rows of B fit in L1, and in the first case half
+	// as many.
 	pageApart, crowdedDepth int
-	// Rows that are a multiple of farApart from each other share sets of L2 as well, which
-	// has room for farDepth of them.
+	// Rows that are a multiple of farApart elements apart also map to the same L2 sets, which can hold farDepth of
+	// these rows.
 	farApart, farDepth int
 
-	// multiplyHeld: a C of at most heldC elements stays in L1 while it is written column by
-	// column. Twice as much is worth it if that saves turning a B of at most heldDepth
-	// steps of k.
+	// multiplyHeld writes C column by column, so C must have at most heldC elements to stay in L1. A C of twice that
+	// size is acceptable if it avoids transposing a B with at most heldDepth steps of k.
 	heldC, heldDepth int
-	// multiplyShallow: the most steps of k of a product, or of one with a transposed B or
-	// at most shallowRows rows, and the fewest panels of B.
+	// These fields decide when multiplyShallow is used. k must be at most shallowDepth, or at most shallowFew if B is
+	// transposed or A has no more than shallowRows rows. B must have at least shallowPanels panels.
 	shallowDepth, shallowFew, shallowRows, shallowPanels int
-	// multiplyTransposed: a B of at least streamB elements is taken to come from memory.
+	// streamB is the size from which multiplyTransposed assumes that B is not in the caches, and prefetches it.
 	streamB int
-	// multiplyNarrow: this much of A stays in L1 while groups of columns pass by.
+	// narrowA is the number of elements of A that multiplyNarrow keeps in L1 while it loops over the columns.
 	narrowA int
-	// multiplyTogether: the operands and results of a run of products stay in L2.
+	// batchRun is the total size of the operands and results that multiplyTogether processes at once. It is chosen to
+	// fit in L2.
 	batchRun int
 
-	// packA: rows of A that share sets of L1 are copied for more columns than this.
+	// If the rows of A map to the same L1 sets, packA copies them when C has more than streamN columns.
 	streamN int
-	// An A that is stored transposed is repacked for more steps of k than this.
+	// If A is stored transposed, packA repacks it only for more than skimmedDepth steps of k.
 	skimmedDepth int
 
-	// GemmLanes: lanes are joined up to laneDepth rows, and blocks of A and B have at most
-	// laneA and laneB elements. A lane of more than longLane rows is computed in blocks of k.
+	// These fields apply to GemmLanes. Consecutive lanes (slices of the batch) are processed together up to a total of
+	// laneDepth rows. Blocks of A and B have at most laneA and laneB elements. A lane with more than longLane rows is
+	// computed in blocks of k.
 	laneDepth, laneA, laneB, longLane int
-	// A gradient of at most thinSide by at least thinWidth elements is computed in strips of thinDepth rows.
+	// A gradient counts as thin if one side is at most thinSide and the other at least thinWidth. It is then summed
+	// over thinDepth rows of the batch at a time.
 	thinSide, thinWidth, thinDepth int
 
-	// Convolutions: chains longer than directDepth over an image of more than directImage
-	// elements go through panels, since neither the taps of a tile stay in L1 nor the
-	// image in L2.
+	// A convolution avoids the tapDirect kernels if its filters have more than directDepth weights and its image more
+	// than directImage elements. At that size, the input of a tile does not stay in L1, and the image does not stay in
+	// L2.
 	directDepth, directImage int
-	// From this many images on it is worth packing the filters of bands.
+	// bandImages is the batch size from which it pays to pack the extra filters that let a convolution skip its zero
+	// padding.
 	bandImages int
-	// Gradients of weights: the output elements of a block. Loading and storing the sums
-	// then takes little of the time. If one tile has all sums it matters more that panels
-	// are still in L1 when they are used.
+	// weightBlock is the number of output pixels over which a convolution's weight gradient is summed at a time. It is
+	// large enough that loading and storing the sums takes little time. The smaller weightSmall applies if a single
+	// tile holds all sums, where it matters more that the packed dy is still in L1.
 	weightBlock, weightSmall int
-	// Depthwise convolutions: the output elements of a plane that are computed at once.
+	// depthwiseBand is the number of output pixels that a depthwise convolution computes at once.
 	depthwiseBand int
-	// Channels-last images: the elements that a kernel takes at once, which hide the cost of its
-	// call, and those that are copied to planes at once.
+	// These fields apply to channels-last images. pixelRun is the number of elements per kernel call that makes the
+	// call overhead negligible. planarChunk is the number of elements that are transposed to channels-first at once.
 	pixelRun, planarChunk int
-	// Pointwise convolutions: small planes are joined up to this many pixels.
+	// pointwiseColumns is the maximum number of pixels when a 1 x 1 convolution joins several small images into one
+	// matrix.
 	pointwiseColumns int
-	// Winograd: the tiles that a part transforms at once, and the most elements of
-	// transformed filters or tiles that parts share.
+	// These fields apply to Winograd convolutions. winogradTiles is the number of tiles that one thread transforms at
+	// once. winogradShared is the maximum size of the transformed filters or tiles that the threads share.
 	winogradTiles, winogradShared int
 
-	// The least work that is worth waking a goroutine: multiply-adds of a product, elements
-	// of sums of columns, of elementwise operations, and of rows and cells, which cost
-	// more.
+	// These fields are the minimum amounts of work that justify waking a goroutine. workPart counts the multiply-adds
+	// of a product. The others count elements: columnPart for column sums, eachPart for elementwise operations, and
+	// rowPart for the more expensive row operations and recurrent cells.
 	workPart, columnPart, eachPart, rowPart int
 }
 
@@ -111,9 +117,11 @@ func usualLimits() limits {
 	}
 }
 
-// forL2 returns the limits with blocks that fit an L2 of that many bytes per thread. A block
-// takes half of it, because the other operand and C pass through. Below 512 KiB, smaller blocks
-// would cost more in copies than they save. An unknown size, 0 or less, counts as 1 MiB.
+// forL2 returns a copy of l whose block sizes fit an L2 cache with the given number of bytes per thread. A block takes
+// half of the cache, because the other operand and C also pass through it.
+//
+// Sizes below 512 KiB are treated as 512 KiB, because smaller blocks would cost more in copying than they save. A size
+// of 0 or less means unknown, and is treated as 1 MiB.
 func (l limits) forL2(bytes int) limits {
 	if bytes <= 0 {
 		bytes = 1 << 20
@@ -121,9 +129,9 @@ func (l limits) forL2(bytes int) limits {
 	block := max(bytes, 512<<10) / 2 / 4
 	l.blockA = min(l.blockA, block)
 	l.manyDepth = min(l.manyDepth, block/l.manyN)
-	l.sharedRows = min(l.sharedRows, block/l.sharedDepth*3/4) // copies of B pass through, too
+	l.sharedRows = min(l.sharedRows, block/l.sharedDepth*3/4) // Leave a quarter of the block for the copies of B.
 	return l
 }
 
-// multiple returns whether n is a multiple of a power of two.
+// multiple reports whether n is a multiple of power, which must be a power of two.
 func multiple(n, power int) bool { return n&(power-1) == 0 }

@@ -1,20 +1,22 @@
 package tensor
 
-// Tasks is work that consists of independent tasks, each made of several operations.
+// Tasks is a set of independent tasks for Engine.Parallel. Each task may consist of several operations.
 type Tasks interface {
 	// Run computes task i with e. It must not write to memory that another task uses.
 	Run(e *Engine, i int)
 }
 
-// tasksJob runs Tasks. Its parts are runs of them.
+// tasksJob runs the tasks of Engine.Parallel. Each parallel part runs a consecutive range of them.
 type tasksJob struct {
 	tasks    Tasks
 	n, parts int
 }
 
-// Parallel runs tasks 0 to n-1 on the threads of e, and returns when all are done. Each gets an
-// engine of one thread, so its intermediate results stay in the caches of one core. work is
-// the approximate number of multiply-adds of all tasks; small work is not worth waking a thread.
+// Parallel runs the tasks 0 to n-1 on the threads of e, and returns when all are done. Each task gets a single-threaded
+// engine, so its intermediate results stay in the caches of one core.
+//
+// work is the approximate total number of multiply-adds. If it is too small to justify waking a thread, the tasks run
+// one after another on the calling goroutine.
 func (e *Engine) Parallel(t Tasks, n, work int) {
 	parts := max(partsOf(work, e.k.workPart, n), threadsFor(work, e.k.workPart, min(e.threads, n)))
 	if parts == 1 || e.threads == 1 {
@@ -37,8 +39,8 @@ func (j *tasksJob) part(w *worker, part int) {
 	}
 }
 
-// Scratch returns n elements of arbitrary content that begin on a cache line, for a task of
-// Parallel. They are valid until the next call.
+// Scratch returns an uninitialized, cache-line-aligned buffer of n elements, for use by a task of Parallel. The buffer
+// is valid until the next call.
 func (e *Engine) Scratch(n int) []float32 {
 	if cap(e.scratch) < n {
 		e.scratch = grow(nil, max(n, len(e.scratch)*5/4))

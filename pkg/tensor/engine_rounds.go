@@ -1,13 +1,19 @@
 package tensor
 
-// An operation with one part for each thread takes as long as its slowest thread, which may have
-// started late or have a slower core. The others fall asleep meanwhile, and start late in the next
-// operation. So the work of a thread may be cut into rounds: 1/2, 1/4, 1/8 and the rest. Parts are numbered
-// round by round. Threads thus begin with large parts, which are efficient, and end at about the same time.
+// This file balances the load among threads by splitting work into pieces of decreasing size.
+//
+// If each thread gets exactly one part, an operation takes as long as its slowest thread, which may have started late
+// or may run on a slower core. The other threads fall asleep while they wait, and then start late in the next
+// operation.
+//
+// Each thread's work can therefore be split into rounds of 1/2, 1/4, 1/8 and the remainder. Parts are numbered round by
+// round. Threads begin with the large parts, which are efficient, and the small parts let them finish at about the same
+// time.
 
 const maxRounds = 4
 
-// roundsOf returns the number of rounds for work that may be cut into that many pieces. No round is then empty.
+// roundsOf returns the number of load-balancing rounds for work that can be split into at most pieces pieces. Each
+// round gets half of the remaining work, and the result is small enough that no round is empty.
 func (e *Engine) roundsOf(pieces int) int {
 	n := 1
 	for e.threads > 1 && n < maxRounds && pieces>>n > 0 {
@@ -16,9 +22,10 @@ func (e *Engine) roundsOf(pieces int) int {
 	return n
 }
 
-// round returns the piece of r for round i of n. Pieces are cut at multiples of unit from the beginning.
+// round returns the subrange of r for round i of n. Each round takes half of what remains, and the last round takes all
+// of it. Subranges start a multiple of unit after r.from.
 func (r interval) round(i, n, unit int) interval {
-	if n == 1 { // a division takes as long as a small operation
+	if n == 1 { // Skip the division in the common case, because it takes as long as a small operation.
 		return r
 	}
 	units := pieceCount(r.len(), unit)
@@ -29,5 +36,6 @@ func (r interval) round(i, n, unit int) interval {
 	return interval{begin(i), begin(i + 1)}
 }
 
-// part returns the piece of r for part i of an operation that has n rounds of that many cuts.
+// part returns the subrange of r for part i of an operation. r is split into cuts equal ranges, and each of these into
+// n rounds of decreasing size.
 func (r interval) part(i, cuts, n int) interval { return r.piece(i%cuts, cuts).round(i/cuts, n, 1) }

@@ -1,12 +1,13 @@
 package tensor
 
-// Serialize makes the engine compute on the calling goroutine alone, while it still divides each
-// operation into parts for all of its threads. It passes the parts of each operation to run, which
-// must call part once for each i below n. A benchmark can so time the parts, and estimate the
-// speed of more cores than it has. Results do not change.
+// Serialize makes the engine compute on the calling goroutine only, while it still splits each operation into parts for
+// all of its threads. For each operation it calls run, which must call part once for every i in [0, n).
+//
+// A benchmark can use this to time the individual parts, and so estimate the speed on more cores than it has. It does
+// not affect results.
 func (e *Engine) Serialize(run func(n int, part func(i int))) {
 	e.pool.serial = run
-	e.cutFor(e.Threads()) // the simulated cores are equal
+	e.cutFor(e.Threads()) // All simulated cores are equally fast, so drop the extra parts for performance cores.
 	for len(e.pool.workers) < e.threads {
 		e.pool.workers = append(e.pool.workers, &worker{k: e.k})
 	}

@@ -2,34 +2,33 @@ package tensor
 
 import "github.com/lockstep-ml/lockstep/internal/base/forkjoin"
 
-// job is work in independent parts. Parts never share an element of a result, and their
-// limits depend on shapes alone.
+// job is an operation that is split into independent parts, which threads run in parallel. No two parts write the same
+// element of a result, and the boundaries between parts depend only on the shapes.
 type job interface {
 	part(w *worker, i int)
 }
 
-// worker holds what one goroutine needs to compute: the arguments of kernels, and buffers
-// for panels, which grow as needed.
+// worker holds the scratch state of one thread: the argument structs for the kernels, and buffers that grow as needed.
 type worker struct {
 	k        *kernels
 	thread   int
 	t        tile
 	narrow   narrow
-	narrowAt [6]int64 // where rows of B begin that are evenly apart, in bytes: see multiplyNarrow
+	narrowAt [6]int64 // narrowAt holds the byte offsets of evenly spaced rows of B, for multiplyNarrow.
 	p        pack
 	weigh    weigh
 	weight   weightPart
-	laneJob  weightJob // the job, narrowed to one lane
-	laneGrad Grad      // its destination
+	laneJob  weightJob // laneJob is a copy of the running weightJob, restricted to one lane (slice of the batch).
+	laneGrad Grad      // laneGrad is the destination of laneJob.
 	v        vector
 	vt       vectorTile
-	ofRows   [2][tileRows]float32 // numbers that the stages of a tile hand on
-	rows     [8]*float32          // for transpose
+	ofRows   [2][tileRows]float32 // ofRows holds per-row values that one kernel passes to the next.
+	rows     [8]*float32          // rows holds the source rows for the transpose kernel.
 	a, b     []float32
-	serial   *Engine   // for the tasks of Parallel; nil before the first
-	widened  []float32 // a piece of a B of bfloat16
+	serial   *Engine   // serial runs the tasks of Parallel. It is created on first use.
+	widened  []float32 // widened holds a piece of a bfloat16 B, converted to float32.
 
-	product   product // of the present image
+	product   product // product is the matrix product that the thread is computing.
 	across    across
 	transform transform
 	stencil   stencil
@@ -37,26 +36,27 @@ type worker struct {
 	int8      int8Scratch
 	mixed     mixedScratch
 	img       []float32
-	imageOf   *grid      // whose border img has
-	prefetchX prefetcher // what the next image reads
-	prefetchY prefetcher // and writes
+	imageOf   *grid      // imageOf is the layout for which img currently holds the zero padding.
+	prefetchX prefetcher // prefetchX tracks the input of the next image.
+	prefetchY prefetcher // prefetchY tracks the output of the next image.
 	spare     []float32
 	random    []uint32
 	part64    [sums]float64
-	sum       []float32 // of one lane
+	sum       []float32 // sum holds the float32 sums of one lane (slice of the batch).
 	columns   [8]int32
 	mask      [2][8]int32
-	tops      []uint32 // partial maxima of lanes, laneWidth each: see runLanes
-	fine      []int32  // zeros, for the gradient of a lane before it is rounded
-	keys      []uint64 // ScatterAddLanes: rows of one lane, by id
+	tops      []uint32 // tops holds laneWidth partial maxima of the gradient magnitude for each lane; see runLanes.
+	fine      []int32  // fine holds a lane's integer gradient before stochastic rounding. It is all zeros between uses.
+	keys      []uint64 // keys holds the rows of one lane as id<<32 | row, so that ScatterAddLanes can sort them by id.
 }
 
-// pool runs the parts of one job at a time, each with the worker of its thread. The engine owns it.
+// pool is an engine's thread pool. It runs one job at a time, and passes each part the worker of the thread that runs
+// it.
 type pool struct {
 	threads *forkjoin.Pool
-	workers []*worker                     // workers[0] is the caller's
-	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
-	job     job                           // the current one
+	workers []*worker                     // workers[0] belongs to the calling goroutine.
+	serial  func(n int, part func(i int)) // serial replaces the threads after Engine.Serialize. It is usually nil.
+	job     job                           // job is the job that is running.
 }
 
 func newPool(k *kernels, threads int) *pool {
@@ -68,7 +68,8 @@ func newPool(k *kernels, threads int) *pool {
 	return p
 }
 
-// run runs parts 0 to n-1 of j and returns when all are done. It passes on the panic of a part.
+// run runs the parts 0 to n-1 of j and returns when all are done. If a part panics, run panics in the calling
+// goroutine.
 func (p *pool) run(j job, n int) {
 	if p.job = j; p.serial != nil {
 		p.serial(n, func(i int) { j.part(p.workers[0], i) })
@@ -78,17 +79,18 @@ func (p *pool) run(j job, n int) {
 	p.job = nil
 }
 
-// partsOf returns the number of parts to cut work into: at most most, none smaller than
-// least.
+// partsOf returns the number of parts into which to split work of the given size. There are at most most parts, and
+// none is smaller than least unless there is only one.
 func partsOf(size, least, most int) int {
-	if size < 2*least { // a division takes as long as a small operation
+	if size < 2*least { // Skip the division for small work, because it takes as long as a small operation.
 		return 1
 	}
 	return max(min(size/least, most), 1)
 }
 
-// threadsFor returns how many of some threads should share work, which is worth a fork-join from twice least on.
-// Once that is paid, a further thread costs little, so it may get a quarter of least.
+// threadsFor returns how many of the available threads should work on an operation of the given size. Below 2*least,
+// the cost of forking and joining does not pay off, so it returns 1. Once that cost is paid, another thread adds little
+// overhead, so each thread needs only a quarter of least.
 func threadsFor(size, least, threads int) int {
 	if size < 2*least {
 		return 1

@@ -1,8 +1,10 @@
 package tensor
 
-// Traffic estimates the bytes that the current operation moves, while the function of Serialize runs it
-// in n parts. unique is the size of its operands, and read the sum of what its parts touch, which is more if they
-// share an operand. Tasks count as nothing, unless they have a method Traffic() int.
+// Traffic estimates the memory traffic of the running operation, in bytes. Call it from the function that was passed to
+// Serialize, with the number of parts n.
+//
+// unique is the total size of the operands. read is the sum of the bytes that each part touches, which is larger if
+// several parts read the same operand. The tasks of Parallel count as zero, unless they have a method Traffic() int.
 func (e *Engine) Traffic(n int) (unique, read int) {
 	current := e.pool.job
 	if t, ok := current.(*topsJob); ok {
@@ -37,18 +39,19 @@ func (e *Engine) Traffic(n int) (unique, read int) {
 	return unique, unique
 }
 
-// traffic returns Traffic for a product of depth k whose parts pass over C that many times.
+// traffic implements Engine.Traffic for a matrix product with inner dimension k. passes is the number of times that C
+// is read or written.
 func (s *split) traffic(parts, k, passes int) (unique, read int) {
 	c := passes * s.m * s.n
 	return 4 * (k*(s.m+s.n) + c), 4 * (k*(s.m*s.across+s.n*parts/s.across) + c)
 }
 
-// traffic returns the bytes of the input and the output for that many images.
+// traffic returns the sizes in bytes of the input and the output for the given number of images.
 func (c *Conv) traffic(images int) (x, y int) {
 	return 4 * images * c.InC * c.H * c.W, 4 * images * c.OutC * c.OutH() * c.OutW()
 }
 
-// streamedBytes returns the size of the operands of a job whose parts share none.
+// streamedBytes returns the total size in bytes of the operands of a job whose parts all read different data.
 func streamedBytes(j job) int {
 	switch j := j.(type) {
 	case *eachJob:
@@ -103,7 +106,8 @@ func streamedBytes(j job) int {
 	return 0
 }
 
-// traffic counts the filters in the first phase. The second reads them transformed, and its rows of the images.
+// traffic estimates the bytes that the current stage of a Winograd convolution moves. The first stage is charged for
+// the filters. The second is charged for the transformed filters and for its rows of the images.
 func (j *winogradJob) traffic() int {
 	if !j.second {
 		return 4 * len(j.w)
@@ -112,7 +116,7 @@ func (j *winogradJob) traffic() int {
 	return (x+y)*j.rows.len()/j.pass.high + 16*len(j.w)
 }
 
-// operands returns the number of arguments that are in memory.
+// operands returns the number of input and output pointers of v that are set.
 func (v *vector) operands() (n int) {
 	for _, p := range v.pointers() {
 		n += flag(*p != nil)

@@ -5,35 +5,41 @@ type Gemm struct {
 	M, N, K int
 	// TransA means that A is stored as (K, M), TransB that B is stored as (N, K).
 	TransA, TransB bool
-	// Accumulate starts every chain from C instead of +0, or adds C to strided ones.
+	// Accumulate adds the product to C instead of overwriting C. Each sum then starts from its element of C instead of
+	// +0. In a narrow product (see Engine.Gemm), C is added at the end.
 	Accumulate bool
-	// Bias, if not nil, has N elements; column j gets Bias[j] after its chain.
+	// Bias is nil or has N elements. Bias[j] is added to column j of C after the product is complete.
 	Bias []float32
-	// Act is applied last.
+	// Act is the activation, which is applied last.
 	Act Act
-	// Lda, Ldb, Ldc are the distances of stored rows; 0 is the length of a row.
+	// Lda, Ldb and Ldc are the leading dimensions: the distances between stored rows, in elements. 0 means that the
+	// rows are contiguous.
 	Lda, Ldb, Ldc int
-	// Outliers, if not nil, names channels that GemmInt8, GemmInt8Mixed and GemmMixed do not quantize.
+	// Outliers optionally lists the channels that GemmInt8, GemmInt8Mixed and GemmMixed compute in float32 instead of
+	// quantizing them.
 	Outliers *Outliers
 }
 
-// narrowColumns is the largest number of columns of C for which elements are strided sums
-// of the rows of A and of a transposed B. So few columns do not fill a vector. k must be at
-// least narrowDepth per column, otherwise joining the sums takes longer than it saves.
+// These constants decide when a product with a transposed B is narrow. With at most narrowColumns columns, a row of C
+// does not fill a SIMD vector, so each element is vectorized along k instead, with 16 strided partial sums. That
+// requires k to be at least narrowDepth times the number of columns. Otherwise reducing the partial sums takes more
+// time than it saves.
 const (
 	narrowColumns = 15
 	narrowDepth   = 8
 )
 
-// narrow returns whether the elements of the product are strided sums. It must depend only
-// on numbers that do not change with the batch.
+// narrow reports whether each element of C is computed with 16 strided partial sums instead of one sequential sum. The
+// choice affects rounding, so it must not depend on any size that changes with the batch.
 func (g *Gemm) narrow() bool {
 	return g.TransB && !g.TransA && g.N <= narrowColumns && g.K >= narrowDepth*g.N
 }
 
-// Gemm computes c. Element (i, j) is one chain of fused multiply-adds over k, ascending.
-// But if only B is stored transposed, N is below 16, and K is at least 8*N, it is 16
-// strided chains, joined by halves, to which C is added. c must not overlap a or b.
+// Gemm computes the matrix product that g describes and stores it in c, which must not overlap a or b.
+//
+// Each element is normally accumulated with fused multiply-adds in ascending order of k. The exception is a narrow
+// product, in which only B is stored transposed, N is less than 16, and K is at least 8*N. There each element is
+// accumulated in 16 strided partial sums that are reduced by halving, and with Accumulate, C is added at the end.
 func (e *Engine) Gemm(c, a, b []float32, g Gemm) {
 	g.complete()
 	sizeC, sizeA, sizeB := g.check("Gemm", len(c), len(a), len(b))
@@ -42,8 +48,8 @@ func (e *Engine) Gemm(c, a, b []float32, g Gemm) {
 	e.multiply(&e.product)
 }
 
-// set fills in p, a zero product, from a complete g. It sets field by field, because
-// copying a whole product takes as long as computing a small one.
+// set initializes p, which must be zero, from g, on which complete must have been called. It assigns the fields one by
+// one, because copying the whole struct takes as long as computing a small product.
 func (p *product) set(c, a, b []float32, g *Gemm) {
 	p.m, p.n, p.k = g.M, g.N, g.K
 	p.a, p.b, p.c = a, b, c
@@ -60,7 +66,7 @@ func (p *product) set(c, a, b []float32, g *Gemm) {
 	}
 }
 
-// multiply runs a product on as many threads as pay off, and resets p to zero.
+// multiply computes p on as many threads as its size justifies, and then resets p to zero.
 func (e *Engine) multiply(p *product) {
 	if p.m > 0 && p.n > 0 {
 		if p.betterSwapped(e.k) {
@@ -72,7 +78,7 @@ func (e *Engine) multiply(p *product) {
 	*p = product{}
 }
 
-// complete replaces distances of 0 by the length of a row.
+// complete replaces each leading dimension that is 0 by the length of a stored row.
 func (g *Gemm) complete() {
 	pick := func(ld *int, trans bool, rows, cols int) {
 		if trans {
@@ -87,7 +93,8 @@ func (g *Gemm) complete() {
 	pick(&g.Ldc, false, g.M, g.N)
 }
 
-// check panics unless all slices are as long as the shape says, and returns these lengths.
+// check panics unless g is valid and the slice lengths haveC, haveA and haveB are sufficient. It returns the number of
+// elements that each matrix spans.
 func (g *Gemm) check(op string, haveC, haveA, haveB int) (c, a, b int) {
 	volume(op, g.M, g.N, g.K)
 	need(op, "row distance", min(g.Lda, g.Ldb, g.Ldc), 0)

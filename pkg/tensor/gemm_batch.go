@@ -2,7 +2,7 @@ package tensor
 
 import "math"
 
-// batchJob computes several products of one shape. Its parts are runs of them.
+// batchJob computes a batch of matrix products that all have the same shape. Threads divide the products.
 type batchJob struct {
 	product
 	count                     int
@@ -11,8 +11,8 @@ type batchJob struct {
 	strideC, strideA, strideB int
 }
 
-// GemmBatch computes count products that lie strideC, strideA, strideB elements
-// apart.
+// GemmBatch computes count matrix products, all with the shape g. Product i uses the matrices that start at
+// c[i*strideC], a[i*strideA] and b[i*strideB].
 func (e *Engine) GemmBatch(c, a, b []float32, g Gemm, count, strideC, strideA, strideB int) {
 	g.complete()
 	sizeC, sizeA, sizeB := g.check("GemmBatch", math.MaxInt, math.MaxInt, math.MaxInt)
@@ -30,6 +30,7 @@ func (e *Engine) GemmBatch(c, a, b []float32, g Gemm, count, strideC, strideA, s
 	j.set(c, a, b, &g)
 	j.parts = threadsFor(count*g.M*g.N*g.K, e.k.workPart, min(e.threads, count))
 	j.swap = j.betterSwapped(e.k)
+	// If a single product is large enough for several threads, parallelize within each product instead.
 	if j.product.parts(e.k, e.threads) > 1 {
 		*j = batchJob{}
 		for i := range count {
@@ -58,7 +59,8 @@ func (j *batchJob) part(w *worker, i int) {
 	}
 }
 
-// together returns the number of products that multiplyTogether should take at once. Its kernels read whole vectors of B.
+// together returns the number of products that multiplyTogether should compute at once, or 0 if it cannot be used. Its
+// kernels read whole vectors of B, so the slice must be long enough for that.
 func (j *batchJob) together(k *kernels) int {
 	end := (j.count-1)*j.strideB + (j.k-1)*j.bRow + pieces(j.n, 1, k.width)
 	if j.bCol != 1 || j.k == 0 || j.strideC == 0 || j.colBias != nil || j.act != ActNone || j.relu || end > len(j.b) {
@@ -67,8 +69,9 @@ func (j *batchJob) together(k *kernels) int {
 	return min(k.batchRun/(j.m*j.k+j.k*j.n+j.m*j.n), j.count)
 }
 
-// multiplyTogether computes count small products from the first on, with their operands in place. One call of a kernel
-// computes the same tile of each, since choosing a path for each product would take longer than its arithmetic.
+// multiplyTogether computes count small products of the batch, starting with product first, and reads their operands in
+// place. Each kernel call computes the same tile of all these products, because choosing a code path for each product
+// would take longer than its arithmetic.
 func (w *worker) multiplyTogether(j *batchJob, first, count int) {
 	t := &w.t
 	w.depth(&j.product, 0, 1)

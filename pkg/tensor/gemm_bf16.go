@@ -1,15 +1,14 @@
 package tensor
 
-// GemmBF16 does what Gemm does with a b of bfloat16. The result is bit-identical to widening b
-// first. b is widened piece by piece while it is packed, or in registers if it is transposed
-// and A has few rows.
+// GemmBF16 is like Gemm, but b holds bfloat16 values. The result is bit-identical to converting b to float32 first. The
+// conversion happens piece by piece while b is packed, or in registers if b is transposed and A has few rows.
 func (e *Engine) GemmBF16(c, a []float32, b []uint16, g Gemm) {
 	g.complete()
 	sizeC, sizeA, sizeB := g.check("GemmBF16", len(c), len(a), len(b))
 	apart("GemmBF16", c[:sizeC], a[:sizeA], g.Bias)
 	p := &e.product
 	p.set(c, a, nil, &g)
-	if p.narrow { // a few rows, which strided sums read from end to end
+	if p.narrow { // The narrow kernel reads B's few rows from end to end, so convert all of B first.
 		e.spare = grow(e.spare, sizeB)
 		p.b = e.spare[:sizeB]
 		e.pool.workers[0].widen(p.b, b)
@@ -19,8 +18,9 @@ func (e *Engine) GemmBF16(c, a []float32, b []uint16, g Gemm) {
 	e.multiply(p)
 }
 
-// multiplyTransposedBF16 is multiplyTransposed for bfloat16. multiplyBlocks does the last steps of k,
-// what follows the chains, and the last columns.
+// multiplyTransposedBF16 is the bfloat16 version of multiplyTransposed. Its kernels handle only whole vectors of k and
+// whole groups of 32 columns. multiplyBlocks computes the remaining steps of k, the bias, the ReLU and the remaining
+// columns.
 func (w *worker) multiplyTransposedBF16(p *product, i0, i1, j0, j1 int) {
 	whole, last := p.k-p.k%(2*w.k.width), j1-(j1-j0)%transposedColumns
 	if whole == 0 {
@@ -38,11 +38,12 @@ func (w *worker) multiplyTransposedBF16(p *product, i0, i1, j0, j1 int) {
 	w.multiplyBlocks(p, i0, i1, last, j1)
 }
 
-// widenedRows is the number of steps of k of a B that is not transposed that are widened at
-// once. They stay in L1 until they are packed.
+// widenedRows is the number of rows of a non-transposed bfloat16 B that are converted to float32 at once. This many
+// rows stay in L1 until they are packed.
 const widenedRows = 8
 
-// packBF16 is packPanels for bfloat16.
+// packBF16 converts the rows [k0, k1) and columns [j0, j1) of a bfloat16 B to float32, and packs them into panels in
+// dst.
 func (w *worker) packBF16(p *product, dst []float32, k0, k1, j0, j1 int) {
 	kn, n, panel := k1-k0, j1-j0, w.k.panel()
 	padded := func(cols int) int { return (cols + w.k.width - 1) / w.k.width * w.k.width }
@@ -68,8 +69,8 @@ func (w *worker) packBF16(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// widenRows widens rows of n elements that lie step apart into w.widened, and returns their
-// distance there.
+// widenRows converts rows of n bfloat16 values, which are step elements apart in src, to float32 in w.widened. It
+// returns the distance between the rows in w.widened.
 func (w *worker) widenRows(src []uint16, step, rows, n int) int {
 	to := w.k.streamStep(n)
 	w.widened = grow(w.widened, rows*to)
@@ -79,9 +80,9 @@ func (w *worker) widenRows(src []uint16, step, rows, n int) int {
 	return to
 }
 
-// aheadBF16 is aheadB for bfloat16: it prefetches n columns from column j and step k0 on.
+// aheadBF16 makes the kernels prefetch n columns of a bfloat16 B, starting at column j and row k0.
 func (w *worker) aheadBF16(p *product, k0, j, n int) {
-	t, each := &w.t, 2*w.k.panel() // elements that one prefetch covers
+	t, each := &w.t, 2*w.k.panel() // each is the number of elements that one prefetch covers.
 	t.aheadAddr, t.aheadStep, t.aheadLeft = pointer(p.bf16, j*p.bCol+k0*p.bRow), uintptr(2*p.bCol), n
 	switch {
 	case t.aheadAddr == nil || p.bCol == 1:

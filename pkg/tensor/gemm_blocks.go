@@ -1,25 +1,28 @@
 package tensor
 
-// blockOfB describes the steps of k and columns of B that meet blocks of A.
+// blockOfB describes the block of B that is currently being multiplied by blocks of A. It starts at row k0 and covers
+// the columns [j0, j1).
 type blockOfB struct {
 	k0, j0, j1 int
-	last       bool // chains end with this block
-	direct     bool // panels are read where they are
-	wide       bool // by wide tiles
-	shared     bool // all blocks of A use the same copies of panels, which lie side by side
-	made       bool // the copies are there
+	last       bool // last means that this is the last block along k, so the sums are complete after it.
+	direct     bool // direct means that B is read in place instead of being packed.
+	wide       bool // wide means that B is read in place by the kernels for wide tiles.
+	shared     bool // shared means that all blocks of A use one packed copy of the whole block of B.
+	made       bool // made means that the shared copy has already been packed.
 }
 
-// blockRows returns the most rows of A that are one block.
+// blockRows returns the maximum number of rows in a block of A, chosen so that the block fits in L2.
 func (p *product) blockRows(k *kernels) int {
 	return min(max(k.blockA/max(1, min(p.k, k.blockDepth)), k.rows), k.blockRows)
 }
 
-// multiplyBlocks keeps one block of A after the other in L2 while panels of B pass by.
+// multiplyBlocks computes the rows [i0, i1) and columns [j0, j1) of C. It is the general code path: it keeps one block
+// of A at a time in L2, and multiplies that block by each panel of B.
 func (w *worker) multiplyBlocks(p *product, i0, i1, j0, j1 int) {
 	rows, cols, deep := i1-i0, max(j1-j0, 1), w.k.blockDepth
 	high := p.blockRows(w.k)
 	b := blockOfB{direct: p.direct(w.k, rows)}
+	// If A has several blocks, pack B only once and share the copy among them.
 	if rows > high && !b.direct {
 		high, cols, deep, b.shared = w.k.sharedRows, w.k.sharedN, w.k.sharedDepth, true
 	}
@@ -29,7 +32,7 @@ func (w *worker) multiplyBlocks(p *product, i0, i1, j0, j1 int) {
 		for d := range depths {
 			b.k0, b.last = w.depth(p, d, depths)
 			if b.made = b.shared && p.bCol == 1 && p.packed == nil && p.taps == nil; b.made {
-				w.packB(p, b.k0, b.k0+w.t.k, b.j0, b.j1) // in long lines
+				w.packB(p, b.k0, b.k0+w.t.k, b.j0, b.j1) // Packing all panels at once reads B in long contiguous runs.
 			}
 			for h := range heights {
 				from, n := w.k.blockOf(rows, h, heights)
@@ -40,11 +43,13 @@ func (w *worker) multiplyBlocks(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// multiplyBlock computes a block of A for all panels of a block of B.
+// multiplyBlock multiplies one block of A by all panels of one block of B.
 func (w *worker) multiplyBlock(p *product, src source, i, rows int, b *blockOfB) {
 	k, load, relu := w.t.k, w.t.load, w.t.relu
 	for j := b.j0; j < b.j1; j += w.k.panel() {
 		cols, rest := w.width(min(w.k.panel(), b.j1-j))*w.k.width, *b
+		// Kernels load whole vectors, so a partial last panel could read past the end of B's slice. Read it in place
+		// only for the rows where that is safe, and copy the rest.
 		if b.direct && w.t.mask != nil {
 			inside := min(p.inside(j+cols)-b.k0, k)
 			rest.direct = inside == k
@@ -60,7 +65,7 @@ func (w *worker) multiplyBlock(p *product, src source, i, rows int, b *blockOfB)
 	}
 }
 
-// multiplyPanel computes a block of A for the panel of column j.
+// multiplyPanel multiplies one block of A by the panel of B that starts at column j.
 func (w *worker) multiplyPanel(p *product, src source, i, rows, j int, b *blockOfB) {
 	t, vecs := &w.t, blocksOf(min(w.k.panel(), b.j1-j), w.k.width)
 	if b.direct {
@@ -72,8 +77,8 @@ func (w *worker) multiplyPanel(p *product, src source, i, rows, j int, b *blockO
 	w.tiles(p, src, w.k.tile[vecs-1], i, rows, j, b.last)
 }
 
-// copied copies the panel of column j unless that has been done, and returns the column
-// where the copy begins.
+// copied packs the panel of B that starts at column j, unless it is packed already. It returns the column of the packed
+// buffer at which the panel starts.
 func (w *worker) copied(p *product, b *blockOfB, j int) int {
 	at, cols := 0, w.k.panel()
 	if b.shared {
@@ -86,7 +91,8 @@ func (w *worker) copied(p *product, b *blockOfB, j int) int {
 	return at
 }
 
-// aheadB prefetches the panel of column j, which is read next, while rows of A are computed.
+// aheadB makes the kernels prefetch the next panel of B, which starts at column j, while they compute the given number
+// of rows.
 func (w *worker) aheadB(p *product, b *blockOfB, j, rows int) {
 	kn, panel := w.t.k, w.k.panel()
 	n := min(panel, b.j1-j)
@@ -108,7 +114,7 @@ func (w *worker) aheadB(p *product, b *blockOfB, j, rows int) {
 	}
 }
 
-// tiles runs kernels for one panel of B and a block of A that begins at row i.
+// tiles multiplies the block of A that starts at row i by one panel of B, with one kernel call for each tile height.
 func (w *worker) tiles(p *product, src source, kernels []func(*tile), i, rows, col int, last bool) {
 	for _, g := range groups(rows, w.k.rows) {
 		if g.panels > 0 {
@@ -117,8 +123,8 @@ func (w *worker) tiles(p *product, src source, kernels []func(*tile), i, rows, c
 	}
 }
 
-// tile runs a kernel for one panel of B and the panels g of a block of A that begins at
-// row i.
+// tile makes one kernel call, which multiplies the row panels g of a block of A by one panel of B. The block starts at
+// row i of C, and the panel at column col.
 func (w *worker) tile(p *product, src source, kernel func(*tile), i int, g group, col int, last bool) {
 	t := &w.t
 	w.setA(src, g.rows, g.first)

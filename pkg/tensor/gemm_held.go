@@ -1,8 +1,8 @@
 package tensor
 
-// held returns whether it is best to hold what a vector of columns needs of B in registers
-// while the rows of A pass by: for few steps of k, or for few rows and columns if B would
-// have to be transposed. A single row is better off with wide tiles if B is not transposed.
+// held reports whether multiplyHeld is the fastest code path. That path keeps one vector-wide strip of B in registers
+// while it loops over the rows of A. It is best if k is small, or if C is small and B would otherwise have to be
+// transposed. For a single row and a non-transposed B, wide tiles are faster.
 func (p *product) held(k *kernels, rows, cols int) bool {
 	if len(k.held[0]) == 0 || p.k == 0 || cols < k.width || p.aCol != 1 || p.rowBias != nil || !p.stored() {
 		return false
@@ -13,8 +13,9 @@ func (p *product) held(k *kernels, rows, cols int) bool {
 	return p.bRow == 1 && (p.k <= k.heldDepth && rows*cols <= 2*k.heldC || rows <= k.width && cols < transposedColumns)
 }
 
-// multiplyHeld computes whole vectors of columns. The last vector overlaps the one before,
-// unless chains go on from C: multiplyBlocks then does what is left.
+// multiplyHeld computes the rows [i0, i1) and columns [j0, j1) of C, keeping B in registers. Its kernels handle only
+// whole vectors of columns, so the last vector overlaps the previous one. If the product accumulates into C, the
+// overlap would be added twice, so multiplyBlocks computes the remaining columns instead.
 func (w *worker) multiplyHeld(p *product, i0, i1, j0, j1 int) {
 	width := w.k.width
 	w.heldPanels(p, i0, i1, j0, (j1-j0)/width)
@@ -26,8 +27,8 @@ func (w *worker) multiplyHeld(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// heldPanels computes panels that are a vector of columns each, from column j on. It does as
-// many steps of k at a time as registers hold.
+// heldPanels computes the given number of panels of C, each one vector wide, starting at column j. Each kernel call
+// covers as many steps of k as fit in the registers.
 func (w *worker) heldPanels(p *product, i0, i1, j, panels int) {
 	t, width, kernels, next := &w.t, w.k.width, w.k.held[0], 1
 	t.bRow = uintptr(4 * p.bRow)

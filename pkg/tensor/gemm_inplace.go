@@ -2,10 +2,11 @@ package tensor
 
 import "unsafe"
 
-// direct returns whether B is best read where it is, for this number of rows: there are too
-// few for a copy, or rows of B begin with cache lines and do not compete for the same sets
-// of the caches. Rows that are a multiple of 8 lines apart map a panel to few sets, which matters
-// if B is larger than a block.
+// direct reports whether B should be read in place, instead of being packed, when A has the given number of rows.
+//
+// That is the case if there are too few rows to pay for the copy. It is also the case if the rows of B start on cache
+// lines and do not compete for the same cache sets. Rows that are a multiple of 8 cache lines apart map to few sets,
+// which matters if B is larger than one block.
 func (p *product) direct(k *kernels, rows int) bool {
 	switch {
 	case p.bCol != 1 || !p.stored():
@@ -20,17 +21,16 @@ func (p *product) direct(k *kernels, rows int) bool {
 	return !p.crowded(k) || min(rows, p.k) <= k.fewRows
 }
 
-// aligned returns whether rows of B begin with cache lines.
+// aligned reports whether every row of B starts on a cache line.
 func (p *product) aligned() bool {
 	return uintptr(unsafe.Pointer(unsafe.SliceData(p.b)))%cacheLine == 0 && p.bRow%(cacheLine/4) == 0
 }
 
-// crowded returns whether rows of B share sets of L1.
+// crowded reports whether the rows of B are spaced so that they map to the same few L1 sets.
 func (p *product) crowded(k *kernels) bool { return multiple(2*p.bRow, k.pageApart) }
 
-// wide returns whether wide tiles are best for this number of rows. High tiles read B less
-// often, but only pay off if the next panel of B, which is prefetched, finds room in the
-// caches.
+// wide reports whether wide tiles are faster than tall tiles for the given number of rows. Tall tiles read B less
+// often, but they pay off only if the next panel of B, which they prefetch, fits in the caches.
 func (p *product) wide(k *kernels, rows int) bool {
 	most := k.steepRows
 	if p.n*p.k > k.steepB {
@@ -39,8 +39,8 @@ func (p *product) wide(k *kernels, rows int) bool {
 	return k.wide != nil && (rows <= most || p.crowded(k) || !p.aligned())
 }
 
-// deep returns how many steps of k are done at once: fewer if rows of B share sets of L1 and
-// several panels of A pass by, and fewer in any case if they share sets of L2.
+// deep returns the number of steps of k per block when B is read in place. Blocks are shorter if the rows of B compete
+// for the same L2 sets. They are also shorter if the rows compete for L1 sets and are reused by several panels of A.
 func (p *product) deep(k *kernels, rows int) int {
 	switch {
 	case multiple(p.bRow, k.farApart):
@@ -53,7 +53,7 @@ func (p *product) deep(k *kernels, rows int) int {
 	return k.crowdedDepth
 }
 
-// multiplyInPlace reads B where it is.
+// multiplyInPlace computes the rows [i0, i1) and columns [j0, j1) of C without packing B.
 func (w *worker) multiplyInPlace(p *product, i0, i1, j0, j1 int) {
 	rows, deep := i1-i0, p.deep(w.k, i1-i0)
 	b := blockOfB{j0: j0, j1: j1, direct: true, wide: p.wide(w.k, rows)}
@@ -68,8 +68,9 @@ func (w *worker) multiplyInPlace(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// inPlace is multiplyInPlace for one block of A: first for the columns that fill vectors, in
-// steps that are whole tiles for panels of either height, then for the others.
+// inPlace multiplies one block of A by a block of B that is read in place. It first computes the columns that fill
+// whole vectors, and then the remainder. The block has row panels of two heights, whose tiles may differ in width, so
+// it advances by a multiple of both widths.
 func (w *worker) inPlace(p *product, i, rows int, b *blockOfB) {
 	src, most := w.packA(p, i, rows, b.k0), w.k.rows
 	if b.wide {
@@ -97,7 +98,8 @@ func (w *worker) inPlace(p *product, i, rows int, b *blockOfB) {
 	w.multiplyBlock(p, src, i, rows, &rest)
 }
 
-// inPlacePanels computes columns j to end of a block of B for panels of equal height.
+// inPlacePanels computes the columns [j, end) of C for the row panels g, which all have the same height. It reads B in
+// place.
 func (w *worker) inPlacePanels(p *product, src source, i int, g group, b *blockOfB, j, end int) {
 	w.t.bRow = uintptr(4 * p.bRow)
 	for j < end {
@@ -109,14 +111,14 @@ func (w *worker) inPlacePanels(p *product, src source, i int, g group, b *blockO
 	}
 }
 
-// inside returns for how many steps of k a row of B may be read up to column end, which may
-// be behind its last one: the next row follows there, but behind the last row nothing does.
+// inside returns the number of rows of B that can be read up to column end without leaving the slice. end may exceed
+// the number of columns. Such a read runs into the next row, which is harmless except at the end of the slice.
 func (p *product) inside(end int) int {
 	return (len(p.b) - end + p.bRow) / max(p.bRow, 1)
 }
 
-// widest returns the kernel with the widest tile of this number of rows and at most vecs
-// vectors, and how many it has.
+// widest returns the widest kernel for tiles with the given number of rows and at most vecs vectors. The first result
+// is that kernel's width in vectors.
 func (k *kernels) widest(rows, vecs int, wide bool) (int, func(*tile)) {
 	if wide {
 		for _, w := range k.wide[rows-1] {

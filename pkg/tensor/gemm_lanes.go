@@ -2,33 +2,33 @@ package tensor
 
 import "math"
 
-// Grad adds up the gradient of one parameter over lanes. One of Float and Int is set; with
-// neither nothing is computed.
+// Grad accumulates the gradient of one parameter over lanes, which are the fixed slices of a batch. Set either Float or
+// Int. If neither is set, no gradient is computed.
 //
-//	fast   Float += g, the local lanes merged into one chain
-//	exact  Int   += round(g*Scale) for each lane by itself, to nearest, ties to
-//	       even; a product outside of int32 counts as -2^31
+//	fast   Float += g, with all local lanes summed in one float32 sequence
+//	exact  Int   += round(g*Scale), separately for each lane. It rounds to nearest,
+//	       ties to even, and a value outside the range of int32 counts as -2^31
 //
-// The integers of lanes may be added in any order, so it does not matter who
-// owns which lane.
+// Integer addition is associative, so the exact sum does not depend on which worker computes which lane.
 type Grad struct {
 	Float []float32
 	Int   []int32
-	Scale float32 // exact: a power of two
-	// Max has one element per local lane, which is raised to max|g| of the lane. A NaN
-	// counts as greater than Inf, and stays.
+	Scale float32 // Scale converts gradients to the integers in Int. It is a power of two.
+	// Max has one element per local lane (slice of the batch). Operations raise it to the largest magnitude in that
+	// lane's gradient. A NaN counts as greater than Inf, so it is never replaced by a number.
 	Max []float32
-	// Round rounds the gradient of each lane to fewer bits before it is added; nil keeps
-	// all of them. Only for Int.
+	// Round, if set, reduces each lane's gradient to fewer bits with stochastic rounding before it is added. It applies
+	// only to Int.
 	Round *Rounding
-	// Rows, if it is not nil, makes the gradient sparse: Float, Int and Round.Deferred hold only
-	// these rows of a table, in ascending order. Only for ScatterAddLanes, which skips other rows.
+	// Rows, if set, makes the gradient of an embedding table sparse. It lists row ids in ascending order, and Float,
+	// Int and Round.Deferred hold only these rows. Only ScatterAddLanes supports it, and skips all other rows.
 	Rows []int32
 }
 
 func (g *Grad) none() bool { return g.Float == nil && g.Int == nil }
 
-// from returns g for the local lanes from one on. Its Round is stored in room.
+// from returns a view of g in which the per-lane slices start at the given local lane. The view's Rounding is stored in
+// *room.
 func (g Grad) from(lane int, room *Rounding) Grad {
 	if g.Int != nil {
 		g.Max = g.Max[lane:]
@@ -40,9 +40,9 @@ func (g Grad) from(lane int, room *Rounding) Grad {
 	return g
 }
 
-// GemmLanes adds the product of the transposed A (R, m) and B (R, n) to dst
-// (m, n), for each lane i over its rows rows[i] to rows[i+1]. A chain runs over
-// the rows, ascending.
+// GemmLanes adds the product Aᵀ·B to the gradient dst (m, n), where A is (R, m) and B is (R, n). The R rows are divided
+// into lanes (fixed slices of the batch), and lane i has the rows rows[i] to rows[i+1]. Each element is accumulated
+// with fused multiply-adds in ascending order of the rows.
 func (e *Engine) GemmLanes(dst *Grad, a, b []float32, m, n int, rows []int) {
 	last := laneRows("GemmLanes", rows)
 	if dst.none() {
@@ -58,13 +58,13 @@ func (e *Engine) GemmLanes(dst *Grad, a, b []float32, m, n int, rows []int) {
 	e.gemmLanes(dst, a, b, m, n, rows)
 }
 
-// Reductions are computed lane by lane into a buffer of zeros, which is then added as the
-// lane's gradient. In fast arithmetic there is one round for all lanes, which continues
-// from the gradient itself.
+// The next three methods let an operation sum over the batch in the same way for both kinds of Grad. For an integer
+// gradient, each lane (slice of the batch) is summed into a zeroed buffer, which is then quantized and added. For a
+// float32 gradient, the loop runs once for all lanes and adds directly to the gradient.
 //
 //	for i := range e.laneCount(dst, rows) {
 //		g, from, to := e.laneBuffer(dst, n, rows, i)
-//		… g += rows from to to …
+//		… add the gradient of the rows [from, to) to g …
 //		e.endLane(dst, i, g)
 //	}
 
@@ -93,7 +93,8 @@ func (e *Engine) endLane(dst *Grad, i int, g []float32) {
 	}
 }
 
-// AddLane adds g, the whole gradient of one lane, to dst.
+// AddLane adds g, the complete gradient of one lane (a fixed slice of the batch), to dst. If dst holds integers, g is
+// quantized first.
 func (e *Engine) AddLane(dst *Grad, lane int, g []float32) {
 	if lane < 0 {
 		fail("AddLane", "there is no lane %d", lane)
@@ -108,7 +109,7 @@ func (e *Engine) AddLane(dst *Grad, lane int, g []float32) {
 	}
 	j := &e.addLane
 	*j = addLane{e.adder(dst), lane, g, threadsFor(len(g), e.k.eachPart, e.threads)}
-	if j.parts == 1 { // as often for a few numbers
+	if j.parts == 1 { // Small gradients are common, and do not need the thread pool.
 		dst.Max[lane] = math.Float32frombits(j.dst.add(e.pool.workers[0], lane, 0, 0, g, math.Float32bits(dst.Max[lane])))
 	} else {
 		e.runLanes(j, j.parts, dst.Max[lane:lane+1])
@@ -116,7 +117,7 @@ func (e *Engine) AddLane(dst *Grad, lane int, g []float32) {
 	*j = addLane{}
 }
 
-// addLane quantizes the gradient of a lane. Its parts are runs of elements.
+// addLane is the job that quantizes one lane's gradient and adds it to dst. Threads divide the elements.
 type addLane struct {
 	dst   laneAdder
 	lane  int
@@ -129,7 +130,8 @@ func (j *addLane) part(w *worker, i int) {
 	w.tops[0] = j.dst.add(w, j.lane, run.from, run.from, j.g[run.from:run.to], 0)
 }
 
-// quantize adds round(g*scale) to dst and returns the maximum of top and the bits of |g|.
+// quantize adds round(g*scale) to dst. It returns the largest magnitude in g as float32 bits, or top if that is
+// greater.
 func (w *worker) quantize(dst []int32, g []float32, scale float32, top uint32) uint32 {
 	v := w.resetVec(len(g))
 	v.p, v.x, v.y, v.s0 = start(dst), start(dst), start(g), bits(scale)
@@ -149,7 +151,8 @@ func (e *Engine) Dequantise(dst []float32, q []int32, scale float32) {
 	e.each(e.k.opFromInt)
 }
 
-// Drain does what Dequantise, Scale by factor and ClearInt of the same elements of q do, in one pass.
+// Drain converts the integers q to floats in dst, and resets them to zero. It is equivalent to Dequantise, followed by
+// Scale with factor and by ClearInt on the same elements of q, but needs only one pass.
 func (e *Engine) Drain(dst []float32, q []int32, scale, factor float32) {
 	need("Drain", "q", len(q), len(dst))
 	apart("Drain", dst, floats(q[:len(dst)]))

@@ -5,20 +5,20 @@ import (
 	"unsafe"
 )
 
-// laneProduct computes GemmLanes in exact arithmetic. Each tile goes through the lanes one
-// after the other, and turns its float32 sums into integers while they are in registers.
+// laneProduct computes GemmLanes for an integer gradient. Each output tile loops over the lanes (slices of the batch),
+// and converts each lane's float32 sums to integers while they are still in registers.
 type laneProduct struct {
-	a, b  []float32 // from the first row of the first lane on
+	a, b  []float32 // a and b start at the first row of the first lane.
 	dst   laneAdder
-	fine  []int32 // zeros, if lanes are rounded
+	fine  []int32 // fine is a zeroed buffer for one lane's integers. It is set only with stochastic rounding.
 	m, n  int
-	rows  int   // of all lanes
-	sizes []int // rows of each lane
+	rows  int   // rows is the total number of rows in all lanes.
+	sizes []int // sizes holds the number of rows in each lane.
 
 	split split
 }
 
-// parts cuts the product for threads and returns the number of parts.
+// parts splits the product among the threads and returns the number of parts.
 func (p *laneProduct) parts(k *kernels, threads int) int {
 	all := p.view(laneGroup{rows: p.rows})
 	n := all.parts(k, threads)
@@ -26,7 +26,7 @@ func (p *laneProduct) parts(k *kernels, threads int) int {
 	return n
 }
 
-// view returns the product of the rows of a group of lanes, without a C.
+// view returns the matrix product Aᵀ·B over the rows of the lane group g. The caller must set its destination C.
 func (p *laneProduct) view(g laneGroup) product {
 	return product{m: p.m, n: p.n, k: g.rows, a: p.a[g.first*p.m:], b: p.b[g.first*p.n:], aRow: 1, aCol: p.m, bRow: p.n, bCol: 1}
 }
@@ -51,7 +51,8 @@ func (p *laneProduct) part(w *worker, i int) {
 	}
 }
 
-// round adds a block of the gradient of a lane to dst, while it is in the caches.
+// round stochastically rounds a block of one lane's gradient and adds it to dst. It runs right after the block was
+// computed, while the block is still in the caches.
 func (p *laneProduct) round(w *worker, lane int, rows, cols interval) {
 	r, n, count := p.dst.rounder(lane), cols.len(), rows.len()
 	if n == p.n {
@@ -63,16 +64,16 @@ func (p *laneProduct) round(w *worker, lane int, rows, cols interval) {
 	}
 }
 
-// laneGroup is a run of lanes whose rows are processed together.
+// laneGroup is a range of consecutive lanes (slices of the batch) that one kernel call processes together.
 type laneGroup struct {
-	from, to    int     // lanes
-	first, rows int     // rows of A and B
-	c           []int32 // what their integers are added to
+	from, to    int     // The group has the lanes [from, to).
+	first, rows int     // first is the group's first row in A and B, and rows is its number of rows.
+	c           []int32 // c is the buffer to which the group's integer gradients are added.
 }
 
-// group returns the run of lanes, from one on, whose rows are worked on together: enough that
-// C is not read and written all the time, and few enough that a block of A has many rows.
-// Lanes that are rounded stay apart.
+// group returns the group of consecutive lanes that starts at lane and has at most depth rows, or a single longer lane.
+// Larger groups read and write C less often, while smaller groups let more rows of C fit in a cache block. With
+// stochastic rounding, every lane forms its own group.
 func (p *laneProduct) group(lane, depth int) laneGroup {
 	g := laneGroup{from: lane, to: lane + 1, rows: p.sizes[lane], c: p.dst.Int}
 	for _, n := range p.sizes[:lane] {
@@ -91,7 +92,8 @@ func (p *laneProduct) group(lane, depth int) laneGroup {
 	return g
 }
 
-// lanesOf adds rows i0 to i1 and columns j0 to j1 of the products of a group of lanes.
+// lanesOf computes the rows [i0, i1) and columns [j0, j1) of the gradient for each lane in g, and adds the quantized
+// results to g.c.
 func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	if g.rows == 0 {
 		return
@@ -103,7 +105,7 @@ func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	view.c = floats(g.c)
 	w.t.k = g.rows
 	w.t.laneSize, w.t.lanes, w.t.laneMax = unsafe.Pointer(&p.sizes[g.from]), g.to-g.from, unsafe.Pointer(&w.tops[g.from*laneWidth])
-	direct := i1-i0 <= 2*w.k.rows // not worth a copy of B
+	direct := i1-i0 <= 2*w.k.rows // With so few rows, packing B does not pay off.
 	if direct {
 		cols = p.n
 	}
@@ -119,8 +121,8 @@ func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	}
 }
 
-// longLane adds the product of a lane whose panels would not stay in the caches. It computes
-// blocks of floats as Gemm does, in blocks of k, and quantizes them afterwards.
+// longLane adds the gradient of a lane that has too many rows for its panels to stay in the caches. It computes float32
+// blocks of the gradient as Gemm does, blocking along k, and quantizes each block afterwards.
 func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	block, top := &w.product, &w.tops[g.from*laneWidth]
 	for j := j0; j < j1; j += w.k.sharedN {
@@ -138,7 +140,8 @@ func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	}
 }
 
-// laneBlock computes one block of rows for all panels of B, or for B where it is.
+// laneBlock runs the quantizing kernels for one block of rows of the gradient and all panels of B. If direct is set, it
+// reads B in place instead of from the packed copy.
 func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, direct bool) {
 	t := &w.t
 	src := w.packA(view, i, rows, 0)
@@ -161,7 +164,7 @@ func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, 
 	w.ahead(nil, 0, 0, 0)
 }
 
-// gemmLanes runs GemmLanes in exact arithmetic.
+// gemmLanes implements GemmLanes for an integer gradient.
 func (e *Engine) gemmLanes(dst *Grad, a, b []float32, m, n int, rows []int) {
 	lanes := len(rows) - 1
 	p := &e.laneProduct

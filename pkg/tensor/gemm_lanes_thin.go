@@ -1,12 +1,13 @@
 package tensor
 
-// thin returns whether a lane of that many rows mostly waits for one wide operand to come from memory, as for
-// the gradients of LoRA.
+// thin reports whether the gradient is so thin that a lane with the given number of rows is memory-bound on its one
+// wide operand. This is typical of LoRA gradients.
 func (p *laneProduct) thin(k *kernels, rows int) bool {
 	return min(p.m, p.n) <= k.thinSide && max(p.m, p.n) >= k.thinWidth && rows >= 4*k.thinDepth
 }
 
-// thinLane adds a block of the product of a thin lane. It sums floats, and quantizes them afterwards.
+// thinLane adds a block of one lane's gradient, for a gradient with one very short side. It sums in float32 and
+// quantizes the result afterwards.
 func (p *laneProduct) thinLane(w *worker, g laneGroup, rows, cols interval) {
 	for i := rows.from; i < rows.to; i += w.k.sharedN {
 		for j := cols.from; j < cols.to; j += w.k.sharedN {
@@ -25,8 +26,9 @@ func (p *laneProduct) thinLane(w *worker, g laneGroup, rows, cols interval) {
 	}
 }
 
-// computeStrips computes a product with its wider operand as B, and changes p. It reads B in strips of a few rows,
-// which hardware prefetchers can follow. They cannot follow a panel down all rows.
+// computeStrips computes a memory-bound product, and modifies p in doing so. It makes the wider operand B and reads it
+// a few whole rows at a time. Hardware prefetchers can follow that pattern, whereas they cannot follow a narrow panel
+// down all rows.
 func (w *worker) computeStrips(p *product) {
 	if p.m > p.n {
 		w.spare = grow(w.spare, p.m*p.n)

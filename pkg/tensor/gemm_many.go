@@ -1,12 +1,13 @@
 package tensor
 
-// plain returns whether neither operand is transposed. B is then best copied in long lines,
-// for many of its panels at once.
+// plain reports whether neither operand is transposed. In that case it is fastest to pack many panels of B at once,
+// which reads long contiguous runs.
 func (p *product) plain() bool { return p.aCol == 1 && (p.bCol == 1 || p.taps != nil) }
 
-// many returns whether multiplyMany is best for this number of rows. Deep products of several blocks
-// of A are left to multiplyBlocks, which passes over C less often, and which loses less when L2 does not
-// keep its block: a tile reads fewer elements of A than of B.
+// many reports whether multiplyMany is the fastest code path for the given number of rows.
+//
+// Products with a large k and several blocks of A are left to multiplyBlocks, which passes over C less often. It also
+// suffers less if its block is evicted from L2, because a tile reads fewer elements of A than of B.
 func (p *product) many(k *kernels, rows int) bool {
 	if !p.plain() || rows <= k.fewRows && p.bf16 == nil {
 		return false
@@ -14,8 +15,8 @@ func (p *product) many(k *kernels, rows int) bool {
 	return p.taps != nil || p.k <= k.manyDepth || rows <= p.blockRows(k)
 }
 
-// multiplyMany computes many rows: one panel of A after the other meets all panels of a
-// block of B.
+// multiplyMany computes the rows [i0, i1) and columns [j0, j1) of C when there are many rows. It packs one block of B
+// at a time, and multiplies each row panel of A by that whole block.
 func (w *worker) multiplyMany(p *product, i0, i1, j0, j1 int) {
 	blocks := blocksOf(p.k, w.k.manyDepth)
 	for j := j0; j < j1; j += w.k.manyN {
@@ -30,14 +31,15 @@ func (w *worker) multiplyMany(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// strips computes all panels of A for one block of B.
+// strips multiplies every row panel of A in [i0, i1) by one packed block of B.
 func (w *worker) strips(p *product, i0, i1, j, cols, k0 int, last bool) {
 	high, few := heights(i1-i0, w.k.rows)
 	first := func(strip int) int { return min(i0+strip*high-max(0, strip-few), i1) }
 	for s := 0; first(s) < i1; s++ {
 		i, end := first(s), first(s+1)
 		src := w.packA(p, i, end-i, k0)
-		if multiple(p.aRow, w.k.pageApart) && cols > 2*w.k.panel() && w.t.k > 0 { // the rows would evict each other from L1
+		// Copy the rows if they map to the same L1 sets, where they would evict each other.
+		if multiple(p.aRow, w.k.pageApart) && cols > 2*w.k.panel() && w.t.k > 0 {
 			src = w.copyA(p, src.at, end-i, w.t.k)
 		}
 		w.setA(src, end-i, 0)
@@ -45,8 +47,8 @@ func (w *worker) strips(p *product, i0, i1, j, cols, k0 int, last bool) {
 	}
 }
 
-// strip computes one panel of A for all panels of B, and prefetches the next one, which has
-// next rows.
+// strip multiplies one row panel of A by all panels of a block of B. Meanwhile it prefetches the following panel of A,
+// which has next rows.
 func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int) {
 	t, panel := &w.t, w.k.panel()
 	t.panels, t.rowBias, t.colBias = 1, nil, nil
@@ -70,7 +72,8 @@ func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int
 	}
 }
 
-// setB points the tile at the panel of column j, whose copy begins at column at.
+// setB points the kernel arguments at the packed panel of B for column j. Unless all of B was packed in advance, that
+// panel starts at column at of the worker's buffer.
 func (w *worker) setB(p *product, at, vecs, k0, j int) {
 	wide := vecs * w.k.width
 	w.t.bRow = uintptr(4 * wide)
@@ -81,19 +84,20 @@ func (w *worker) setB(p *product, at, vecs, k0, j int) {
 	}
 }
 
-// aheadA prefetches part s of steps of the next panel of A: one row or a few in each step.
+// aheadA makes the kernel prefetch a fraction of the next row panel of A. The panel is prefetched over steps kernel
+// calls, one or a few rows in each, and s is the index of this call.
 func (w *worker) aheadA(p *product, i, rows, k0, s, steps int) {
 	kn, each := w.t.k, blocksOf(rows, steps)
 	switch {
 	case s*each >= rows:
 		w.ahead(nil, 0, 0, 0)
 	case each == 1:
-		// Slowly, which leaves room for the lines of B on their way.
+		// Prefetch slowly, which leaves bandwidth for the cache lines of B that are being loaded.
 		w.ahead(p.a, (i+s)*p.aRow+k0, kn/8, 8)
 	case p.aRow < 2*kn:
 		n := min(each, rows-s*each)
 		w.ahead(p.a, (i+s*each)*p.aRow+k0, ((n-1)*p.aRow+kn)/w.k.panel(), w.k.panel())
-	default: // the first line of each row; the processor sees the rest coming
+	default: // Prefetch only the start of each row. The hardware prefetcher loads the rest.
 		w.ahead(p.a, (i+s*each)*p.aRow+k0, min(each, rows-s*each), p.aRow)
 	}
 }

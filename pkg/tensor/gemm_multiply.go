@@ -1,6 +1,7 @@
 package tensor
 
-// compute calls multiply, and then stores a transposed C where it belongs.
+// compute computes the rows [i0, i1) and columns [j0, j1) of C. If the operands were swapped, it also transposes that
+// block into the caller's matrix.
 func (w *worker) compute(p *product, i0, i1, j0, j1 int) {
 	w.multiply(p, i0, i1, j0, j1)
 	if p.to != nil {
@@ -8,7 +9,8 @@ func (w *worker) compute(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// computeAll computes a whole product or, with swap, its transposed form, which replaces p.
+// computeAll computes all of p on the calling thread. If swap is set, it overwrites p with the transposed product and
+// computes that instead, with the same result.
 func (w *worker) computeAll(p *product, swap bool) {
 	if swap {
 		w.spare = grow(w.spare, p.m*p.n)
@@ -17,8 +19,8 @@ func (w *worker) computeAll(p *product, swap bool) {
 	w.compute(p, 0, p.m, 0, p.n)
 }
 
-// multiply computes rows i0 to i1 and columns j0 to j1 of C, on the path that is fastest
-// for their number. All paths give the same bits.
+// multiply computes the rows [i0, i1) and columns [j0, j1) of C, using the fastest code path for that size. The choice
+// of path does not affect the result.
 func (w *worker) multiply(p *product, i0, i1, j0, j1 int) {
 	w.t.cRow = uintptr(4 * p.cRow)
 	rows := i1 - i0
@@ -44,16 +46,17 @@ func (w *worker) multiply(p *product, i0, i1, j0, j1 int) {
 	p.activate(w, i0, i1, j0, j1)
 }
 
-// blocksOf returns the number of blocks of at most that size that n is cut into.
+// blocksOf returns the number of blocks of at most size elements that are needed to cover n elements. The result is at
+// least 1.
 func blocksOf(n, size int) int {
-	if n <= size { // a division takes as long as a small product
+	if n <= size { // Skip the division in the common case, because it takes as long as a small matrix product.
 		return 1
 	}
 	return (n + size - 1) / size
 }
 
-// depth prepares the tile for block b of the steps of k, which are cut into blocks, and
-// returns the first step and whether the block is the last one.
+// depth sets up the kernel arguments for block b, when the k axis is split into the given number of blocks. It returns
+// the block's first index along k, and whether it is the last block.
 func (w *worker) depth(p *product, b, blocks int) (k0 int, last bool) {
 	k0, last = p.k*b/blocks, b == blocks-1
 	w.t.k = p.k*(b+1)/blocks - k0
@@ -68,8 +71,8 @@ func flag(b bool) int {
 	return 0
 }
 
-// ahead makes kernels prefetch n rows of a panel that lie step apart in s, from element
-// from on, while they compute.
+// ahead makes the next kernel calls prefetch n panel rows of s while they compute. The rows start at element from and
+// are step elements apart.
 func (w *worker) ahead(s []float32, from, n, step int) {
 	t := &w.t
 	t.aheadAddr, t.aheadStep, t.aheadLeft = pointer(s, from), uintptr(4*step), n
@@ -78,12 +81,13 @@ func (w *worker) ahead(s []float32, from, n, step int) {
 	}
 }
 
-// aheadEvenly prefetches a panel of B that begins at element from of s, spread over the tiles of
-// that many rows of A. A burst of prefetches from memory would occupy the fill buffers of L1, which
-// the tiles need to read their operands from L2.
+// aheadEvenly prefetches the panel of B that starts at s[from], spreading the prefetches evenly over all tiles for the
+// given number of rows. A burst of prefetches from memory would occupy the L1 fill buffers, which the kernels need to
+// load their operands from L2.
 func (w *worker) aheadEvenly(s []float32, from, rows int) {
 	panel, tiles := w.k.panel(), groups(rows, w.k.rows)
-	times := max(tiles[0].panels, tiles[1].panels) * (w.t.k/tileSteps - w.k.rows) // each tile prefetches C first
+	// Subtract the prefetches that each tile first spends on its rows of C.
+	times := max(tiles[0].panels, tiles[1].panels) * (w.t.k/tileSteps - w.k.rows)
 	step := panel
 	if times > w.t.k {
 		step = blocksOf(w.t.k*panel, times)
@@ -91,20 +95,22 @@ func (w *worker) aheadEvenly(s []float32, from, rows int) {
 	w.ahead(s, from, w.t.k*panel/step, step)
 }
 
-// tileSteps is the number of steps of k that a tile does between two prefetches.
+// tileSteps is the number of steps of k that a matrix product kernel computes between two prefetches.
 const tileSteps = 4
 
-// group is panels of equal height in a block of A.
+// group is a run of row panels of A that have the same height. It starts at row first of a block, and has panels panels
+// of rows rows each.
 type group struct{ first, rows, panels int }
 
-// groups cuts rows of A into panels of about equal height, which is at most most.
+// groups splits the given number of rows into panels of at most most rows, as evenly as possible. The panels of the
+// second group have one row fewer than those of the first.
 func groups(rows, most int) [2]group {
 	high, few := heights(rows, most)
 	return [2]group{{0, high, few}, {few * high, high - 1, blocksOf(rows, most) - few}}
 }
 
-// blockOf returns the first row and the rows of block b, if rows are cut into that many blocks of
-// whole panels of A.
+// blockOf splits the given number of rows into blocks that consist of whole row panels. It returns the first row and
+// the number of rows of block b.
 func (k *kernels) blockOf(rows, b, blocks int) (from, n int) {
 	if blocks == 1 {
 		return 0, rows
@@ -114,7 +120,8 @@ func (k *kernels) blockOf(rows, b, blocks int) (from, n int) {
 	return from, min(panels*(b+1)/blocks*k.rows, rows) - from
 }
 
-// blocksOfRows returns the number of blocks for blockOf that have at most high rows, or one panel.
+// blocksOfRows returns the number of blocks to pass to blockOf so that no block has more than high rows. A block always
+// has at least one row panel, even if high is smaller.
 func (k *kernels) blocksOfRows(rows, high int) int {
 	if rows <= high {
 		return 1
@@ -122,8 +129,8 @@ func (k *kernels) blocksOfRows(rows, high int) int {
 	return blocksOf(blocksOf(rows, k.rows), max(high/k.rows, 1))
 }
 
-// heights cuts rows into panels of at most most rows: the first few have the height high,
-// the others one row less.
+// heights splits the given number of rows into panels of at most most rows, as evenly as possible. It returns the
+// height of the taller panels and their number. All other panels have one row fewer.
 func heights(rows, most int) (high, few int) {
 	if rows <= most {
 		return rows, 1

@@ -1,12 +1,12 @@
 package tensor
 
-// multiplyNarrow computes the product of A and a transposed B that has few columns. Both are
-// read where they are. Unless rows is nil it says where the stored rows of B begin, in
-// bytes; otherwise they lie bCol apart.
+// multiplyNarrow computes a block of a product whose B is stored transposed and has few columns. It reads both operands
+// in place, along k. If rows is not nil, it holds the byte offset of each stored row of B. Otherwise these rows are
+// p.bCol elements apart.
 func (w *worker) multiplyNarrow(p *product, rows []int64, i0, i1, j0, j1 int) {
 	w.setNarrow(p)
 	most, step := len(w.k.narrow), i1-i0
-	if step > most { // or a division takes as long as a small product
+	if step > most { // Skip the divisions for few rows, because they take as long as a small matrix product.
 		step = max(w.k.narrowA/max(p.k, 1)/most, 1) * most
 	}
 	for i := i0; i < i1; i += step {
@@ -16,12 +16,12 @@ func (w *worker) multiplyNarrow(p *product, rows []int64, i0, i1, j0, j1 int) {
 	}
 }
 
-// setNarrow sets the arguments that are the same for all kernels.
+// setNarrow sets the kernel arguments that stay the same for all calls of one narrow product.
 func (w *worker) setNarrow(p *product) {
 	for j := range w.narrowAt {
 		w.narrowAt[j] = int64(4 * j * p.bCol)
 	}
-	n := &w.narrow // field by field: a whole one takes as long as a small product
+	n := &w.narrow // Assign the fields one by one, because writing the whole struct takes as long as a small matrix product.
 	n.aRow, n.cRow, n.whole = uintptr(4*p.aRow), uintptr(4*p.cRow), p.k/sums*4*sums
 	n.load, n.relu, n.mask, n.mask2, n.prefetch = flag(p.load), flag(p.relu), nil, nil, 0
 	if rest := p.k % sums; rest > 0 {
@@ -29,9 +29,9 @@ func (w *worker) setNarrow(p *product) {
 	}
 }
 
-// narrowRows computes rows i0 to i1 and columns j0 to j1: few panels of high rows each, then
-// panels that have one row less. If A is in none of the caches, each group of columns
-// prefetches some of the rows that come next.
+// narrowRows computes the rows [i0, i1) and columns [j0, j1) of a narrow product. The arguments high and few are the
+// height and the number of the taller row panels, which come first. The remaining panels have one row fewer. If A is
+// probably not in the caches, each group of columns prefetches some of the following rows.
 func (w *worker) narrowRows(p *product, rows []int64, i0, i1, high, few, j0, j1 int) {
 	n := &w.narrow
 	wide, some := heights(j1-j0, len(w.k.narrow[high-1]))

@@ -1,11 +1,10 @@
 package tensor
 
-// Packed holds the right operand of matrix products in the form that kernels read, made
-// once for several products. Engines of one instruction set can share it. The zero Packed is
-// ready for Pack.
+// Packed holds the right operand B of a matrix product in the layout that the kernels read, so that several products
+// can reuse one packed copy. Engines with the same instruction set can share it. The zero Packed is ready for Pack.
 type Packed struct {
 	k, n  int
-	panel int // columns of a panel
+	panel int // panel is the number of columns per panel.
 	b     []float32
 }
 
@@ -25,7 +24,7 @@ func (e *Engine) Pack(p *Packed, b []float32, g Gemm) {
 	*j = panelJob{}
 }
 
-// panelJob copies B into panels. Its parts are runs of them.
+// panelJob packs B into column panels for Pack. Threads divide the panels.
 type panelJob struct {
 	view  product
 	dst   []float32
@@ -39,25 +38,27 @@ func (j *panelJob) part(w *worker, i int) {
 		w.packPanels(&j.view, j.dst[cols.from*k:], 0, k, cols.from, cols.to)
 		return
 	}
-	for at := cols.from; at < cols.to; at += panel { // kernels write behind a panel, where another part may be
+	// Pack through a buffer, because the kernels write past the end of a panel, into memory that another thread may
+	// own.
+	for at := cols.from; at < cols.to; at += panel {
 		w.b = grow(w.b, k*panel)
 		w.packPanels(&j.view, w.b, 0, k, at, at+panel)
 		copy(j.dst[at*k:], w.b[:k*panel])
 	}
 }
 
-// Serves reports whether p, which may be nil, is packed in the form that the engine reads.
+// Serves reports whether p is packed in the layout that e reads. It returns false if p is nil.
 func (p *Packed) Serves(e *Engine) bool { return p != nil && p.panel == e.k.panel() }
 
-// paddedColumns rounds n up to whole panels.
+// paddedColumns rounds n up to a multiple of the panel width.
 func (e *Engine) paddedColumns(n int) int {
 	panel := e.k.panel()
 	return (n + panel - 1) / panel * panel
 }
 
-// GemmPacked does what Gemm does, with a right operand from Pack. It takes g.N, g.K,
-// g.TransB and g.Ldb from Pack and ignores those of g. Elements are single chains, however
-// few the columns.
+// GemmPacked is like Gemm, but takes a right operand that was prepared by Pack. It ignores g.N, g.K, g.TransB and
+// g.Ldb, and uses the values that were passed to Pack. Unlike Gemm, it always sums each element sequentially over k,
+// even if there are very few columns.
 func (e *Engine) GemmPacked(c, a []float32, b *Packed, g Gemm) {
 	g.N, g.K, g.TransB, g.Ldb = b.n, b.k, false, 0
 	g.complete()

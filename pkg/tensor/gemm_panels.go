@@ -2,14 +2,14 @@ package tensor
 
 import "unsafe"
 
-// skims returns whether a block of a transposed A is read where it is, which takes kernels
-// longer: for one panel of rows or of columns, or for few steps of k.
+// skims reports whether a block of a transposed A should be read in place, although the kernels are slower that way.
+// Repacking does not pay off for a single panel of rows or of columns, or for few steps of k.
 func (p *product) skims(k *kernels, rows, steps int) bool {
 	return rows <= k.rows || p.n <= k.panel() || steps <= k.skimmedDepth
 }
 
-// streamStep returns the distance of copied rows of A that have this many elements. Rows
-// that lie half a page apart would share sets of L1.
+// streamStep returns the row stride for a scratch copy whose rows have the given number of elements. It avoids
+// multiples of half a page, which would map all rows to the same L1 sets.
 func (k *kernels) streamStep(elements int) int {
 	step := (elements+15)/16*16 + 16
 	if multiple(2*step, k.pageApart) {
@@ -18,7 +18,7 @@ func (k *kernels) streamStep(elements int) int {
 	return step
 }
 
-// width sets the mask for n columns and returns the number of vectors.
+// width sets the kernel's mask for a panel of n columns, and returns the number of vectors in that panel.
 func (w *worker) width(n int) int {
 	w.t.mask = nil
 	if rest := n % w.k.width; rest != 0 {
@@ -27,29 +27,29 @@ func (w *worker) width(n int) int {
 	return (n + w.k.width - 1) / w.k.width
 }
 
-// source says where the rows of a block of A are.
+// source locates a block of A in memory, either in the original matrix or in a packed copy.
 type source struct {
 	a   []float32
-	at  int // where row 0 begins
-	row int // distance of rows
-	col int // distance from one step of k to the next
+	at  int // at is the index of the block's first element.
+	row int // row is the distance between rows, in elements.
+	col int // col is the distance between columns (steps of k), in elements.
 }
 
-// from returns the source from column k on.
+// from returns s without its first k columns.
 func (s source) from(k int) source {
 	s.at += k * s.col
 	return s
 }
 
-// setA points the tile at row r of the block, for panels of that many rows.
+// setA points the kernel arguments at row r of the block s of A, for panels with the given number of rows.
 func (w *worker) setA(s source, rows, r int) {
 	w.t.a = pointer(s.a, s.at+r*s.row)
 	w.t.aCol = uintptr(4 * s.col)
 	w.t.aRow, w.t.aNext = uintptr(4*s.row), uintptr(4*s.row*rows)
 }
 
-// packA makes rows of A ready for kernels, from row i and step k0 on: where they are, or in
-// a copy.
+// packA returns the block of A that starts at row i and column k0, ready for the kernels. It copies the block if that
+// is faster, and otherwise refers to A in place.
 func (w *worker) packA(p *product, i, rows, k0 int) source {
 	kn, at := w.t.k, i*p.aRow+k0*p.aCol
 	if kn == 0 || p.aCol == 1 && (!multiple(p.aRow, w.k.pageApart) || p.n <= w.k.streamN || rows <= w.k.rows) {
@@ -61,10 +61,11 @@ func (w *worker) packA(p *product, i, rows, k0 int) source {
 	return w.copyA(p, at, rows, kn)
 }
 
-// copyA copies kn steps of k of rows of A, from element at on, to rows that share no sets of L1.
+// copyA copies a block of rows x kn elements of A, starting at element at, into the worker's buffer. The copied rows
+// are contiguous, and spaced so that they do not compete for L1 sets.
 func (w *worker) copyA(p *product, at, rows, kn int) source {
 	step := w.k.streamStep(kn)
-	w.a = grow(w.a, (rows+7)*step) // turns write up to 7 rows more
+	w.a = grow(w.a, (rows+7)*step) // The transpose kernels write up to 7 extra rows.
 	if p.aCol == 1 {
 		for r := range rows {
 			copy(w.a[r*step:][:kn], p.a[at+r*p.aRow:])
@@ -78,7 +79,8 @@ func (w *worker) copyA(p *product, at, rows, kn int) source {
 // packB copies rows k0 to k1 and columns j0 to j1 of B into panels.
 func (w *worker) packB(p *product, k0, k1, j0, j1 int) {
 	w.b = grow(w.b, (j1-j0+w.k.panel())*(k1-k0))
-	for j := j0; j < j1; j += w.k.manyN { // the processor prefetches for only a few panels at once
+	// Pack in chunks, because the hardware prefetcher can follow only a few panels at once.
+	for j := j0; j < j1; j += w.k.manyN {
 		w.packPanels(p, w.b[(j-j0)*(k1-k0):], k0, k1, j, min(j+w.k.manyN, j1))
 	}
 }
@@ -98,9 +100,9 @@ func (w *worker) packPanels(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// packWhole copies kn rows of a stored B, from row k0 and column j0 on, into whole
-// panels with one call of a kernel for all of them. It returns how many columns it
-// copied: none if there is no such kernel.
+// packWhole packs the given number of full panels from kn rows of a float32 B, starting at row k0 and column j0. It
+// uses kernels that fill many panels per call. It returns the number of columns that it packed, which is 0 if the
+// instruction set has no such kernel.
 func (w *worker) packWhole(p *product, dst []float32, k0, kn, j0, whole int) int {
 	panel := w.k.panel()
 	switch {
@@ -134,9 +136,8 @@ func (w *worker) packPanel(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// turn stores n rows of count floats that lie step apart as columns of dst, whose rows have
-// length wide. Up to 7 columns behind the last one repeat it, and up to 7 rows behind the
-// last one are written too.
+// turn transposes n rows of count floats, which are step elements apart in src, into the columns of dst. The rows of
+// dst have wide elements. It may write up to 7 extra columns, which repeat the last one, and up to 7 extra rows.
 func (w *worker) turn(dst []float32, wide int, src []float32, step, n, count int) {
 	col := 0
 	if groups := n / 16; w.k.turn != nil && groups > 0 {
@@ -151,8 +152,8 @@ func (w *worker) turn(dst []float32, wide int, src []float32, step, n, count int
 	}
 }
 
-// turnGroups does what turn does for groups of 16 rows, which begin dstNext and srcNext
-// apart.
+// turnGroups transposes several groups of 16 rows of src into columns of dst, in one kernel call. Consecutive groups
+// start srcNext rows apart in src, and dstNext elements apart in dst.
 func (w *worker) turnGroups(dst []float32, wide, dstNext int, src []float32, step, srcNext, groups, count int) {
 	w.p = pack{dst: pointer(dst, 0), dstStep: uintptr(4 * wide), src: pointer(src, 0), srcStep: uintptr(4 * step),
 		first: groups, dstNext: uintptr(4 * dstNext), srcNext: uintptr(4 * step * srcNext),
@@ -160,8 +161,8 @@ func (w *worker) turnGroups(dst []float32, wide, dstNext int, src []float32, ste
 	w.k.turn(&w.p)
 }
 
-// copyRows copies count rows of n floats that lie step apart to dst, whose rows have length
-// wide. Up to 7 zeros follow the last row.
+// copyRows copies count rows of n floats from src to dst. The rows are step elements apart in src, and wide elements
+// apart in dst. It may write up to 7 zeros past the end of the last row.
 func (w *worker) copyRows(dst []float32, wide int, src []float32, step, n, count int) {
 	vecs := (n + 7) / 8
 	w.p = pack{dst: pointer(dst, 0), dstStep: uintptr(4 * wide), src: pointer(src, 0), srcStep: uintptr(4 * step),
@@ -169,15 +170,16 @@ func (w *worker) copyRows(dst []float32, wide int, src []float32, step, n, count
 	w.k.copy[vecs-1](&w.p)
 }
 
-// transpose writes 8 columns of a panel from w.rows, and up to 7 rows behind the last one.
+// transpose copies count elements from each of the 8 rows in w.rows into 8 columns of dst. It may write up to 7 extra
+// rows.
 func (w *worker) transpose(dst []float32, wide, count int) {
 	w.p = pack{dst: pointer(dst, 0), dstStep: uintptr(4 * wide), rows: unsafe.Pointer(&w.rows),
 		mask: w.k.masks8[count%8], n: count}
 	w.k.transpose(&w.p)
 }
 
-// turnC stores rows i0 to i1 and columns j0 to j1 of a transposed C where they belong. It
-// turns blocks of 8 by 8, which write nothing behind the last row, and moves the rest.
+// turnC transposes the rows [i0, i1) and columns [j0, j1) of p.c into the final destination p.to. The kernels get only
+// whole 8 x 8 blocks, so that they write nothing out of bounds. The remainder is copied element by element.
 func (w *worker) turnC(p *product, i0, i1, j0, j1 int) {
 	i, j := i0+(i1-i0)/8*8, j0+(j1-j0)/8*8
 	if i > i0 && j > j0 {
@@ -189,7 +191,7 @@ func (w *worker) turnC(p *product, i0, i1, j0, j1 int) {
 	p.moveC(i, i1, j0, j1)
 }
 
-// moveC does what turnC does, element by element.
+// moveC transposes a block of p.c into p.to, element by element.
 func (p *product) moveC(i0, i1, j0, j1 int) {
 	for i := i0; i < i1; i++ {
 		for j, v := range p.c[i*p.cRow+j0 : i*p.cRow+j1] {
@@ -198,11 +200,12 @@ func (p *product) moveC(i0, i1, j0, j1 int) {
 	}
 }
 
-// slack is the number of floats that copies may write behind the end of a panel.
+// slack is the number of extra floats at the end of every scratch buffer. The packing kernels may write that far past
+// the end of a panel.
 const slack = 8 * 32
 
-// grow returns a buffer of at least n floats with slack behind them: b if it is large
-// enough, otherwise a new one without what was in b.
+// grow returns a scratch buffer of n+slack floats. It reuses b if b is large enough. Otherwise it allocates a new
+// buffer and does not copy the contents of b.
 func grow(b []float32, n int) []float32 {
 	if cap(b) < n+slack {
 		b = piece(4 * (n + slack))
@@ -210,7 +213,7 @@ func grow(b []float32, n int) []float32 {
 	return b[:n+slack]
 }
 
-// pointer returns the address of element i of s, nil if there is none.
+// pointer returns the address of s[i], or nil if i is past the end of s.
 func pointer[T any](s []T, i int) unsafe.Pointer {
 	if i >= len(s) {
 		return nil

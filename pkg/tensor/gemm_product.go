@@ -1,53 +1,48 @@
 package tensor
 
-// product is a matrix product as its parts see it: element (i, k) of A is
-// a[i*aRow+k*aCol], element (k, j) of B is b[k*bRow+j*bCol], (i, j) of C is
-// c[i*cRow+j].
+// product is the internal description of a matrix product C = A·B. Element (i, k) of A is a[i*aRow+k*aCol], element (k,
+// j) of B is b[k*bRow+j*bCol], and element (i, j) of C is c[i*cRow+j].
 //
 // # How it is computed
 //
-// multiply chooses the path by the number of rows, columns and steps of k, by what is
-// stored transposed, and by where rows of B lie. The usual one, multiplyBlocks, keeps a
-// block of A in L2:
+// A kernel computes one tile of C in registers, from a panel of A (a few rows) and a panel of B (a few columns).
+// worker.multiply chooses how to loop over the tiles. The choice depends on the sizes, on which operands are stored
+// transposed, and on the stride of B. The usual path, multiplyBlocks, keeps a block of A in L2:
 //
-//	for blocks of columns      that share copies of B; all, if A is one block of rows
-//	  for blocks of k          chains go on from C
+//	for blocks of columns      one packed copy of B each; a single block if A is one block
+//	  for blocks of k          the sums continue from C
 //	    for blocks of rows     A is transposed or copied, if that pays off
-//	      for panels of B      copied, unless they are read where they are
+//	      for panels of B      packed, unless B is read in place
 //	        for panels of A
 //	          one tile of C, in registers
 //
-// multiplyInPlace does the same with a B that is read where it is. Tiles of few rows are
-// then wider, and prefetch the next rows of B.
+// multiplyInPlace uses the same loops, but reads B in place. Tiles with few rows are then wider, and prefetch the next
+// rows of B.
 //
-// multiplyMany is for many rows of little depth, with A not transposed and a B that is copied as
-// it is. A block of B stays in L2:
+// multiplyMany is for many rows and a small k, when neither operand is transposed. It keeps a block of B in L2:
 //
 //	for blocks of columns
 //	  for blocks of k
-//	    copy of the block of B
-//	    for panels of A        one stays in L1
+//	    pack the block of B
+//	    for panels of A        the panel stays in L1
 //	      for panels of B
 //	        one tile of C
 //
-// With little depth most of the time goes into C. multiplyShallow writes it in long lines,
-// with panels of A outside and one kernel call for all panels of a block of B. With fewer
-// steps of k than registers, and a small C, all that a vector of columns needs of B stays in
-// registers: see multiplyHeld.
+// If k is very small, most of the time goes into writing C. multiplyShallow therefore writes C in long contiguous runs:
+// it loops over the panels of A, and makes one kernel call for all panels of a block of B. If k is smaller than the
+// number of registers and C is small, multiplyHeld keeps a vector-wide strip of B in registers.
 //
-// Rows of A are read step by step of k. An A that is stored transposed is repacked, unless it is read only
-// once or is small: see skims. So is a transposed B; for very few rows that happens in
-// registers, see multiplyTransposed. If B is much larger than A, the operands are swapped
-// instead and C is transposed at the end: see betterSwapped.
+// The kernels read the rows of A along k. An A that is stored transposed is therefore repacked, unless it is small or
+// read only once (see skims). A transposed B is repacked too, or transposed in registers if A has very few rows (see
+// multiplyTransposed). If B is much larger than A, the operands are swapped instead, and C is transposed at the end
+// (see betterSwapped).
 //
-// If the product is narrow nothing is transposed. Both operands are read along k: see
-// multiplyNarrow.
+// A narrow product transposes nothing, because multiplyNarrow reads both operands along k.
 //
-// While a tile is summed, what is needed next is prefetched.
+// While a kernel computes a tile, it prefetches the data that is needed next.
 //
-// The number of rows of a tile is chosen so that all tiles of a block are about equally
-// high: 128 rows are 22 tiles of 6 or 5, not 21 of 6 and one of 2, which would wait for its
-// own sums.
+// All tiles of a block have about the same height. For example, 128 rows become 22 tiles of 6 or 5 rows, rather than 21
+// tiles of 6 and one of 2. A tile of 2 rows has too few independent sums to hide the latency of the multiply-adds.
 type product struct {
 	m, n, k    int
 	a, b, c    []float32
@@ -57,29 +52,30 @@ type product struct {
 	load, relu bool
 	colBias    []float32
 	rowBias    []float32
-	act        Act       // applied at the end; relu is for max(0, x)
-	to         []float32 // not nil: C goes there, transposed
+	act        Act       // act is applied at the end. A ReLU is expressed by relu instead, which the kernels apply.
+	to         []float32 // to is set if the operands were swapped. C is then transposed into it.
 	toRow      int
-	taps       *grid     // not nil: B is the taps of image b
-	image      []float32 // for taps: the image without its border, and its channels
+	taps       *grid     // taps is set for a convolution. B is then the im2col matrix of the padded image in b.
+	image      []float32 // image is the unpadded input of a convolution, and channels is its number of channels.
 	channels   int
-	filters    []float32 // for taps: A in panels across channels, see packFilters
-	banded     bool      // for taps: filters of bands may be used
-	packed     []float32 // not nil: all of B, in panels that hold all steps of k
-	bf16       []uint16  // not nil: B, in place of b; see gemm_bf16.go
-	narrow     bool      // strided sums in place of chains
-	far        bool      // narrow: A is in none of a core's caches, as a rule
+	filters    []float32 // filters holds a convolution's weights A, packed by packFilters.
+	banded     bool      // banded means that a convolution may skip its zero padding.
+	packed     []float32 // packed is set if B was packed in advance. Each of its panels covers all of k.
+	bf16       []uint16  // bf16 is set if B is stored as bfloat16, and then replaces b.
+	narrow     bool      // narrow means that each element is summed in 16 strided partial sums.
+	far        bool      // far means that A is probably not in this core's caches, so a narrow product prefetches it.
 
 	split split
 }
 
-// stored returns whether B is a matrix of float32 that kernels can read where it is.
+// stored reports whether B is an ordinary float32 matrix, which kernels can read in place.
 func (p *product) stored() bool { return p.taps == nil && p.packed == nil && p.bf16 == nil }
 
-// betterSwapped returns whether the transposed product is faster. Columns of C fill vectors
-// and rows do not, so a product of 64 by 10 wastes less as 10 by 64. Also, A is then transposed
-// in place of a B that may be much larger. The gain must make up for C, which goes through
-// memory once more.
+// betterSwapped reports whether computing the transposed product Cᵀ = Bᵀ·Aᵀ is faster.
+//
+// SIMD vectors run along the rows of C, so a 64 x 10 result wastes less of them when it is computed as 10 x 64.
+// Swapping can also replace the transposition of a large B with that of a small A. The gain must outweigh the extra
+// pass that transposes C.
 func (p *product) betterSwapped(k *kernels) bool {
 	if p.load || !p.stored() || p.narrow || p.m <= 2 {
 		return false
@@ -88,20 +84,19 @@ func (p *product) betterSwapped(k *kernels) bool {
 	return swapped.cost(k)+p.m*p.n/transposeCost < now-now/16
 }
 
-// swap returns the transposed product, which has the same chains and puts its C into spare
-// on the way.
+// swap returns the transposed product Cᵀ = Bᵀ·Aᵀ, which sums in the same order as p. It computes its result in spare,
+// from where it must be transposed into p.c.
 func (p *product) swap(spare []float32) product {
 	return product{m: p.n, n: p.m, k: p.k, a: p.b, aRow: p.bCol, aCol: p.bRow, b: p.a, bRow: p.aCol, bCol: p.aRow,
 		c: spare, cRow: p.m, to: p.c, toRow: p.cRow, relu: p.relu, rowBias: p.colBias, act: p.act}
 }
 
-// transposeCost is the number of elements that are transposed in a cycle, or copied in a quarter of
-// one.
+// transposeCost is the estimated number of elements that can be transposed in one CPU cycle. A plain copy is four times
+// as fast.
 const transposeCost = 3
 
-// cost estimates the cycles of a product: two multiply-adds of vectors take one, but the next
-// one of the same chain waits for four. Copies of A and B add to that, more if they are
-// transposed.
+// cost estimates the number of CPU cycles that p takes. It assumes two vector multiply-adds per cycle, each with a
+// latency of four cycles. It adds the cost of packing A and B, which is higher if they must be transposed.
 func (p *product) cost(k *kernels) int {
 	vecs := (p.n + k.width - 1) / k.width
 	if p.n >= transposedColumns && p.transposed(k, p.m) {

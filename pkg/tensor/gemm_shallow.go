@@ -1,13 +1,13 @@
 package tensor
 
-// shallow returns whether the depth is so small that most of the time goes into C, which is
-// then best written row by row.
+// shallow reports whether k is so small that most of the time goes into writing C. C is then best written row by row,
+// as multiplyShallow does.
 func (p *product) shallow(k *kernels, rows int) bool {
 	return (p.k <= k.shallowFew || p.k <= k.shallowDepth && p.bCol == 1 && rows > k.shallowRows) && p.n >= k.shallowPanels*k.panel() && p.taps == nil
 }
 
-// multiplyShallow does all steps of k at once and many panels of B in one kernel, for blocks
-// of A and B that stay in the caches.
+// multiplyShallow computes the rows [i0, i1) and columns [j0, j1) of a product with a small k. Each kernel call covers
+// all of k and many panels of B. A and B are split into blocks that stay in the caches.
 func (w *worker) multiplyShallow(p *product, i0, i1, j0, j1 int) {
 	w.depth(p, 0, 1)
 	direct := p.direct(w.k, i1-i0)
@@ -22,8 +22,9 @@ func (w *worker) multiplyShallow(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// setPanels points the tile at the panels from column j on that have at most cols columns
-// together, and returns the vectors of a panel and the columns of all of them.
+// setPanels points the kernel arguments at a run of equally wide panels of B, which starts at column j and has at most
+// cols columns. It packs the panels if necessary. It returns the number of vectors per panel and the total number of
+// columns.
 func (w *worker) setPanels(p *product, direct bool, rows, j, cols int) (vecs, all int) {
 	t := &w.t
 	vecs = min(blocksOf(cols, w.k.width), len(w.k.tile))
@@ -46,8 +47,8 @@ func (w *worker) setPanels(p *product, direct bool, rows, j, cols int) (vecs, al
 	return vecs, cols
 }
 
-// sideBySide runs kernels for panels of B that lie side by side, one panel of A after the
-// other.
+// sideBySide loops over the row panels of A, and multiplies each by all panels of B that setPanels selected, in one
+// kernel call.
 func (w *worker) sideBySide(p *product, src source, vecs, i, rows, j int) {
 	t := &w.t
 	t.cNext = uintptr(4 * vecs * w.k.width)

@@ -1,14 +1,14 @@
 package tensor
 
-// transposedColumns is the number of columns that the kernels for few rows and a transposed B
-// compute at once: see kernels.transposed.
+// transposedColumns is the number of columns of C that one call of kernels.transposed computes. These kernels are used
+// if A has few rows and B is stored transposed.
 const transposedColumns = 32
 
-// transposedRows is what transposing B in registers costs, in rows of A.
+// transposedRows is the cost of transposing B in registers, expressed as an equivalent number of extra rows of A.
 const transposedRows = 4
 
-// transposed returns whether a B that is stored transposed is best transposed in registers, because few rows are
-// not worth a copy.
+// transposed reports whether B is stored transposed and should be transposed in registers. That is faster than packing
+// B if A has only a few rows.
 func (p *product) transposed(k *kernels, rows int) bool {
 	kernels := p.transposedKernels(k)
 	return rows <= max(2, len(kernels)) && len(kernels) > 0 && p.k > k.width && p.rowBias == nil && p.aCol == 1 && p.bCol != 1 && p.bRow == 1 && p.taps == nil && p.packed == nil
@@ -21,10 +21,11 @@ func (p *product) transposedKernels(k *kernels) []func(*tile) {
 	return k.transposed
 }
 
-// multiplyTransposed computes few rows from a transposed B that is read where it is, 32 columns
-// at once. The kernels know neither steps of k that do not fill a vector nor what follows
-// the chains, so multiplyHeld does the last steps. The last columns overlap those before
-// them, unless chains go on from C: multiplyBlocks then does what is left.
+// multiplyTransposed computes a few rows of C from a transposed B, which it reads in place, 32 columns at a time.
+//
+// Its kernels handle only whole vectors of k, and cannot apply a bias or a ReLU, so multiplyHeld finishes each sum. The
+// last 32 columns overlap the previous ones. If the product accumulates into C, the overlap would be added twice, so
+// multiplyBlocks computes the remaining columns instead.
 func (w *worker) multiplyTransposed(p *product, i0, i1, j0, j1 int) {
 	whole, last := p.k/w.k.width*w.k.width, j1
 	if whole == p.k && (p.relu || p.colBias != nil) {
@@ -46,7 +47,8 @@ func (w *worker) multiplyTransposed(p *product, i0, i1, j0, j1 int) {
 	w.multiplyBlocks(p, i0, i1, last, j1)
 }
 
-// transposedA returns rows i0 to i1 of A. It copies them if they would evict each other from L1.
+// transposedA returns the rows [i0, i1) of A for multiplyTransposed. It copies them if they would evict each other from
+// L1.
 func (w *worker) transposedA(p *product, i0, i1 int) source {
 	if i1-i0 > 2 && multiple(p.aRow, w.k.pageApart) {
 		return w.copyA(p, i0*p.aRow, i1-i0, p.k)
@@ -54,8 +56,8 @@ func (w *worker) transposedA(p *product, i0, i1 int) source {
 	return source{a: p.a, at: i0 * p.aRow, row: p.aRow, col: 1}
 }
 
-// transposedTiles computes 32 columns from j on, over the first steps of k. If B is large and its
-// rows are adjacent, the first tile prefetches the next 32.
+// transposedTiles computes 32 columns of C, starting at column j, over the first steps elements of k. If B is large and
+// contiguous, the first tile also prefetches the next 32 columns.
 func (w *worker) transposedTiles(p *product, src source, i0, i1, j, steps int) {
 	t, kernels, at, next := &w.t, p.transposedKernels(w.k), j*p.bCol, (j+transposedColumns)*p.bCol
 	t.b, t.aheadAddr, t.bRow = pointer(p.b, at), pointer(p.b, next), uintptr(4*p.bCol)

@@ -9,27 +9,29 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// Int8Block is the number of elements that are rotated together and share a scale.
+// Int8Block is the block size of int8 quantization. The elements of a block are rotated together by a Hadamard
+// transform, and share one scale.
 const Int8Block = 64
 
 // int8TileSize is the number of elements of a tile of an Int8Matrix.
 const int8TileSize = Int8Block * Int8Block
 
-// Int8Matrix is a matrix of frozen weights with about one byte per element. QuantizeInt8 fills
-// it. Any number of engines may then read it at once. The package comment describes the format.
+// Int8Matrix is a matrix of frozen weights, quantized to about one byte per element. Fill it with QuantizeInt8. After
+// that, any number of engines may read it concurrently. The package comment describes the format.
 type Int8Matrix struct {
 	rows, cols int
-	// tiles has the tiles row by row. Element (i, j) of a tile is byte 256*(j/4) + 4*i + j%4,
-	// plus int8Bias: dot product instructions read four neighbors of a row as one word.
+	// tiles holds the 64 x 64 tiles in row-major order. Element (i, j) of a tile is stored at byte 256*(j/4) + 4*i +
+	// j%4, with int8Bias added to its value. This layout suits the dot product instructions, which read four adjacent
+	// elements of a row as one word.
 	tiles  []byte
-	scales []float32 // of each tile
-	// Factors undo what was done to rows and columns before the rotation. Both are padded to
-	// whole blocks.
+	scales []float32 // scales has one quantization scale per tile.
+	// rowFactors and colFactors undo the scaling and the sign flips that were applied to the rows and columns before
+	// the Hadamard rotation. Both are padded to a multiple of Int8Block.
 	rowFactors, colFactors []float32
 }
 
-// NewInt8Matrix returns a matrix of zeros. Both sizes must be at least 1. Its memory becomes
-// resident as it is filled.
+// NewInt8Matrix returns a matrix of zeros. Both sizes must be at least 1. The matrix takes up physical memory only as
+// it is filled.
 func NewInt8Matrix(rows, cols int) *Int8Matrix {
 	positive("NewInt8Matrix", rows, cols)
 	down, across := int8Blocks(rows), int8Blocks(cols)
@@ -49,7 +51,8 @@ func NewInt8Matrix(rows, cols int) *Int8Matrix {
 	return w
 }
 
-// Int8Bytes returns the memory of an Int8Matrix. Both sizes are padded to multiples of Int8Block.
+// Int8Bytes returns the size in bytes of an Int8Matrix with the given shape. It includes the padding of both dimensions
+// to multiples of Int8Block.
 func Int8Bytes(rows, cols int) int64 {
 	down, across := int64(int8Blocks(rows)), int64(int8Blocks(cols))
 	return down*across*(int8TileSize+4) + 4*Int8Block*(down+across)
@@ -59,14 +62,16 @@ func int8Blocks(n int) int { return (n + Int8Block - 1) / Int8Block }
 
 func bytesOf(f []float32) []byte { return unsafe.Slice((*byte)(start(f)), 4*len(f)) }
 
-// bentSign returns the sign that row or column i gets before the rotation. The pattern is a bent
-// function, whose Hadamard transform is flat. Without it, the mean of a block, such as that of
-// ReLU outputs, would become a single outlier.
+// bentSign returns the sign, +1 or -1, by which row or column i is multiplied before the Hadamard rotation. Without
+// these signs, the rotation would concentrate the mean of a block, such as a block of ReLU outputs, in a single
+// outlier. The signs form a bent function, whose Hadamard transform has the same magnitude everywhere.
 func bentSign(i int) float32 { return float32(1 - 2*(words.OnesCount(uint(i&(i>>3)&7))&1)) }
 
-// QuantizeInt8 sets rows of w, from row first on, to src (rows, columns of w). first is a multiple
-// of Int8Block, and so is rows, unless they are the last ones. The result does not depend on
-// how w is cut into such pieces. Different engines may fill different pieces at once.
+// QuantizeInt8 quantizes src, which has the given number of rows and as many columns as w, and stores it in w starting
+// at row first.
+//
+// first must be a multiple of Int8Block. So must rows, unless the piece ends at the last row of w. The result does not
+// depend on how w is split into pieces, and different engines may fill different pieces concurrently.
 func (e *Engine) QuantizeInt8(w *Int8Matrix, src []float32, first, rows int) {
 	const op = "QuantizeInt8"
 	need(op, "src", len(src), volume(op, rows, w.cols))
@@ -78,7 +83,7 @@ func (e *Engine) QuantizeInt8(w *Int8Matrix, src []float32, first, rows int) {
 	e.int8.fill = int8Fill{}
 }
 
-// int8Fill is the job of QuantizeInt8. A part is a row of tiles.
+// int8Fill is the parallel job behind QuantizeInt8. Each part quantizes one row of tiles.
 type int8Fill struct {
 	w           *Int8Matrix
 	src         []float32
@@ -109,8 +114,9 @@ func (f *int8Fill) part(w *worker, i int) {
 	}
 }
 
-// rowFactor returns the root mean square of a row with a sign, and its inverse. The inverse is 0 if
-// the row is zero or not finite. The factor is then 0 or NaN, and stands for the whole row.
+// rowFactor returns the root mean square of row multiplied by sign, and the inverse of that factor. For a row of zeros
+// the factor is 0, and for a row that is not finite it is NaN. In both cases the inverse is 0, and the factor alone
+// represents the row.
 func (w *worker) rowFactor(row []float32, sign float32) (factor, inverse float32) {
 	squares := w.sumSquares(row)
 	switch {
@@ -123,9 +129,9 @@ func (w *worker) rowFactor(row []float32, sign float32) (factor, inverse float32
 	return factor, 1 / factor
 }
 
-// quantizeTile rotates the block of the scratch memory on both sides, writes it to dst as a tile,
-// and returns its scale. The scale also undoes the gain of 64 of the rotations on either side,
-// and the 127 of the other operand.
+// quantizeTile applies the Hadamard rotation to both axes of the 64 x 64 block in w.int8.block, quantizes it into the
+// tile dst, and returns the tile's scale. The scale also cancels the gain of 64 that the rotations add along each axis,
+// and the factor of 127 in the other operand.
 func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 	const n = Int8Block
 	s, k := &w.int8, w.k.int8
@@ -134,7 +140,8 @@ func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 	k.rotate(&s.rows)
 	w.turn(s.block, n, s.other, n, n, n)
 
-	// The first pass finds the greatest scale of all rows, the second one uses it for all.
+	// The kernel gives each row its own scale, but a tile has only one. So quantize once to find the largest row scale,
+	// and then again with that scale for all rows.
 	records, size := bytesOf(s.other), k.plain.record()
 	s.rows = int8Rows{dst: start(records), dstStep: uintptr(size), src: start(s.block), srcStep: 4 * n, factors: start(colFactors), n: n, least: bits(int8Least)}
 	k.plain.quantize(&s.rows)
@@ -143,6 +150,7 @@ func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 	}
 	k.plain.quantize(&s.rows)
 
+	// Rearrange the quantized rows into the layout of a tile, and add int8Bias.
 	tile := (*[n / 4][n]uint32)(start(dst))
 	for i := range n {
 		record := wordsOf(records[i*size:][:size])
@@ -158,9 +166,9 @@ func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 
 func wordsOf(b []byte) []uint32 { return unsafe.Slice((*uint32)(start(b)), len(b)/4) }
 
-// GatherInt8 sets row i of dst to row ids[i] of table, with the error of the quantization. A row
-// costs as much as a product of one row with 64 rows of the table. If one of these 64 was not
-// finite, the result is NaN.
+// GatherInt8 sets row i of dst to the dequantized row ids[i] of table. Rows are stored rotated in blocks of 64, so
+// looking up one row costs as much as multiplying a vector by its whole block. If any row of that block was not finite,
+// the result is NaN.
 func (e *Engine) GatherInt8(dst []float32, table *Int8Matrix, ids []int32) {
 	const op = "GatherInt8"
 	need(op, "dst", len(dst), volume(op, len(ids), table.cols))
@@ -169,7 +177,8 @@ func (e *Engine) GatherInt8(dst []float32, table *Int8Matrix, ids []int32) {
 			fail(op, "the table has %d rows, so it lacks row %d", table.rows, id)
 		}
 	}
-	// A one-hot block is flat after the rotation, so it is quantized without error.
+	// Extract each row by multiplying a one-hot vector by its block. After the rotation, all elements of that vector
+	// have the same magnitude, so it is quantized without error.
 	oneHot, across := &e.int8.oneHot, int8Blocks(table.cols)
 	for i, id := range ids {
 		block, row := int(id)/Int8Block, int(id)%Int8Block

@@ -4,10 +4,10 @@ package tensor
 
 import "golang.org/x/sys/cpu"
 
-// int8Bias is added to the elements of tiles, because VPDPBUSD needs one unsigned operand.
+// int8Bias is added to every stored int8 weight, because the VPDPBUSD instruction needs one unsigned operand.
 const int8Bias = 128
 
-// int8Variants lists the kernels that this machine can run with an instruction set, slowest first.
+// int8Variants lists the int8 kernel sets that this machine can run with the instruction set isa, slowest first.
 func int8Variants(isa string) []*int8Kernels {
 	plain := int8Kernels{name: isa, transpose: int8Transpose_avx2, int8Limits: usualInt8Limits()}
 	vnni, hasVNNI := plain, false

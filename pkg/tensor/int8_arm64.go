@@ -4,10 +4,11 @@ package tensor
 
 import "golang.org/x/sys/cpu"
 
-// int8Bias is added to the elements of tiles. SDOT multiplies two signed operands.
+// int8Bias is added to every stored int8 weight. It is 0 on arm64, because the SDOT instruction takes two signed
+// operands.
 const int8Bias = 0
 
-// int8Variants lists the kernels that this machine can run with an instruction set, slowest first.
+// int8Variants lists the int8 kernel sets that this machine can run with the instruction set isa, slowest first.
 func int8Variants(isa string) []*int8Kernels {
 	if isa != "neon" {
 		return []*int8Kernels{portableInt8()}
@@ -24,7 +25,9 @@ func int8Variants(isa string) []*int8Kernels {
 	if !cpu.ARM64.HasI8MM {
 		return []*int8Kernels{&plain, &sdot}
 	}
-	i8mm := sdot // SMMLA would have to shuffle stored tiles for every four rows, which takes most of its gain
+	// Use the SMMLA instruction only for mixed products. With stored int8 weights it would have to shuffle each tile
+	// for every four rows, which cancels most of its gain.
+	i8mm := sdot
 	i8mm.name, i8mm.mixed = isa+"+i8mm", mixed_i8mm()
 	return []*int8Kernels{&plain, &sdot, &i8mm}
 }

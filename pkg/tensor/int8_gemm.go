@@ -2,19 +2,21 @@ package tensor
 
 import "unsafe"
 
-// GemmInt8 does what Gemm does with a b of int8, up to the error of quantizing a and b: see the
-// package comment. b is (N, K) with TransB and (K, N) without, so one matrix serves a layer and the
-// gradient of its input. A must not be transposed, and Ldb is 0 or the number of columns of b.
-// With Accumulate, C is added to the finished product. A row of c depends only on its row of a.
+// GemmInt8 is like Gemm, but b holds int8 weights and a is quantized on the fly. The package comment describes the
+// method and its error.
 //
-// The engine keeps the quantized a in at most 16 MiB, or 111 bytes for each step of K if that is
-// more, and less than 128 KiB for each thread.
+// b has the shape (N, K) with TransB and (K, N) without, so the same matrix serves for a layer's forward pass and for
+// its input gradient. A must not be transposed, and Ldb must be 0 or the number of columns of b. With Accumulate, C is
+// added to the finished product. Each row of c depends only on the same row of a.
+//
+// The engine keeps scratch memory for the quantized a: at most 16 MiB or 111*K bytes, whichever is more. Each thread
+// needs less than 128 KiB in addition.
 func (e *Engine) GemmInt8(c, a []float32, b *Int8Matrix, g Gemm) {
 	e.gemmInt8("GemmInt8", c, a, b, &e.k.int8.plain, g)
 }
 
-// GemmInt8Mixed is GemmInt8 for training in mixed precision. It quantizes a half a bit more coarsely, which
-// makes it faster on x86 without VNNI: see the package comment.
+// GemmInt8Mixed is the variant of GemmInt8 for mixed-precision training. It quantizes a with half a bit less precision,
+// which makes it faster on x86 CPUs without VNNI. The package comment has the details.
 func (e *Engine) GemmInt8Mixed(c, a []float32, b *Int8Matrix, g Gemm) {
 	e.gemmInt8("GemmInt8Mixed", c, a, b, &e.k.int8.paired, g)
 }
@@ -42,32 +44,36 @@ func (e *Engine) gemmInt8(op string, c, a []float32, b *Int8Matrix, form *int8Fo
 type int8Jobs struct {
 	fill    int8Fill
 	product int8Product
-	records []float32 // the quantized A
+	records []float32 // records holds the quantized A.
 	oneHot  [Int8Block]float32
 }
 
-// int8Product is a job that multiplies quantized rows of A. It cuts C into units of some rows by
-// Int8Block columns, and those into panels of the kernel's height. A part is a run of panels: down a unit,
-// then down the unit to its right. So parts are equal to within a panel, and few of them read the same tiles.
+// int8Product is the job that multiplies the quantized A by int8 weights.
+//
+// C is divided into units of unitRows rows and Int8Block columns, and each unit into row panels as tall as the kernel.
+// The panels are numbered down one unit and then down the unit to its right, and each thread gets a consecutive range
+// of them. The ranges thus differ by at most one panel, and few threads read the same weights.
 type int8Product struct {
 	Gemm
 	a, c []float32
 	b    Int8Matrix
 	form *int8Form
-	// records has the quantized A: the first block of all rows, then the second, and so on.
+	// records holds the quantized A in blocks of 64 columns: the first block of every row, then the second block of
+	// every row, and so on.
 	records       []byte
-	blockStep     int       // in bytes
-	in, out       []float32 // the factors of b along K and N
-	depth, across int       // blocks along K and N
+	blockStep     int       // blockStep is the distance between consecutive blocks of a row, in bytes.
+	in, out       []float32 // in and out are the scale factors of b along K and along N.
+	depth, across int       // depth and across are the numbers of 64-element blocks along K and along N.
 	unitRows      int
 	parts         int
 	outliers      outlierPart
 }
 
-// int8Input is the job that quantizes A for a product. A part is a run of rows.
+// int8Input is the job that quantizes A for an int8 product. Threads divide the rows.
 type int8Input int8Product
 
-// multiplyInt8 computes a product in slabs of as many rows as the scratch memory holds.
+// multiplyInt8 computes an int8 product. It quantizes and multiplies A in slabs of as many rows as fit in the scratch
+// memory.
 func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *Gemm) {
 	g.complete()
 	k, p := e.k.int8, &e.int8.product
@@ -78,7 +84,8 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	rowBytes := p.depth * form.record()
 	slabs := blocksOf(g.M, max(k.slabBytes/rowBytes-1, k.minRows))
 	slab := blocksOf(g.M, slabs)
-	p.blockStep = (slab | 1) * form.record() // with a spare row, blocks fall into different sets of the caches
+	// Round the number of rows up to an odd number, so that the blocks map to different cache sets.
+	p.blockStep = (slab | 1) * form.record()
 	e.int8.records = grow(e.int8.records, p.depth*p.blockStep/4)
 	for i := 0; i < g.M; i += slab {
 		p.M, p.a, p.c, p.records = min(slab, g.M-i), a[i*g.Lda:], c[i*g.Ldc:], bytesOf(e.int8.records)
@@ -91,25 +98,26 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	*p = int8Product{}
 }
 
-// split chooses the units and parts.
+// split chooses the number of rows per unit of C, and the number of parallel parts.
 func (p *int8Product) split(k *kernels, threads int) {
-	const streamRows = 4 // reading b takes as long as multiplying this many rows
+	const streamRows = 4 // Reading b from memory takes as long as multiplying this many rows.
 	panel := len(p.form.multiply)
 	p.unitRows = blocksOf(blocksOf(p.M, blocksOf(p.M, k.int8.unitRows)), panel) * panel
 	down := max(p.M/max(k.int8.minRows/2, panel), 1)
 	p.parts = partsOf((p.M+streamRows)*p.N*p.K, k.workPart, min(threads, down*p.across))
 }
 
-// panelsOf returns the panels of a part.
+// panelsOf returns the range of row panels that the given parallel part computes.
 func (p *int8Product) panelsOf(part int) interval {
 	panels := blocksOf(p.M, len(p.form.multiply)) * p.across
 	return interval{0, panels}.piece(part, p.parts)
 }
 
-// firstUnit returns the first row, the block of columns and the number of rows that a run of panels has in its first unit.
+// firstUnit returns the first piece of the panel range run that lies within a single unit of C. The piece starts at row
+// i, belongs to the j-th block of 64 columns, and has the given number of rows.
 func (p *int8Product) firstUnit(run interval) (i, j, rows int) {
 	panel := len(p.form.multiply)
-	band := p.unitRows / panel * p.across // panels of the units that are side by side
+	band := p.unitRows / panel * p.across // band is the number of panels in one row of units.
 	top, at := run.from/band*p.unitRows, run.from%band
 	end := min(top+p.unitRows, p.M)
 	down := blocksOf(end-top, panel)
@@ -167,8 +175,9 @@ func (p *int8Product) part(w *worker, part int) {
 	}
 }
 
-// selectTiles points the kernel at the next tiles for block j of C, from block k of A on, and at
-// the tiles after them for prefetching. Without TransB it transposes them into scratch memory.
+// selectTiles points the kernel arguments at the next weight tiles for the j-th block of columns of C, starting at
+// block k of the inner dimension. It also selects the tiles after those for prefetching. Without TransB, the tiles are
+// first transposed into scratch memory.
 func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 	s, t := &w.int8, &w.int8.tile
 	t.blocks = min(int8Depth, p.depth-k)
@@ -176,7 +185,8 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 		at := j*p.depth + k
 		t.b, t.scales = pointer(p.b.tiles, at*int8TileSize), pointer(p.b.scales, at)
 		t.ahead, t.aheadStep = uintptr(t.b)+uintptr(t.blocks*int8TileSize), int8TileSize
-		if rows <= len(p.form.multiply) { // each tile is read once, so none has to stay in L1
+		// With a single row panel, each tile is read only once and need not stay in L1, so select all remaining tiles.
+		if rows <= len(p.form.multiply) {
 			t.blocks, t.ahead = p.depth-k, uintptr(t.b)+int8TileSize
 		}
 		return
@@ -195,8 +205,8 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 	t.ahead, t.aheadStep = uintptr(start(p.b.tiles))+uintptr(next*int8TileSize), uintptr(p.across*int8TileSize)
 }
 
-// multiplyRows adds the products of the selected tiles and rows of A, from row i and block k on,
-// to the sums.
+// multiplyRows multiplies rows of the quantized A, starting at row i and block k, by the tiles that selectTiles chose.
+// It adds the products to the worker's sums.
 func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	s, t, kernels := &w.int8, &w.int8.tile, p.form.multiply
 	size, grouped := p.form.record(), p.form.grouped != nil && rows >= 2*len(kernels) && s.narrowToAlike(p.form)
@@ -213,8 +223,8 @@ func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	}
 }
 
-// narrowToAlike returns whether the first selected tile suits the grouped kernel. It ends the selection
-// before a tile for which the answer differs.
+// narrowToAlike reports whether the first selected weight tile is small enough for the grouped kernel, which sums in
+// int16. It shortens the selection so that the answer is the same for all selected tiles.
 func (s *int8Scratch) narrowToAlike(f *int8Form) (suits bool) {
 	for i := range s.tile.blocks {
 		s.rows.dst, s.rows.src = unsafe.Pointer(&s.excess), unsafe.Add(s.tile.b, i*int8TileSize)
@@ -227,7 +237,8 @@ func (s *int8Scratch) narrowToAlike(f *int8Form) (suits bool) {
 	return suits
 }
 
-// finish rotates the sums back and writes them to C, from row i and column j on.
+// finish undoes the Hadamard rotation of the worker's sums and writes them to C, starting at row i and column j. It
+// also applies Accumulate, the bias and the activation.
 func (p *int8Product) finish(w *worker, i, j, rows int) {
 	s, c, cols := &w.int8, p.c[i*p.Ldc+j:], min(Int8Block, p.N-j)
 	s.rows = int8Rows{dst: start(s.sums), dstStep: 4 * Int8Block, src: start(s.sums), srcStep: 4 * Int8Block, factors: pointer(p.out, j), n: rows}
@@ -246,7 +257,7 @@ func (p *int8Product) finish(w *worker, i, j, rows int) {
 	}
 }
 
-// finishEdge writes the last columns of a row of C, which are less than a block.
+// finishEdge writes the last columns of a row of C, when they do not fill a block of 64.
 func (p *int8Product) finishEdge(row, sums []float32, j int) {
 	for n, v := range sums[:len(row)] {
 		if p.Accumulate {

@@ -3,27 +3,31 @@ package tensor
 import "unsafe"
 
 const (
-	// int8Least is the least scale of a block. Its inverse times 127 is finite.
+	// int8Least is the smallest quantization scale of a block. It ensures that 127/scale is finite.
 	int8Least = 0x1p-100
-	// int8Depth is the number of tiles that stay in L1 while rows of A pass by.
+	// int8Depth is the number of weight tiles that stay in L1 while the kernel loops over the rows of A.
 	int8Depth = 4
-	// int8NormOfA bounds the groups of a paired record: see mixedNormOfA. It is a multiple of 4, so that
-	// a block of equal magnitudes, which an outlier becomes, is rounded without bias. Tiles have no such bound, but
-	// in nearly all of them it would be 237. The generator has both numbers too.
+	// int8NormOfA is the maximum Euclidean norm of a group of 16 quantized inputs in GemmInt8Mixed. It lets kernels sum
+	// a group in int16, as explained at mixedNormOfA.
+	//
+	// It is a multiple of 4, so that a block of equal magnitudes is rounded without bias. The rotation turns an outlier
+	// into such a block. Weight tiles are not bounded in this way, but nearly all of them stay within the matching norm
+	// of 237. The assembly generator has its own copies of both numbers.
 	int8NormOfA = 136
 )
 
 // int8Kernels is one implementation of the inner loops of int8 products.
 type int8Kernels struct {
 	name string
-	dot  bool // multiply uses dot product instructions
+	dot  bool // dot means that the kernels use dot product instructions.
 
-	// The scale of paired bounds pairs and groups, as in the A of mixedKernel. A group has one half of
-	// the even or of the odd words.
+	// plain holds the kernels for GemmInt8, and paired those for GemmInt8Mixed. paired chooses scales that bound the
+	// sums of pairs and the norms of groups, as mixedKernel describes for A. A group consists of the same two bytes of
+	// all even or of all odd 4-byte words.
 	plain, paired int8Form
 
-	// rotate rotates n blocks and multiplies them by the same factors. It then adds dst if load is
-	// set, and bias. dst may be src.
+	// rotate applies the Hadamard rotation to n blocks and multiplies each of them by the same factors. It then adds
+	// the old contents of dst if load is set, and the bias. dst may equal src.
 	rotate func(*int8Rows)
 	// transpose transposes the tile at src.
 	transpose func(*int8Rows)
@@ -33,33 +37,38 @@ type int8Kernels struct {
 	int8Limits
 }
 
-// int8Form has the kernels that write and read one form of records.
+// int8Form holds the kernels that quantize the input A into one record format, and those that multiply it.
 //
-// A record is a quantized block of A: 64 values, their scale as a float32, and -int8Bias times their
-// sum as an int32, which cancels the bias of the tiles. Four int16 follow: the same for each group, if
-// there is a grouped kernel. Values are int8. In wide records they are int16: first the 32 with even index, then
-// the others.
+// A record is one quantized block of 64 elements of A. It consists of:
+//
+//   - the 64 values as int8. If wide is set, they are int16 instead, and the 32 values with
+//     even indexes come first.
+//   - their scale, as a float32.
+//   - their sum times -int8Bias, as an int32. This cancels the bias of the stored weights.
+//   - the same correction for each of the four groups, as int16, if there is a grouped kernel.
 type int8Form struct {
 	wide bool
-	// quantize multiplies n blocks by factors, rotates them and writes their records. The scale is
-	// the greatest magnitude or least, whichever is more, and NaN if it is not finite.
+	// quantize multiplies n blocks by the factors, applies the Hadamard rotation, and writes their quantized records.
+	// The scale of a block is its largest magnitude, but at least int8Rows.least. It is NaN if the block is not finite.
 	quantize func(*int8Rows)
-	// multiply[r-1] continues the sums of panels of r rows.
+	// multiply[r-1] multiplies panels of r rows by weight tiles, and adds the products to the sums.
 	multiply []func(*int8Tile)
-	// Unless nil, grouped is a faster form of the last of multiply, which sums groups as int16. It needs
-	// tiles that have no excess: that kernel writes 0 to dst if no group of the tile at src has a norm above 237.
+	// grouped is an optional, faster replacement for the last kernel of multiply. It sums groups of products in int16,
+	// so it works only on weight tiles in which no group has a norm above 237. The kernel excess checks this for the
+	// tile at src, and writes 0 to dst if the tile qualifies.
 	grouped func(*int8Tile)
 	excess  func(*int8Rows)
 }
 
-// int8Limits decide the speed and never a bit of a result. Tests make them small.
+// int8Limits holds the block sizes of int8 products. They affect speed but never a result. Tests make them small, so
+// that small inputs exercise every path.
 type int8Limits struct {
-	// The records of a slab of A take at most slabBytes, unless it has only minRows rows, which
-	// are worth reading or transposing a tile. minRows is at least 2.
+	// A is quantized in slabs of at most slabBytes bytes. But a slab may always have minRows rows, the number that
+	// justifies reading or transposing a weight tile. minRows must be at least 2.
 	slabBytes, minRows int
-	// The sums of unitRows rows stay in L2.
+	// unitRows is the number of rows of C that are summed at a time. Their sums stay in L2.
 	unitRows int
-	// So do blockBytes of the B of a mixed product.
+	// blockBytes is the size of a block of B in a mixed-precision product. The block stays in L2.
 	blockBytes int
 }
 
@@ -67,11 +76,12 @@ func usualInt8Limits() int8Limits {
 	return int8Limits{slabBytes: 16 << 20, minRows: 48, unitRows: 288, blockBytes: 256 << 10}
 }
 
-// record returns the size of a record in bytes.
+// record returns the size in bytes of one quantized block of A, including its scale and corrections.
 func (f *int8Form) record() int { return Int8Block<<flag(f.wide) + 16 }
 
-// int8Rows holds the arguments of kernels that work on blocks. Distances are in bytes, from block
-// to block. Assembly finds the fields by their order; each has 8 bytes.
+// int8Rows holds the arguments of the kernels that quantize, rotate or transpose blocks of 64 elements. The steps are
+// distances between consecutive blocks, in bytes. The assembly accesses the fields by position, so each must be 8 bytes
+// long.
 type int8Rows struct {
 	dst        unsafe.Pointer
 	dstStep    uintptr
@@ -80,34 +90,36 @@ type int8Rows struct {
 	factors    unsafe.Pointer
 	factorStep uintptr
 	n          int
-	least      uint64         // bits of the float32
-	load       int            // not 0: add dst
-	bias       unsafe.Pointer // nil, or one block
-	ahead      uintptr        // rotate: from a block of dst to one that is prefetched into L2, unless it is 0
+	least      uint64         // least is the minimum scale, as float32 bits.
+	load       int            // If load is not 0, the result is added to dst.
+	bias       unsafe.Pointer // bias is nil, or points to 64 values to add.
+	ahead      uintptr        // If ahead is not 0, rotate prefetches the memory that far past each block of dst into L2.
 }
 
-// int8Tile holds the arguments of the kernel that multiplies. For each row and tile in turn, it
-// computes c = fma(integer sums, scale of the record * scale of the tile, c).
+// int8Tile holds the arguments of the int8 multiplication kernel. For each row of A and each weight tile, the kernel
+// computes c = fma(integer sum, input scale * tile scale, c).
 type int8Tile struct {
-	a      unsafe.Pointer // records of consecutive rows
-	aBlock uintptr        // from block to block
-	b      unsafe.Pointer // consecutive tiles
-	scales unsafe.Pointer // of the tiles
+	a      unsafe.Pointer // a points to the quantized blocks of consecutive rows of A.
+	aBlock uintptr        // aBlock is the distance between consecutive blocks of a row, in bytes.
+	b      unsafe.Pointer // b points to consecutive weight tiles.
+	scales unsafe.Pointer // scales points to the scales of these tiles.
 	blocks int
-	c      unsafe.Pointer // rows of 64 sums
+	c      unsafe.Pointer // c points to rows of 64 float32 sums.
 	panels int
-	spare  unsafe.Pointer // room for the integer sums of a panel
-	// The tiles that the next call reads, for prefetching. They need not exist.
+	spare  unsafe.Pointer // spare is scratch memory for the integer sums of one panel.
+	// ahead and aheadStep locate the weight tiles of the next call, which the kernel prefetches. The addresses need not
+	// be valid.
 	ahead, aheadStep uintptr
-	// The rows of C that the sums will go to, for prefetching. A kernel may advance out, up to outEnd.
+	// These fields locate the rows of C that will receive the sums, which the kernel prefetches. It may advance out as
+	// far as outEnd.
 	out, outStep, outEnd uintptr
 }
 
-// int8Scratch is the memory of a worker for int8 operations.
+// int8Scratch is the scratch memory of one thread for int8 operations.
 type int8Scratch struct {
 	tile         int8Tile
 	rows         int8Rows
-	block, other []float32 // each holds a tile of float32, or int8Depth tiles of int8
+	block, other []float32 // Each buffer holds one float32 tile, or int8Depth int8 tiles.
 	sums         []float32
 	scales       [int8Depth]float32
 	ones         [Int8Block]float32
@@ -125,14 +137,14 @@ func (w *worker) int8Scratch() *int8Scratch {
 	return s
 }
 
-// HasInt8Dot returns whether GemmInt8 uses dot product instructions on this machine: VNNI, or SDOT
-// on arm64. Their peak rate is about four times that of float32.
+// HasInt8Dot reports whether GemmInt8 uses dot product instructions on this machine: VNNI on x86, or SDOT on arm64.
+// Their peak throughput is about four times that of float32.
 func HasInt8Dot() bool {
 	all := available()
 	return all[len(all)-1].int8.dot
 }
 
-// bestInt8 returns the fastest kernels that this machine can run with an instruction set.
+// bestInt8 returns the fastest int8 kernels that this machine can run with the instruction set isa.
 func bestInt8(isa string) *int8Kernels {
 	all := int8Variants(isa)
 	return all[len(all)-1]

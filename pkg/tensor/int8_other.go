@@ -2,8 +2,8 @@
 
 package tensor
 
-// int8Bias is added to the elements of tiles.
+// int8Bias is added to every stored int8 weight. The portable kernels need no bias.
 const int8Bias = 0
 
-// int8Variants lists the kernels that this machine can run with an instruction set, slowest first.
+// int8Variants lists the int8 kernel sets that this machine can run. This build has only the portable set.
 func int8Variants(string) []*int8Kernels { return []*int8Kernels{portableInt8()} }

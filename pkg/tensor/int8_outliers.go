@@ -1,34 +1,37 @@
 package tensor
 
-// Outliers names the input channels of a layer that its quantized products compute in float32: see the
-// package comment. The zero value names none.
+// Outliers lists the input channels of a layer that its quantized products compute in float32, because their values are
+// too large to quantize accurately. The zero value lists no channels. The package comment has the details.
 type Outliers struct {
-	// Channels are columns of B as it is stored, in ascending order. With TransB they are steps of K.
-	// Without it they are columns of C, and the product must have no Accumulate, Bias or Act.
+	// Channels holds the indexes of the outlier columns of the stored B, in ascending order. With TransB, these are
+	// indexes along K. Without TransB, they are columns of C, and the product must not use Accumulate, Bias or Act.
 	Channels []int
-	// Weights has these columns of an Int8Matrix before quantization, one after the other. GemmMixed does not read it.
+	// Weights holds the float32 values of these columns of an Int8Matrix, one column after another. GemmMixed does not
+	// read it.
 	Weights []float32
 }
 
-// outlierJobs is the float32 part of the current quantized product. The parts of that product compute it for
-// their rows and tiles, while these are in the cache: see outlierPart.
+// outlierJobs holds the float32 product for the outlier channels of the running quantized product. It does not run as a
+// separate pass. Each thread computes it for its own rows and tiles while they are in the cache, through an
+// outlierPart.
 type outlierJobs struct {
-	channels []int   // nil if there are none
-	product  product // with TransB it writes C, and otherwise values
-	wide     Strided // with TransB A, and otherwise C
+	channels []int   // channels is nil if the product has no outliers.
+	product  product // product writes to C with TransB, and to values without.
+	wide     Strided // wide is the matrix that contains the outlier columns: A with TransB, and C without.
 	transB   bool
 
 	gather     columnGather
-	values     []float32 // (M, channels): the channels of A, or of C
+	values     []float32 // values (M, channels) holds the outlier columns of A or C.
 	weights    []float32 // (rows of B, channels)
-	transposed []float32 // the same, in the other layout
-	factors    []float32 // the column factors of an Int8Matrix, with 0 for the channels
+	transposed []float32 // transposed holds the outlier weights in the other layout.
+	factors    []float32 // factors is a copy of an Int8Matrix's column factors, with 0 for the outlier channels.
 }
 
-// outlierRows is the number of rows of a float32 part that are worth reading its weights.
+// outlierRows is the number of rows for which the float32 outlier product is computed at once. It is large enough to
+// amortize reading the outlier weights.
 const outlierRows = 24
 
-// outliers returns the channels of the product, or nil.
+// outliers returns the outlier channels of the product, or nil if there are none.
 func (g *Gemm) outliers() []int {
 	if g.Outliers == nil {
 		return nil
@@ -44,7 +47,7 @@ func (g *Gemm) storedB() (rows, cols int) {
 	return g.K, g.N
 }
 
-// checkOutliers panics unless the product can have its channels.
+// checkOutliers panics if the outlier channels are unsorted or out of range, or if g uses options that they rule out.
 func (g *Gemm) checkOutliers(op string) {
 	if !g.TransB && (g.Accumulate || g.Bias != nil || g.Act != ActNone) {
 		fail(op, "outliers among the columns of c rule out Accumulate, Bias and Act")
@@ -60,8 +63,9 @@ func (g *Gemm) checkOutliers(op string) {
 	}
 }
 
-// withOutliers prepares the float32 part of g, and calls quantized for the product, which it describes in g.
-// weights is (rows of B, channels), or transposed.
+// withOutliers sets up the float32 product for the outlier channels of g, and then calls quantized to run the quantized
+// product. It adjusts g for that call. weights has the shape (rows of B, channels), or the reverse if transposed is
+// set.
 func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm, quantized func()) {
 	s, n := &e.outliers, len(g.outliers())
 	s.values = grow(s.values, g.M*n)
@@ -73,7 +77,8 @@ func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm,
 		g.Accumulate, g.Bias = true, nil
 	}
 
-	if exact.TransB && !exact.narrow() { // every tile would transpose them again
+	// Transpose the weights once here, because otherwise every tile would transpose them again.
+	if exact.TransB && !exact.narrow() {
 		s.transposed = grow(s.transposed, exact.N*exact.K)
 		e.Transpose(s.transposed, weights, exact.N, exact.K)
 		weights, exact.TransB = s.transposed, false
@@ -86,8 +91,8 @@ func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm,
 	quantized()
 }
 
-// outlierPart is the float32 part of a slab of a product, which begins at a row and a column. Its methods take
-// places in the slab. They do nothing if the product has no outliers.
+// outlierPart is a view of the float32 outlier product for one slab of a quantized product. The slab starts at (row,
+// col) of C, and the methods take positions relative to that corner. They do nothing if the product has no outliers.
 type outlierPart struct {
 	*outlierJobs
 	row, col int
@@ -95,10 +100,12 @@ type outlierPart struct {
 
 func (s *outlierJobs) from(row, col int) outlierPart { return outlierPart{s, row, col} }
 
-// read follows the quantization of some rows of A. It gathers their channels, or computes those of C.
+// read must be called after the given rows of A have been quantized. With TransB, it gathers the outlier columns of
+// these rows. Without TransB, it computes the outlier columns of C for them.
 func (o *outlierPart) read(w *worker, rows interval) {
 	switch from, to := o.row+rows.from, o.row+rows.to; {
-	case o.channels == nil || o.col > 0: // the first slab of B has left the values of all rows
+	// There are no outliers, or the first slab of columns has already stored the values for all rows.
+	case o.channels == nil || o.col > 0:
 	case o.transB:
 		gatherColumns(o.values, o.wide, o.channels, interval{from, to})
 	default:
@@ -106,17 +113,19 @@ func (o *outlierPart) read(w *worker, rows interval) {
 	}
 }
 
-// begins reports whether begin does anything.
+// begins reports whether begin has any work to do, which is the case if there are outliers and TransB is set.
 func (o *outlierPart) begins() bool { return o.outlierJobs != nil && o.channels != nil && o.transB }
 
-// begin precedes the writing of a tile of C. It computes what the quantized product accumulates on.
+// begin must be called before a tile of C is written. With TransB, it stores the float32 product of the outlier
+// channels in that tile, and the quantized product is then added to it.
 func (o *outlierPart) begin(w *worker, rows, cols interval) {
 	if o.begins() {
 		w.multiply(&o.product, o.row+rows.from, o.row+rows.to, o.col+cols.from, o.col+cols.to)
 	}
 }
 
-// end follows the writing of a tile of C. It replaces the columns that are channels.
+// end must be called after a tile of C is written. Without TransB, it overwrites the tile's outlier columns with their
+// float32 results.
 func (o *outlierPart) end(rows, cols interval) {
 	if o.outlierJobs == nil || o.transB {
 		return
@@ -133,11 +142,12 @@ func (o *outlierPart) end(rows, cols interval) {
 	}
 }
 
-// int8WithOutliers is multiplyInt8 for a product with outlier channels.
+// int8WithOutliers computes an int8 product whose outlier channels are handled in float32.
 func (e *Engine) int8WithOutliers(op string, c, a []float32, b Int8Matrix, form *int8Form, g *Gemm) {
 	g.checkOutliers(op)
 	need(op, "the weights of the outliers", len(g.Outliers.Weights), b.rows*len(g.outliers()))
 
+	// Remove the outlier channels from the quantized product by zeroing their factors in a copy of b.
 	s := &e.outliers
 	s.factors = grow(s.factors, len(b.colFactors))
 	copy(s.factors, b.colFactors)
@@ -149,7 +159,7 @@ func (e *Engine) int8WithOutliers(op string, c, a []float32, b Int8Matrix, form 
 	e.withOutliers(c, a, g.Outliers.Weights, true, g, func() { e.multiplyInt8(c, a, &b, form, g) })
 }
 
-// mixedWithOutliers is multiplyMixed for a product with outlier channels.
+// mixedWithOutliers computes a mixed-precision product whose outlier channels are handled in float32.
 func (e *Engine) mixedWithOutliers(op string, c, a, b []float32, g *Gemm) {
 	g.checkOutliers(op)
 
@@ -157,14 +167,15 @@ func (e *Engine) mixedWithOutliers(op string, c, a, b []float32, g *Gemm) {
 	rows, _ := g.storedB()
 	s.weights = grow(s.weights, rows*len(g.outliers()))
 	s.gather = columnGather{s.weights, Strided{b, g.Ldb}, g.outliers(), rows, 1}
-	s.gather.parts = threadsFor(rows*len(g.outliers())*cacheLine/4, e.k.eachPart, min(e.threads, rows)) // each element costs a cache line
+	// Count a whole cache line of work per element, because the elements are scattered.
+	s.gather.parts = threadsFor(rows*len(g.outliers())*cacheLine/4, e.k.eachPart, min(e.threads, rows))
 	e.pool.run(&s.gather, s.gather.parts)
 	s.gather = columnGather{}
 
 	e.withOutliers(c, a, s.weights, false, g, func() { e.multiplyMixed(c, a, b, g) })
 }
 
-// columnGather is a job for gatherColumns. A part is a run of rows.
+// columnGather runs gatherColumns in parallel. Threads divide the rows.
 type columnGather struct {
 	dst         []float32
 	x           Strided
@@ -176,7 +187,8 @@ func (j *columnGather) part(_ *worker, part int) {
 	gatherColumns(j.dst, j.x, j.channels, interval{0, j.rows}.piece(part, j.parts))
 }
 
-// gatherColumns sets some rows of dst (rows, channels) to these columns of x.
+// gatherColumns copies the columns of x that are listed in channels to dst (rows, channels), for the given range of
+// rows.
 func gatherColumns(dst []float32, x Strided, channels []int, rows interval) {
 	for r := rows.from; r < rows.to; r++ {
 		wide, narrow := x.X[r*x.Step:], dst[r*len(channels):][:len(channels)]

@@ -24,7 +24,8 @@ func blockAt(p unsafe.Pointer, i int, step uintptr) *[Int8Block]float32 {
 	return (*[Int8Block]float32)(unsafe.Add(p, uintptr(i)*step))
 }
 
-// hadamard multiplies v by the Hadamard matrix of ±1, with butterflies of distance 1, 2, … 32.
+// hadamard multiplies v in place by the unnormalized 64 x 64 Hadamard matrix. It uses the fast Walsh-Hadamard
+// transform, with butterflies of distance 1, 2, … 32 in that order.
 func hadamard(v *[Int8Block]float32) {
 	for d := 1; d < Int8Block; d *= 2 {
 		for at := 0; at < Int8Block; at += 2 * d {
@@ -59,14 +60,15 @@ func (r *int8Rows) quantize(paired bool) {
 		}
 		inverse := 127 / record.scale
 		for j, x := range v {
-			const round = 3 << 22 // a sum with it is an integer, the even one in a tie
+			const round = 3 << 22 // Adding and subtracting this constant rounds a float32 to an integer, with ties to even.
 			record.values[j] = int8(float32(float32(x*inverse)+round) - round)
 			record.offset -= int8Bias * int32(record.values[j])
 		}
 	}
 }
 
-// groupSquares returns the greatest sum of the squares of a group. Elements 8i+2g and 8i+2g+1 are group g.
+// groupSquares returns the largest sum of squares among the four groups of v. Group g consists of the elements 8i+2g
+// and 8i+2g+1 for all i.
 func groupSquares(v *[Int8Block]float32) (greatest float32) {
 	var s [16]float32
 	for i, x := range v {
@@ -95,7 +97,7 @@ func (r *int8Rows) rotate() {
 	}
 }
 
-// tileBytes is a tile: groups of four columns, rows, and the columns of a group.
+// tileBytes is the memory layout of a 64 x 64 int8 tile. Element (i, j) is at [j/4][i][j%4].
 type tileBytes [Int8Block / 4][Int8Block][4]byte
 
 func (r *int8Rows) transpose() {
@@ -130,7 +132,8 @@ func (t *int8Tile) multiply() {
 	}
 }
 
-// biased returns an element of a tile plus int8Bias.
+// biased returns the value of a stored weight byte, which includes int8Bias. The byte is signed if the bias is 0, and
+// unsigned otherwise.
 func biased(b byte) int32 {
 	if int8Bias == 0 {
 		return int32(int8(b))

@@ -4,160 +4,178 @@ import "unsafe"
 
 //go:generate go run -C ../../internal/gen/asmgen . -out ../../../pkg/tensor
 
-// tile holds the arguments of the inner kernel of matrix products, which computes panels
-// times rows x vecs*lanes elements of C, below each other or side by side. Distances are in
-// bytes. Assembly finds the fields by their order; each has 8 bytes.
+// tile holds the arguments of the inner kernel of matrix products. One call computes several tiles of C, which lie
+// below or beside each other. A tile has a few rows, and is a few SIMD vectors wide.
+//
+// All distances are in bytes. The assembly accesses the fields by position, so each must be 8 bytes long.
 type tile struct {
-	a       unsafe.Pointer // row 0, k 0
-	aRow    uintptr        // from row to row
-	aCol    uintptr        // from k to k; 4 is fastest
-	b       unsafe.Pointer // k 0; a row has up to eight vectors
-	bRow    uintptr        // from k to k
+	a       unsafe.Pointer // a points to the first element of A.
+	aRow    uintptr        // aRow is the distance between rows of A.
+	aCol    uintptr        // aCol is the distance between columns of A. 4 is fastest.
+	b       unsafe.Pointer // b points to the first row of B, which has up to eight vectors.
+	bRow    uintptr        // bRow is the distance between rows of B.
 	c       unsafe.Pointer
 	cRow    uintptr
 	k       int
 	panels  int
-	aNext   uintptr // aNext, bNext, cNext: from panel to panel
+	aNext   uintptr // aNext, bNext and cNext are the distances from one tile to the next.
 	bNext   uintptr
 	cNext   uintptr
-	mask    unsafe.Pointer // the existing elements of the last vector; nil: all
-	load    int            // not 0: continue the chains in C
-	relu    int            // not 0: max(0, x) at the end
-	colBias unsafe.Pointer // nil, or one number per column
-	rowBias unsafe.Pointer // nil, or one number per row
+	mask    unsafe.Pointer // mask selects the valid elements of the last vector. nil means all.
+	load    int            // If load is not 0, the sums start from the values in C.
+	relu    int            // If relu is not 0, max(0, x) is applied at the end.
+	colBias unsafe.Pointer // colBias is nil, or points to one bias per column.
+	rowBias unsafe.Pointer // rowBias is nil, or points to one bias per row.
 
 	colBiasNext, rowBiasNext uintptr
 
-	// What to prefetch during the sums: one row of a panel of B for every 4 steps of k,
-	// aheadLeft rows in all.
+	// While it computes, the kernel prefetches aheadLeft panel rows of B, one for every 4 steps of k. They start at
+	// aheadAddr and are aheadStep apart.
 	aheadAddr unsafe.Pointer
 	aheadStep uintptr
 	aheadLeft int
 
-	// Only for lanes, where C has integers.
-	laneSize unsafe.Pointer // steps of k in each lane
+	// The following fields are used only by the kernels that quantize the gradient of each lane (slice of the batch). C
+	// then holds integers.
+	laneSize unsafe.Pointer // laneSize points to the number of steps of k in each lane.
 	lanes    int            // number of lanes
-	laneMax  unsafe.Pointer // 16 partial maxima per lane
-	abs      uint64         // a word without the sign bit
-	scale    uint64         // bits of the float32
+	laneMax  unsafe.Pointer // laneMax points to 16 partial maxima per lane.
+	abs      uint64         // abs is the mask that clears the sign bit of a float32.
+	scale    uint64         // scale is the quantization scale, as float32 bits.
 
-	// Only for taps that are read from the image. bRow, colBias, panels and load are then
-	// ignored. Columns are lines; row k of B begins at b + offsets[k].
-	offsets                      unsafe.Pointer // int32, in bytes
+	// The following fields are used only by the convolution kernels that read the image in place. These kernels ignore
+	// bRow, colBias, panels and load. Their tiles cover a strip of consecutive output rows, and row k of B starts at b
+	// + offsets[k].
+	offsets                      unsafe.Pointer // offsets points to int32 byte offsets.
 	lines                        int
-	bLine, cLine                 uintptr // from line to line
+	bLine, cLine                 uintptr // bLine and cLine are the distances between output rows, in B and in C.
 	prefetchX, prefetchY         unsafe.Pointer
 	prefetchXStep, prefetchYStep uintptr
 }
 
-// narrow holds the arguments of the kernel for products with few columns, which reads rows
-// of A and of a transposed B: see kernels.narrow. Distances are in bytes.
+// narrow holds the arguments of the kernel for products with few columns, kernels.narrow. That kernel reads both A and
+// a transposed B along k. All distances are in bytes.
 type narrow struct {
-	a, b        unsafe.Pointer
-	aRow        uintptr
-	bRows       unsafe.Pointer // where each row of B begins, relative to b: int64
-	whole       int            // bytes of a row that are whole runs of 16 steps of k
-	mask, mask2 unsafe.Pointer // the remaining steps of k, in the first vector and in the one after it; nil: none
+	a, b  unsafe.Pointer
+	aRow  uintptr
+	bRows unsafe.Pointer // bRows points to the int64 offset from b of each stored row of B.
+	whole int            // whole is the number of bytes in a row that form complete runs of 16 elements.
+	// mask and mask2 select the remaining elements of a row, in the first and second vector after the complete runs.
+	// They are nil if there are none.
+	mask, mask2 unsafe.Pointer
 	c           unsafe.Pointer
 	cRow        uintptr
-	bias        unsafe.Pointer // nil, or one number per column
-	load, relu  int            // not 0: begin with C; max(0, x) at the end
-	panels      int            // groups of rows below each other
-	prefetch    uintptr        // from the first row of A to one that is prefetched; with three or four rows, also from the second
+	bias        unsafe.Pointer // bias is nil, or points to one bias per column.
+	load, relu  int            // If load is not 0, the old C is added. If relu is not 0, max(0, x) is applied at the end.
+	panels      int            // panels is the number of row panels to compute.
+	// prefetch is the distance from the first row of A to a row to prefetch. Kernels with three or four rows also
+	// prefetch at that distance from the second row.
+	prefetch uintptr
 }
 
-// across holds the arguments of the inner kernel for convolutions whose vectors lie across
-// output channels: a tile has places that follow each other in a line, times channels.
-// Distances are in bytes.
+// across holds the arguments of the convolution kernel whose SIMD vectors run across the output channels. One tile
+// covers some consecutive pixels of an output row, for one or two vectors of channels. All distances are in bytes.
 type across struct {
-	x                            unsafe.Pointer // the first place of the first line; tap k lies offsets[k] after it
-	xLine                        uintptr        // from line to line
-	gap                          uintptr        // between the first half of the places and the second, which may be in the next line
-	next                         uintptr        // from channel to channel of the image; the next one is prefetched
-	offsets                      unsafe.Pointer // int32
-	w                            unsafe.Pointer // whole vectors of channels for each k
-	bias                         unsafe.Pointer // nil, or whole vectors of channels
-	k                            int
-	c                            unsafe.Pointer
-	cRow, cLine                  uintptr // from channel to channel, from line to line
-	lines                        int
-	channels                     int // the number that exist
-	relu                         int // not 0: max(0, x) at the end
-	edge                         int // not 0: minus becomes not 0 if a sum is -0
-	minus                        int
-	left, right                  int            // not 0: of every three steps of k, leave out the first for the first place, the last for the last place
-	inner                        int            // not 0: the same for the last place of the first half, and the first place of the second half
-	threes                       int            // not 0: taps are groups of three side by side
-	prefetchX, prefetchY         unsafe.Pointer // what to prefetch, because it will soon be read or written
-	prefetchXStep, prefetchYStep uintptr        // from k to k
+	x     unsafe.Pointer // x is the input position of the first output pixel. Filter tap k reads x + offsets[k].
+	xLine uintptr        // xLine is the distance in the input between output rows.
+	// gap is the extra distance between the first and second half of a tile's pixels. The second half may lie in the
+	// next row.
+	gap         uintptr
+	next        uintptr        // next is the distance between input channels. It is used to prefetch the next channel.
+	offsets     unsafe.Pointer // offsets points to one int32 per filter tap.
+	w           unsafe.Pointer // w points to the packed weights: whole vectors of channels for each k.
+	bias        unsafe.Pointer // bias is nil, or points to whole vectors of biases.
+	k           int
+	c           unsafe.Pointer
+	cRow, cLine uintptr // cRow and cLine are the distances between output channels and between output rows.
+	lines       int
+	channels    int // channels is the number of valid output channels in the vectors.
+	relu        int // If relu is not 0, max(0, x) is applied at the end.
+	edge        int // If edge is not 0, the kernel sets minus to a nonzero value when any sum ends as -0.
+	minus       int
+	// left and right skip the zero padding for filters of width 3. If left is not 0, the first pixel skips the first
+	// tap of every three. If right is not 0, the last pixel skips the last tap of every three.
+	left, right int
+	// If inner is not 0, a row ends in the middle of the tile. The pixels on both sides of that boundary then skip
+	// their padding taps, as with right and left.
+	inner  int
+	threes int // If threes is not 0, the filter taps come in groups of three adjacent columns.
+	// prefetchX and prefetchY point to memory that will soon be read and written, which the kernel prefetches.
+	prefetchX, prefetchY         unsafe.Pointer
+	prefetchXStep, prefetchYStep uintptr // These steps advance the two prefetch addresses as the kernel moves along k.
 }
 
-// weigh holds the arguments of the kernel for the gradient of weights, which continues the
-// sums of some taps over the output elements of images, line by line. Distances are in
-// bytes.
+// weigh holds the arguments of the kernel for the weight gradient of a convolution. For a few filter taps, the kernel
+// accumulates x*dy over the output pixels of some images, row by row. All distances are in bytes.
 type weigh struct {
-	image    unsafe.Pointer // the place of the first output element; tap i lies offsets[i] after it
-	offsets  unsafe.Pointer // one int32 per tap
-	line     int            // length of a line of output elements
-	lineGap  int            // from the end of a line to the next, in the image
-	lines    int            // of an image
-	imageGap int            // from the end of an image, after a lineGap, to the next
+	image    unsafe.Pointer // image is the input position of the first output pixel. Filter tap i reads image + offsets[i].
+	offsets  unsafe.Pointer // offsets points to one int32 per filter tap.
+	line     int            // line is the length of an output row.
+	lineGap  int            // lineGap is the distance in the input from the end of one row to the start of the next.
+	lines    int            // lines is the number of output rows per image.
+	imageGap int            // imageGap is the distance to the next image, after the lineGap of the last row.
 	images   int
-	dy       unsafe.Pointer // one or two vectors per output element
-	sums     unsafe.Pointer // one or two vectors per tap
-	load     int            // not 0: continue the chains in sums
+	dy       unsafe.Pointer // dy points to one or two vectors of channels per output pixel.
+	sums     unsafe.Pointer // sums points to one or two vectors of channels per filter tap.
+	load     int            // If load is not 0, the kernel adds to sums instead of starting from zero.
 
-	// What to prefetch meanwhile.
+	// ahead is the first address that the kernel prefetches while it computes.
 	ahead     uintptr
-	aheadStep int // to the next address, for every 4 output elements
+	aheadStep int // aheadStep is added to the prefetch address after every 4 output pixels.
 }
 
-// transform holds the arguments of a Winograd transform, which computes M·X·Mᵀ for n tiles X
-// of a channel block, first M·X. An element is a chain of fused multiply-adds over the
-// coefficients that are not zero, descending, which begins with a product. Distances are in bytes.
+// transform holds the arguments of a Winograd transform kernel. It computes (M·X)·Mᵀ for n tiles X, each with 16
+// interleaved channels. Every sum skips the zero coefficients of M and visits the others in descending order. The first
+// term is a plain product, and the rest are fused multiply-adds. All distances are in bytes.
 type transform struct {
 	src, dst         unsafe.Pointer
-	srcNext, dstNext int            // from tile to tile
-	from, to         unsafe.Pointer // int32: where the elements of a tile lie, row by row
-	matrix           *winogradMatrix
-	temp             unsafe.Pointer // room for M·X
-	n                int
+	srcNext, dstNext int // srcNext and dstNext are the distances between tiles.
+	// from and to point to the int32 offsets of a tile's elements in src and dst, in row-major order.
+	from, to unsafe.Pointer
+	matrix   *winogradMatrix
+	temp     unsafe.Pointer // temp is scratch memory for M·X.
+	n        int
 }
 
-// stencil holds the arguments of the kernel for depthwise convolutions. For a channel block it
-// computes y[outs[i]] as a chain over k of x[ins[i]+taps[k]] * w[k]. Offsets are int32, in bytes.
+// stencil holds the arguments of the depthwise convolution kernel. For 16 interleaved channels, the kernel sets
+// y[outs[i]] to the sum over k of x[ins[i]+taps[k]] * w[k], using fused multiply-adds. All offsets are int32 and in
+// bytes.
 type stencil struct {
 	x, w, y         unsafe.Pointer
 	ins, outs, taps unsafe.Pointer
-	groups          int // of stencilGroup chains; at least 1
+	groups          int // groups is the number of outputs divided by stencilGroup. It is at least 1.
 	k               int
-	load            int // not 0: continue the chains in y
+	load            int // If load is not 0, the sums start from the values in y.
 
-	// Before each group, kernels may prefetch that many cache lines at two addresses, which they advance.
+	// Before each group of outputs, the kernel may prefetch linesX cache lines at aheadX and linesY cache lines at
+	// aheadY. It advances both addresses.
 	aheadX, aheadY uintptr
 	linesX, linesY int
 }
 
-// pack holds the arguments of a copy into a panel: n rows of dst. Each copy reads only some
-// of the fields.
+// pack holds the arguments of the kernels that copy or transpose data into a panel. They write n rows of dst. Each
+// kernel reads only some of the fields.
 type pack struct {
 	dst, src         unsafe.Pointer
 	dstStep, srcStep uintptr
-	first, second    int            // taps: bytes from src; panels, turn: first is the number of panels or groups
-	mask, mask2      unsafe.Pointer // taps: 8 words each
-	rows             unsafe.Pointer // transpose: 8 pointers
-	offsets          unsafe.Pointer // taps, gather: one int32 per row, in bytes
-	columns          unsafe.Pointer // gather: 8 int32, in bytes
+	// For the taps kernel, first and second are byte offsets from src. For the panels and turn kernels, first is the
+	// number of panels or groups.
+	first, second    int
+	mask, mask2      unsafe.Pointer // For the taps kernel, mask and mask2 each point to 8 words.
+	rows             unsafe.Pointer // rows points to the 8 source pointers of the transpose kernel.
+	offsets          unsafe.Pointer // offsets points to one int32 byte offset per row, for the taps and gather kernels.
+	columns          unsafe.Pointer // columns points to 8 int32 byte offsets, for the gather kernel.
 	n                int
-	dstNext, srcNext uintptr // turn: to the next 16 columns
-	ahead            uintptr // turn: what to prefetch meanwhile, 4 lines for every 8 rows
-	aheadStep        int     // to the next address
+	dstNext, srcNext uintptr // dstNext and srcNext are the distances between the turn kernel's groups of 16 columns.
+	ahead            uintptr // ahead is where the turn kernel prefetches, 4 cache lines for every 8 rows.
+	aheadStep        int     // aheadStep is the increment of the prefetch address.
 }
 
-// vector holds the arguments of an elementwise kernel: inputs x to b, outputs p, q, r,
-// scalars as bits, and 16 strided partial results for each of up to two reductions. Kernels
-// continue from the partial results that are there: element i goes to partial result i mod
-// 16.
+// vector holds the arguments of an elementwise kernel over n elements. The inputs are x, y, z, u, a and b, and the
+// outputs are p, q and r. s0 to s8 hold the bits of scalar arguments.
+//
+// A kernel can also compute up to two reductions. part0 and part1 hold their 16 strided partial results: element i goes
+// to partial result i mod 16. Kernels continue from the existing values, so the caller must initialize them.
 type vector struct {
 	n          int
 	x, y, z, u unsafe.Pointer
@@ -171,88 +189,91 @@ type vector struct {
 	part0, part1 [16]float32
 }
 
-// vectorTile holds the arguments of an elementwise kernel that runs over several rows, at least one. A chain of
-// such kernels works on a tile that stays in L1, and each row costs a few instructions instead of a call.
+// vectorTile holds the arguments of an elementwise kernel that processes one or more rows per call. Each extra row then
+// costs a few instructions instead of a function call. Several such kernels run in sequence on a tile of rows that
+// stays in L1.
 type vectorTile struct {
-	vector // of the first row
+	vector // The embedded vector holds the arguments for the first row.
 	rows   int
-	growth int // of n, from row to row
+	growth int // growth is added to the row length n after each row.
 
-	// The bytes from row to row. Where they are 0, all rows share an input.
+	// These are the distances between rows, in bytes. A step of 0 makes all rows share the same input.
 	xStep, yStep, zStep, uStep, pStep uintptr
-	// Arrays with a number for each row: the scalars s0 and s1, and the result of the reduction.
+	// These point to arrays with one value per row. ofRow0 and ofRow1 supply the scalars s0 and s1, and totals receives
+	// the result of the reduction.
 	ofRow0, ofRow1, totals unsafe.Pointer
 }
 
-// wideTile is a kernel for tiles of vecs vectors.
+// wideTile is a matrix product kernel together with the width of its tiles, in vectors.
 type wideTile struct {
 	vecs int
 	run  func(*tile)
 }
 
-// kernels is one implementation of the inner loops. available lists those that this machine
-// can run, slowest first. Tests run all of them.
+// kernels holds the inner loops for one instruction set. The function available lists the sets that this machine can
+// run, and tests run all of them.
 type kernels struct {
 	name string
-	// width is the number of float32 in a vector, rows the largest number of rows in a
-	// tile. Panels of B have one vector or two.
+	// width is the number of float32 values in a SIMD vector, and rows is the maximum number of rows in a tile. A panel
+	// of B is one or two vectors wide.
 	width, rows int
 
-	// tile[v-1][r-1] computes tiles of r rows and v vectors in float32. lane does so for
-	// each lane separately, scales and rounds the results, and adds the integers to C.
+	// tile[v-1][r-1] computes float32 tiles of a matrix product that are r rows tall and v vectors wide. The kernels in
+	// lane compute the same tiles separately for each lane (slice of the batch), quantize them, and add the integers to
+	// C.
 	tile, lane [2][]func(*tile)
 
-	// wide[r-1] computes tiles of r rows, widest first, from a B that is read where it is.
-	// All vectors must be whole. It may be nil.
+	// wide[r-1] lists the kernels for tiles of r rows that read B in place, widest first. They do not support partly
+	// filled vectors. wide may be nil.
 	wide [][]wideTile
 
-	// transposed[r-1] computes 32 columns of r rows from a B whose columns lie bRow apart, over
-	// a multiple of width of k. It reads only a, aRow, b, bRow, c, cRow, k and load, and may
-	// prefetch as many bytes as it reads of B from aheadAddr on. transposedBF16 does the same
-	// for a B of bfloat16, over a multiple of 2*width of k. Both may be nil.
+	// transposed[r-1] computes r rows and 32 columns of C from a transposed B, whose columns are bRow bytes apart. k
+	// must be a multiple of width. The kernel reads only the fields a, aRow, b, bRow, c, cRow, k and load. Starting at
+	// aheadAddr, it may prefetch as many bytes as it reads from B.
+	//
+	// transposedBF16 is the same for a bfloat16 B, and needs k to be a multiple of 2*width. Both may be nil.
 	transposed, transposedBF16 []func(*tile)
 
-	// held[t][n-1] computes panels that are one vector wide, over n steps of k; tile.k is
-	// the number of rows here. aCol is 4, and there is neither rowBias nor mask. For t = 1
-	// the columns of B lie bRow apart. It may be nil.
+	// held[t][n-1] keeps n rows of B in registers, and computes panels of C that are one vector wide. For these
+	// kernels, tile.k is the number of rows of A. They require aCol to be 4, and support neither rowBias nor a column
+	// mask. t is 1 for a transposed B, whose columns are bRow bytes apart. The slices may be nil.
 	held [2][]func(*tile)
 
-	// narrow[r-1][c-1] computes c columns of panels of r rows as strided sums over k.
-	// Kernels with more rows have at most as many columns.
+	// narrow[r-1][c-1] computes r rows and c columns of C at a time, with 16 strided partial sums along k for each
+	// element. A kernel with more rows never supports more columns.
 	narrow [][]func(*narrow)
 
-	// direct[r-1] computes tiles of r rows from taps in an image, with 1, 2 or 4 vectors of
-	// a line; the last may be missing. It may be nil.
+	// direct[r-1] lists the convolution kernels for r output channels that read the image in place. They cover 1, 2 and
+	// 4 vectors of an output row, and the last kernel may be missing. direct may be nil.
 	direct [][]func(*tile)
 
-	// weight continues the sums of taps: weight[v-1][r-1] for r taps and v vectors of
-	// output channels, weight[2][r-1] for r groups of three taps side by side and one
-	// vector. Lines for the latter have at least two elements.
+	// weight holds the kernels for the weight gradient of a convolution. weight[v-1][r-1] handles r filter taps and v
+	// vectors of output channels. weight[2][r-1] handles r groups of three adjacent taps and one vector, and needs
+	// output rows of at least two pixels.
 	weight [3][]func(*weigh)
 
-	// across[v-1][p-1] computes tiles of p places and v vectors of channels. It may be nil.
+	// across[v-1][p-1] computes convolution tiles of p pixels and v vectors of output channels. The slices may be nil.
 	across [2][]func(*across)
 
-	// winograd[i] is the transform with winogradMatrices[i].
+	// winograd[i] applies the Winograd transform whose matrix is winogradMatrices()[i].
 	winograd  [winogradTransforms]func(*transform)
 	depthwise func(*stencil)
 
-	// masks[n] selects the first n elements of a vector, masks8[n] those of the vectors
-	// that pack uses.
+	// masks[n] selects the first n elements of a SIMD vector. masks8[n] does the same for the 8-element vectors that
+	// the packing kernels use.
 	masks  *[17]unsafe.Pointer
 	masks8 *[17]unsafe.Pointer
 
-	// copy[v-1] copies n rows of v vectors of 8. Missing elements become +0.
+	// copy[v-1] copies n rows of v vectors with 8 elements each. Elements that the mask excludes are set to +0.
 	copy [4]func(*pack)
-	// panels copies n rows of pack.first panels of B that lie side by side.
+	// panels packs n rows of several adjacent panels of B. pack.first is the number of panels.
 	panels func(*pack)
 	// transpose sets dst[k][j] = rows[j][k] for 8 columns j.
 	transpose func(*pack)
-	// turn does what transpose does, for groups of 16 columns whose rows lie srcStep apart.
-	// It may be nil.
+	// turn transposes groups of 16 source rows, which are srcStep bytes apart, into columns of dst. It may be nil.
 	turn func(*pack)
-	// taps sets dst[k][j] = src[first+offsets[k]+4j] for the columns of mask, the same with
-	// second for those of mask2, and +0 for all others.
+	// taps sets dst[k][j] = src[first+offsets[k]+4j] for the columns j that mask selects. For the columns that mask2
+	// selects, it uses second instead of first. All other columns become +0.
 	taps func(*pack)
 	// line[v-1] sets dst[k][j] = src[first+offsets[k]+4j] for v*8 columns.
 	line [2]func(*pack)
@@ -260,18 +281,18 @@ type kernels struct {
 	gather func(*pack)
 
 	vectors
-	// sum64 adds n runs of 16 float32 in x to 16 float64 in p. squares64 adds their
-	// squares.
+	// sum64 adds n runs of 16 float32 values from x to the 16 float64 partial sums in p. squares64 adds their squares
+	// instead.
 	sum64, squares64 func(*vector)
-	// columns adds rows of x to n elements of p, columnProducts the rounded products of
-	// rows of x and y. There are s1 rows, at least one, which lie s0 bytes apart.
+	// columns adds the rows of x to the n column sums in p. columnProducts adds the rounded products of the rows of x
+	// and y instead. s1 is the number of rows, at least 1, and s0 is the distance between rows in bytes.
 	columns, columnProducts func(*vector)
-	// philox writes the words of n times 8 blocks: see Engine.words.
+	// philox generates 8*n blocks of Philox random words; see worker.words.
 	philox func(*vector)
 
 	int8 *int8Kernels
 
-	// peak runs n rounds of 24 fused multiply-adds of vectors.
+	// peak runs n rounds of 24 vector fused multiply-adds, to measure the peak throughput.
 	peak func(*pack)
 
 	limits

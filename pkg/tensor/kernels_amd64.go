@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// available lists what this machine can run, slowest first.
+// available lists the kernel sets that this machine can run, slowest first.
 func available() []*kernels {
 	all := []*kernels{portable()}
 	if cpu.X86.HasAVX2 && cpu.X86.HasFMA {
@@ -54,7 +54,8 @@ func avx512() *kernels {
 	return k
 }
 
-// limitsAMD64 returns the limits for the L2 of this processor, which the threads of a core share.
+// limitsAMD64 returns the block sizes for this processor's L2 cache, which is divided among the hardware threads of a
+// core.
 func limitsAMD64() limits {
 	return usualLimits().forL2(cpuid.CPU.Cache.L2 / max(cpuid.CPU.ThreadsPerCore, 1))
 }
@@ -70,7 +71,7 @@ func (k *kernels) packs() {
 	k.transpose, k.taps, k.gather = packTranspose_avx2, packTaps_avx2, packGather_avx2
 }
 
-// masks8 returns masks as vectors of 8 words, the first n of them all ones.
+// masks8 returns the masks for AVX2. Entry n points to 8 words, of which the first n have all bits set.
 func masks8() *[17]unsafe.Pointer {
 	words := new([16]int32)
 	for i := range 8 {
@@ -83,7 +84,7 @@ func masks8() *[17]unsafe.Pointer {
 	return m
 }
 
-// masks16 returns masks as words of 16 bits, the first n of them set.
+// masks16 returns the masks for AVX-512. Entry n points to a uint16 whose lowest n bits are set.
 func masks16() *[17]unsafe.Pointer {
 	m := new([17]unsafe.Pointer)
 	for n := range m {

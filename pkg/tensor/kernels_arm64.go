@@ -2,15 +2,16 @@
 
 package tensor
 
-// available lists what this machine can run, slowest first. All of its kind have NEON with
-// fused multiply-adds.
+// available lists the kernel sets that this machine can run, slowest first. Every arm64 CPU has NEON with fused
+// multiply-adds, so no feature check is needed.
 func available() []*kernels { return []*kernels{portable(), neon()} }
 
-// neon returns the kernels for NEON. Their vectors are pairs of registers, and masks are
-// numbers of elements, so that plain Go can do what has no kernel.
+// neon returns the kernels for NEON. They treat a pair of registers as one vector of 8 floats, and represent masks as
+// element counts. That matches the portable kernels, so pure Go can fill in wherever there is no NEON kernel.
 //
-// In llvm-mca's simulation of Neoverse N1, Neoverse V1 and Apple M1, with all data in L1, the inner loops of products and
-// convolutions reach 84 to 100 % of the peak. Those for one row, few columns or one channel reach 45 to 91 %.
+// In llvm-mca's simulation of Neoverse N1, Neoverse V1 and Apple M1, with all data in L1, the inner loops of products
+// and convolutions reach 84 to 100 % of peak throughput. The loops for one row, few columns or one channel reach 45 to
+// 91 %.
 func neon() *kernels {
 	k := portable()
 	k.name, k.rows, k.limits = "neon", 6, limitsARM64()
@@ -30,9 +31,8 @@ func neon() *kernels {
 	return k
 }
 
-// limitsARM64 returns the limits for processors with 64 KiB of L1 and 1 MiB of L2 for a core,
-// as Neoverse N1 and V1 have. Blocks take half of a cache, because no measurement says that
-// more is better.
+// limitsARM64 returns the block sizes for cores with 64 KiB of L1 and 1 MiB of L2, such as Neoverse N1 and V1. Blocks
+// take half of a cache, because no measurement has shown that larger ones are faster.
 func limitsARM64() limits {
 	l := usualLimits()
 	l.blockA, l.blockDepth, l.manyN = 1<<17, 512, 256

@@ -5,31 +5,36 @@ import (
 	"unsafe"
 )
 
-// eights holds rows of B as float64, eight columns wide: the operands of eight chains of
-// fused multiply-adds.
+// eights emulates float32 fused multiply-adds in pure Go, for eight sums at once. It holds rows of eight columns of B,
+// converted to float64.
 //
-// A step of a chain rounds x*y + z to float32 once. The product of two float32 is exact
-// in float64, so a step multiplies, adds in float64 and converts to float32. That rounds
-// twice, which is wrong in two cases only:
+// A fused multiply-add rounds x*y + z to float32 only once. The product of two float32 values is exact in float64, so
+// the fast emulation multiplies and adds in float64, and then converts to float32. That rounds twice, which gives a
+// wrong result in only two cases:
 //
-//   - The float64 sum lies half way between two float32, but the exact sum does not.
-//   - The result is subnormal. Even then it is right if x*y and z are multiples of
-//     2^-178, because a float64 holds every such sum below 2^-126.
+//   - The float64 sum lies exactly halfway between two float32 values, but the exact sum does not.
+//   - The result is subnormal. Even then it is correct if x*y and z are multiples of
+//     2^-178, because a float64 can represent every such sum below 2^-126.
 //
-// quick tests every sum for the first case and every element of A for the second. Both
-// are so rare that it gives up when it meets one, and exact repeats all steps.
+// The method quick checks every sum for the first case, and every element of A for the second. Both cases are so rare
+// that quick simply gives up when it finds one, and the slower method exact then redoes all steps.
 type eights struct {
 	rows [eightsDeep][8]float64
-	n    int    // number of rows in use
-	low  uint32 // elements of A with bits below low/2, except 0, may lead to the second case
+	n    int // number of rows in use
+	// low is the threshold for tiny inputs. A nonzero element of A whose magnitude bits are below low/2 may cause a
+	// wrongly rounded subnormal result.
+	low uint32
 }
 
-// eightsDeep is the number of rows that stay in the first-level cache.
+// eightsDeep is the number of rows of B that the portable kernels convert to float64 at once. This many rows stay in
+// L1.
 const eightsDeep = 64
 
-// load converts n rows of B. The first begins at bytes after b; they lie step bytes apart.
+// load converts n rows of B to float64. The first row is at byte offset at from b, and the rows are step bytes apart.
 func (e *eights) load(b unsafe.Pointer, at, step uintptr, n int) {
-	least := uint32(math.MaxUint32) // twice the bits of the least |x| above 0, minus 1
+	// least tracks the smallest nonzero magnitude, as 2*bits - 1. Doubling drops the sign, and subtracting 1 wraps zero
+	// around to the maximum.
+	least := uint32(math.MaxUint32)
 	for i := range e.rows[:n] {
 		from, row := unsafe.Add(b, at+uintptr(i)*step), &e.rows[i]
 		x, w := (*[8]float32)(from), (*[8]uint32)(from)
@@ -40,22 +45,24 @@ func (e *eights) load(b unsafe.Pointer, at, step uintptr, n int) {
 		least = min(least, min(left, right))
 	}
 	e.n = n
-	// With the exponents x and y, a product is a multiple of 2^(x+y-300).
+	// If two float32 values have the biased exponents x and y, their product is a multiple of 2^(x+y-300). Find the
+	// smallest x for which all products are multiples of 2^-178.
 	e.low = 0
 	if y := least >> 24; y < 300-178 {
 		e.low = (300 - 178 - y) << 24
 	}
 }
 
-// chains continues eight chains with one element of A per row. The first lies at bytes
-// after a; they are step bytes apart.
+// chains multiplies each loaded row of B by one element of A, and adds the products to the eight sums in s with fused
+// multiply-adds. The first element is at byte offset at from a, and the elements are step bytes apart.
 func (e *eights) chains(s *[8]float32, a unsafe.Pointer, at, step uintptr) {
 	if !e.quick(s, a, at, step) {
 		e.exact(s, a, at, step)
 	}
 }
 
-// quick does what chains does, or returns false and leaves s unchanged if a sum may be wrong.
+// quick is the fast path of chains. If double rounding might have made any sum wrong, it returns false and leaves s
+// unchanged.
 func (e *eights) quick(s *[8]float32, a unsafe.Pointer, at, step uintptr) bool {
 	s0, s1, s2, s3 := float64(s[0]), float64(s[1]), float64(s[2]), float64(s[3])
 	s4, s5, s6, s7 := float64(s[4]), float64(s[5]), float64(s[6]), float64(s[7])
@@ -96,8 +103,8 @@ func (e *eights) quick(s *[8]float32, a unsafe.Pointer, at, step uintptr) bool {
 	return true
 }
 
-// round returns p + z rounded to float32, and false if that is wrong because the exact sum
-// does not lie half way between two float32.
+// round returns p + z rounded to float32. ok is false if double rounding may have changed the result, which happens if
+// the float64 sum is inexact and lies halfway between two float32 values.
 func round(p, z float64) (s float64, ok bool) {
 	s = p + z
 	if math.Float64bits(s)&halfMask == halfBit && (s-z != p || s-p != z) {
@@ -106,7 +113,7 @@ func round(p, z float64) (s float64, ok bool) {
 	return float64(float32(s)), true
 }
 
-// exact does what chains does, for all operands.
+// exact is the slow path of chains, which rounds correctly for all operands.
 func (e *eights) exact(s *[8]float32, a unsafe.Pointer, at, step uintptr) {
 	for i := range e.rows[:e.n] {
 		x := float64(*at32(a, at+uintptr(i)*step))

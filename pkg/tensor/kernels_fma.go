@@ -8,11 +8,11 @@ func fma32(x, y, z float32) float32 {
 	return float32(add32(float64(float64(x)*float64(y)), float64(z)))
 }
 
-// add32 returns p + z, rounded once to float32.
+// add32 returns p + z, correctly rounded to float32.
 //
-// The sum s is rounded to 53 bits; rounding it once more to 24 is wrong only if
-// s is a tie between two float32 without being exact, or if the result is
-// subnormal. Both are rare and left to addOdd.
+// The float64 sum has already been rounded to 53 bits. Rounding it again to 24 bits is wrong only if the sum is inexact
+// and lies halfway between two float32 values, or if the result is subnormal. Both cases are rare, and addOdd handles
+// them.
 func add32(p, z float64) float64 {
 	s := p + z
 	if b := math.Float64bits(s); b&halfMask != halfBit && b<<1 >= minNormal {
@@ -22,14 +22,14 @@ func add32(p, z float64) float64 {
 }
 
 const (
-	halfMask  = 1<<29 - 1          // the bits of a float64 beyond those of a float32
-	halfBit   = 1 << 28            // what they are in a tie
-	minNormal = (1023 - 126) << 53 // bits of 2^-126, without the sign
+	halfMask  = 1<<29 - 1          // halfMask selects the mantissa bits that a float64 has and a float32 lacks.
+	halfBit   = 1 << 28            // halfBit is the value of these bits halfway between two float32 values.
+	minNormal = (1023 - 126) << 53 // minNormal is the float64 bits of 2^-126, shifted left to drop the sign.
 )
 
-// addOdd rounds the sum to odd before it rounds to float32: it sets the last bit of a sum
-// that is not exact, so that no false tie can arise. The error of the sum follows from
-// Knuth's two-sum.
+// addOdd returns p + z, correctly rounded to float32, in all cases. It first rounds the float64 sum to odd: if the sum
+// is inexact, it picks the neighbor whose last bit is 1, so that the sum cannot look like a tie. Knuth's two-sum
+// algorithm provides the rounding error.
 func addOdd(p, z float64) float64 {
 	s := float64(p + z)
 	b := math.Float64bits(s)

@@ -2,5 +2,5 @@
 
 package tensor
 
-// available lists what this machine can run.
+// available lists the kernel sets that this machine can run. This build has only the portable set.
 func available() []*kernels { return []*kernels{portable()} }

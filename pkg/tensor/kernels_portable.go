@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// portable returns the implementation in plain Go, for machines without the assembly.
+// portable returns the kernels that are written in pure Go, for machines that cannot run the assembly.
 func portable() *kernels {
 	k := &kernels{name: "portable", width: 8, rows: 8, masks: counts(), masks8: counts()}
 	for v := range k.tile {
@@ -38,7 +38,7 @@ func portable() *kernels {
 	return k
 }
 
-// counts returns masks that are simply numbers of elements.
+// counts returns the masks for the portable kernels. Entry n simply points to the integer n.
 func counts() *[17]unsafe.Pointer {
 	m := new([17]unsafe.Pointer)
 	for n := range m {
@@ -49,7 +49,7 @@ func counts() *[17]unsafe.Pointer {
 
 func at32(p unsafe.Pointer, offset uintptr) *float32 { return (*float32)(unsafe.Add(p, offset)) }
 
-// columns returns the number of columns of a tile that exist.
+// columns returns the number of valid columns in a tile that is vecs vectors wide.
 func (t *tile) columns(vecs int) int {
 	if t.mask == nil {
 		return 8 * vecs
@@ -57,8 +57,8 @@ func (t *tile) columns(vecs int) int {
 	return 8*(vecs-1) + *(*int)(t.mask)
 }
 
-// run computes all elements of the panels; see kernels.tile. The chains stop after
-// eightsDeep steps of k and continue from C, so that rows of B are converted once.
+// run is the pure Go implementation of the matrix product kernel, kernels.tile. It processes eightsDeep steps of k at a
+// time and keeps the sums in C in between, so that each row of B is converted to float64 only once.
 func (t *tile) run(rows, vecs int) {
 	var e eights
 	for v := uintptr(0); v < uintptr(vecs); v++ {
@@ -84,8 +84,8 @@ func (t *tile) run(rows, vecs int) {
 	}
 }
 
-// end adds the biases, which lie col and row bytes after the first ones, to elements of a
-// row and applies max(0, x).
+// end adds the biases to the finished sums s of one row, and applies the ReLU if requested. col and row are byte
+// offsets into the column biases and the row biases.
 func (t *tile) end(s []float32, col, row uintptr) {
 	for j := range s {
 		if t.colBias != nil {
@@ -100,7 +100,7 @@ func (t *tile) end(s []float32, col, row uintptr) {
 	}
 }
 
-// run computes one column of panels of one row; see kernels.narrow.
+// run is the pure Go implementation of kernels.narrow. It computes one column of C, one row at a time.
 func (n *narrow) run() {
 	for i := range uintptr(n.panels) {
 		var p [sums]float32
@@ -121,7 +121,7 @@ func (n *narrow) run() {
 	}
 }
 
-// add continues the partial sums of one row over depth more steps of k, at most 16.
+// add accumulates the next depth products of one row, at most 16, in the partial sums p.
 func (n *narrow) add(p *[sums]float32, a, at uintptr, depth int) {
 	for k := range p {
 		var x, y float32
@@ -132,7 +132,7 @@ func (n *narrow) add(p *[sums]float32, a, at uintptr, depth int) {
 	}
 }
 
-// run continues all sums; see kernels.weight.
+// run is the pure Go implementation of kernels.weight, which accumulates the weight gradient of a convolution.
 func (g *weigh) run(taps, vecs int) {
 	var e eights
 	sums, offsets := unsafe.Slice((*[8]float32)(g.sums), taps*vecs), unsafe.Slice((*int32)(g.offsets), taps)
@@ -157,7 +157,8 @@ func (g *weigh) run(taps, vecs int) {
 	}
 }
 
-// runLanes computes all elements of the panels for each lane; see kernels.lane.
+// runLanes is the pure Go implementation of kernels.lane. It computes the tiles separately for each lane (slice of the
+// batch), quantizes them, and adds the integers to C.
 func (t *tile) runLanes(rows, vecs int) {
 	var e eights
 	first, tops := 0, unsafe.Slice((*[16]uint32)(t.laneMax), t.lanes)
@@ -180,8 +181,8 @@ func (t *tile) runLanes(rows, vecs int) {
 	}
 }
 
-// addLane adds the scaled and rounded sums of a lane to integers, and raises top to the
-// greatest of them.
+// addLane scales and rounds the sums s, and adds them to the integers c. It also raises *top to the largest magnitude
+// in s, as float32 bits.
 func (t *tile) addLane(c []int32, s *[8]float32, top *uint32) {
 	scale := math.Float32frombits(uint32(t.scale))
 	for j, v := range s[:len(c)] {

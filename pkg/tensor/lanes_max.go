@@ -2,22 +2,25 @@ package tensor
 
 import "math"
 
-// laneWidth is the number of partial maxima of a lane.
+// laneWidth is the number of partial maxima that kernels keep while they track the largest gradient magnitude of a lane
+// (slice of the batch).
 const laneWidth = 16
 
-// topsJob runs a job whose parts raise the partial maxima of lanes in worker.tops. Each thread reduces
-// its own, so the caller reads one number for each thread and lane.
+// topsJob wraps a job that quantizes gradients, and collects the largest gradient magnitude of each lane (slice of the
+// batch). The wrapped job leaves partial maxima in worker.tops. Each thread reduces its own, so the caller has to read
+// only one value per thread and lane.
 type topsJob struct {
 	job
 	lanes  int
-	maxima []uint32 // (threads, stride); zeros between jobs
-	stride int      // whole cache lines
+	maxima []uint32 // maxima has the shape (threads, stride). It is all zeros between jobs.
+	stride int      // stride is lanes, rounded up to whole cache lines.
 }
 
-// runLanes runs parts 0 to n-1 of j, and raises top to the maxima of their lanes. top is empty if they have none.
+// runLanes runs the parts 0 to n-1 of j, a job that computes gradients. It raises top[i] to the largest magnitude in
+// the gradient of lane i. top is empty if the job records no maxima.
 func (e *Engine) runLanes(j job, n int, top []float32) {
 	t, threads := &e.topsJob, len(e.pool.workers)
-	if t.job != nil { // a part has panicked
+	if t.job != nil { // The previous job panicked and may have left stale maxima behind.
 		t.maxima = nil
 	}
 	t.job, t.lanes, t.stride = j, len(top), pieces(len(top), 1, cacheLine/4)
@@ -52,7 +55,7 @@ func (t *topsJob) part(w *worker, i int) {
 	}
 }
 
-// maxima returns Max for that many lanes, or nothing if g has no integers.
+// maxima returns the first lanes elements of g.Max, or nil if g is not an integer gradient.
 func (g *Grad) maxima(lanes int) []float32 {
 	if g.Int == nil {
 		return nil

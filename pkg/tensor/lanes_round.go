@@ -6,36 +6,38 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// Rounding quantizes the gradient of each lane with stochastic rounding, which is unbiased:
+// Rounding quantizes the gradient of each lane (a fixed slice of the batch) with stochastic rounding, which is
+// unbiased:
 //
 //	Int += (round(g*Scale) + r) >> RoundingBits, clipped to [-Limit, Limit]
 //
-// r is random, 0 <= r < 1<<RoundingBits. It depends on the stream of the lane, on Base and on
-// the place of the element, so it does not matter who owns which lane.
+// r is a random integer with 0 <= r < 1<<RoundingBits. It depends only on the lane's stream, on Base and on the index
+// of the element, so the result does not depend on which worker computes the lane.
 type Rounding struct {
 	Limit   int             // at most 1<<18
-	Streams []philox.Stream // one per local lane
-	Base    uint64          // the first block in the streams; there is one for 4096 elements
-	// Deferred, if it is not nil, has a buffer per local lane. Operations then add round(g*Scale)
-	// to that buffer and leave Int alone, for callers that choose the scale after seeing all lanes.
+	Streams []philox.Stream // Streams has one random stream per local lane.
+	Base    uint64          // Base is the first random block to use in each stream. Every 4096 elements use one block.
+	// Deferred, if set, has one buffer per local lane (slice of the batch). Operations then add round(g*Scale) to that
+	// lane's buffer and leave Int unchanged. This is for callers that choose the final scale after they have seen all
+	// lanes.
 	Deferred [][]int32
 }
 
 // RoundingBits is the number of bits that Rounding drops.
 const RoundingBits = 12
 
-// The random numbers of a run of elements are a run of one table, from a random place on,
-// plus a random number. To draw all of them anew would take longer than to compute many a
-// gradient.
+// Generating a fresh random number for every element would often take longer than computing the gradient. Stochastic
+// rounding therefore reads a fixed table of roundTable random numbers. Each run of roundRun elements starts at a random
+// position in that table, and adds a random offset to the entries.
 const (
 	roundRun   = 4096
 	roundTable = 1 << 16
 )
 
-// laneAdder adds the gradients of lanes to a Grad with integers, on any thread.
+// laneAdder quantizes per-lane gradients and adds them to an integer Grad. Any thread may use it.
 type laneAdder struct {
 	*Grad
-	table []uint32 // of random numbers, if lanes are rounded
+	table []uint32 // table holds the random numbers for stochastic rounding.
 }
 
 func (e *Engine) adder(dst *Grad) laneAdder {
@@ -46,9 +48,11 @@ func (e *Engine) adder(dst *Grad) laneAdder {
 	return laneAdder{dst, e.roundTable}
 }
 
-// add quantizes g, the gradient of a lane from element origin of the parameter on, and adds it to Int from element
-// at on. Random numbers depend on origin, so a sparse gradient equals a dense one. It returns the maximum of top and
-// the bits of |g|.
+// add quantizes g, a piece of one lane's gradient, and adds it to Int starting at index at. It returns the largest
+// magnitude in g as float32 bits, or top if that is greater.
+//
+// origin is the index of g's first element within the whole parameter. The random numbers depend on origin instead of
+// at, so that a sparse gradient is rounded exactly like a dense one.
 func (a laneAdder) add(w *worker, lane, origin, at int, g []float32, top uint32) uint32 {
 	switch {
 	case a.Round == nil:
@@ -67,17 +71,18 @@ func (a laneAdder) add(w *worker, lane, origin, at int, g []float32, top uint32)
 	return top
 }
 
-// rounder rounds the gradient of one lane.
+// rounder applies stochastic rounding to the gradient of one lane (slice of the batch).
 type rounder struct {
 	laneAdder
 	lane   int
-	run    int // whose random numbers these are, or -1
+	run    int // run is the index of the run of roundRun elements for which random was drawn, or -1.
 	random [4]uint32
 }
 
 func (a laneAdder) rounder(lane int) rounder { return rounder{laneAdder: a, lane: lane, run: -1} }
 
-// round adds fine, the gradient from element at on, to sums, a part of Int, and clears it.
+// round stochastically rounds the full-precision integers in fine, adds them to sums, and clears fine. at is the index
+// of fine's first element within the whole parameter.
 func (r *rounder) round(w *worker, at int, sums, fine []int32) {
 	for len(fine) > 0 {
 		if r.run != at/roundRun {

@@ -1,15 +1,17 @@
 package tensor
 
-// If a gradient is too small for the threads, they also divide its lanes. Each lane then has floats of its own,
-// which a second job quantizes and adds up.
+// If a gradient is too small to keep all threads busy, the threads also divide the lanes (slices of the batch). Each
+// lane's gradient is then computed in its own float32 buffer, and a second job quantizes these buffers and adds them
+// up.
 
-// maxLaneSums bounds the floats of several lanes.
+// maxLaneSums is the maximum total number of floats in the per-lane gradient buffers.
 const maxLaneSums = 1 << 23
 
-// zeroBuffer is memory that its users clear again while it is in their caches.
+// zeroBuffer is a scratch buffer that is all zeros between uses. Its users clear it again as they consume it, while it
+// is still in their caches.
 type zeroBuffer struct {
 	data  []float32
-	taken bool // a panic may have left it dirty
+	taken bool // taken is true while the buffer is in use. If take finds it set, a panic may have left the buffer dirty.
 }
 
 func (z *zeroBuffer) take(n int) []float32 {
@@ -22,7 +24,8 @@ func (z *zeroBuffer) take(n int) []float32 {
 
 func (z *zeroBuffer) giveBack() { z.taken = false }
 
-// sumLanes adds the gradients of some lanes, from first on, to dst. It gives their memory back to e.zeros.
+// sumLanes quantizes the float32 gradients of consecutive lanes, starting with lane first, and adds them to dst.
+// gradients must come from e.zeros, to which it is returned cleared.
 func (e *Engine) sumLanes(dst *Grad, first, lanes int, gradients []float32) {
 	s := &e.laneSums
 	*s = laneSumJob{e.adder(dst), first, gradients, len(gradients) / lanes, threadsFor(len(gradients), e.k.eachPart, e.threads)}
@@ -31,10 +34,11 @@ func (e *Engine) sumLanes(dst *Grad, first, lanes int, gradients []float32) {
 	*s = laneSumJob{}
 }
 
-// laneSumJob adds the gradients of lanes to dst, and clears them. Its parts are runs of elements.
+// laneSumJob quantizes the float32 gradients of several lanes, adds them to dst, and clears them. Threads divide the
+// elements.
 type laneSumJob struct {
 	dst         laneAdder
-	first       int // the local lane of the first
+	first       int // first is the local index of the first lane.
 	lanes       []float32
 	size, parts int
 }
@@ -42,7 +46,7 @@ type laneSumJob struct {
 func (s *laneSumJob) part(w *worker, i int) {
 	run := interval{0, s.size}.alignedPiece(i, s.parts, sums)
 	for lane := 0; lane*s.size < len(s.lanes); lane++ {
-		for at := run.from; at < run.to; at += roundRun { // which stays in L1
+		for at := run.from; at < run.to; at += roundRun { // Work in chunks that stay in L1 until they are cleared.
 			g, top := s.lanes[lane*s.size:][at:min(at+roundRun, run.to)], &w.tops[lane*laneWidth]
 			*top = s.dst.add(w, s.first+lane, at, at, g, *top)
 			clear(g)
@@ -50,17 +54,19 @@ func (s *laneSumJob) part(w *worker, i int) {
 	}
 }
 
-// laneBlocks computes the product of each lane of a laneProduct in floats. A part is a block of one lane.
+// laneBlocks computes a separate float32 matrix product for each lane (slice of the batch) of a laneProduct. Each
+// parallel part computes one block of one lane's product.
 type laneBlocks struct {
 	*laneProduct
 	c      []float32 // (lanes, m, n)
-	bounds []int     // the rows of the lanes
+	bounds []int     // bounds holds the row boundaries of the lanes.
 	split  split
-	blocks int // of a lane
+	blocks int // blocks is the number of parallel parts per lane.
 }
 
-// divideLanes computes p by lanes, if threads then copy far less of its operands. That is so for a narrow gradient,
-// such as that of an adapter. It reports whether it did.
+// divideLanes computes p with the lanes divided among the threads, if each thread then has to pack far less of the
+// operands. That is the case for a gradient with one short side, such as that of a LoRA adapter. It reports whether it
+// computed p.
 func (e *Engine) divideLanes(p *laneProduct, rows []int) bool {
 	lanes, j := len(p.sizes), &e.laneBlocks
 	if lanes < 2 || lanes > e.threads || lanes*p.m*p.n > maxLaneSums || p.m*p.n*p.rows < 2*e.k.workPart {

@@ -2,14 +2,15 @@ package tensor
 
 import "math"
 
-// MaxMixedDepth is the greatest K of GemmMixed. Longer sums might not fit an int32.
+// MaxMixedDepth is the largest K that GemmMixed supports. Longer sums could overflow an int32.
 const MaxMixedDepth = 1 << 18
 
-// GemmMixed does what Gemm does, but quantizes a and b to int8 first: see the package comment. A must
-// not be transposed, and K lies between 1 and MaxMixedDepth. A row of c depends only on its row of a.
+// GemmMixed is like Gemm, but quantizes both a and b to int8 first. The package comment describes the method and its
+// error. A must not be transposed, and K must be between 1 and MaxMixedDepth. Each row of c depends only on the same
+// row of a.
 //
-// The engine keeps at most 16 MiB of the quantized b. For each thread it keeps 512 KiB of the quantized
-// a, which padding can triple for short rows, and 360 bytes for each step of K.
+// The engine keeps up to 16 MiB of scratch memory for the quantized b. Per thread, it also keeps 360*K bytes, and 512
+// KiB for the quantized a. Padding can triple the latter if the rows are short.
 func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 	const op = "GemmMixed"
 	g.complete()
@@ -26,47 +27,51 @@ func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 	e.multiplyMixed(c, a, b, &g)
 }
 
-// mixedJobs is the state of the current mixed operation of an engine.
+// mixedJobs holds the state of the mixed-precision operation that an engine is running.
 type mixedJobs struct {
 	product mixedProduct
 	rows    mixedOperands
 	tokens  mixedTokens
-	a, b    []float32 // the memory of the terms
+	a, b    []float32 // a and b back the quantized operands of all terms.
 }
 
-// mixedTerm is a quantized A and B, in the layouts of mixedTile. Words are held as float32, so that
-// the kernels that copy and transpose serve them too.
+// mixedTerm is one quantized pair of operands A and B, in the layouts that mixedTile describes. Four int8 values form a
+// 32-bit word. The words are typed as float32, so that the float32 copy and transpose kernels can move them.
 type mixedTerm struct {
-	words, aRow      int // along k, with padding; from row to row of a
-	used             int // the words without padding
-	groups           int // see mixedKernel
+	// words is the number of words along k, including padding. aRow is the distance between rows of a, in words.
+	words, aRow      int
+	used             int // used is the number of words along k without padding.
+	groups           int // groups is the number of sets of up to groupWords words that kernels may sum in int16; see mixedKernel.
 	a, b             []float32
 	aScales, bScales []float32
-	aOffsets         []int32 // what cancels int8Bias in the sums of each row
+	aOffsets         []int32 // aOffsets has one correction per row, which cancels int8Bias in that row's sums.
 
-	lane   int      // GemmLanesMixed: whose gradient the term is,
-	tokens interval // and over which rows
+	lane   int      // In GemmLanesMixed, lane is the slice of the batch whose gradient this term computes.
+	tokens interval // In GemmLanesMixed, tokens is the range of input rows that the term sums over.
 }
 
-// mixedProduct is a job that multiplies terms. Either it writes its only term to c as Gemm says, or it
-// adds each to the integers of grad. A part has some rows of a block of columns.
+// mixedProduct is the job that multiplies quantized operands. For an ordinary product, it has one term and writes the
+// result to c, with the options in Gemm. For an integer gradient, it has one term per lane (slice of the batch) and
+// adds each result to grad. Each parallel part covers some rows of one block of columns.
 type mixedProduct struct {
 	Gemm
 	terms    []mixedTerm
 	c        []float32
 	grad     Grad
 	outliers outlierPart
-	cols     int // of a block
-	down     int // parts of a block
+	cols     int // cols is the number of columns per block.
+	down     int // down is the number of parallel parts per block.
 }
 
-// mixedCols is the greatest number of columns in a block. Their sums stay in L1.
+// mixedCols is the maximum number of columns in a block of a mixed-precision product. The sums for this many columns
+// stay in L1.
 const mixedCols = 256
 
-// mixedRow is the distance of rows of that many words in scratch memory.
+// mixedRow is the row stride, in words, of the scratch buffers whose rows hold up to mixedCols words.
 const mixedRow = mixedCols + blockWidth
 
-// multiplyMixed computes a product in slabs of B and, for each of them, of A.
+// multiplyMixed computes a mixed-precision product. To limit scratch memory, it quantizes B in slabs of columns, and
+// multiplies each of them by one slab of rows of A after another.
 func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 	g.complete()
 	k, p, depth := e.k.int8, &e.mixed.product, int8Blocks(g.K)*Int8Block
@@ -89,17 +94,19 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
 			p.outliers = e.outliers.from(rows.from, cols.from)
 			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers}})
-			ofB.n = 0 // it stays for the next slab of A
+			ofB.n = 0 // B is now quantized, so skip it for the following slabs of A.
 			e.multiplyTerms()
 		}
 	}
 	*p = mixedProduct{terms: p.terms[:0]}
 }
 
-// placeTerms pads the words of the terms for the kernel, and gives them memory for m rows and n columns.
+// placeTerms allocates the quantized operands of all terms, for a result with m rows and n columns. It pads the k axis
+// as the kernel requires.
 func (e *Engine) placeTerms(m, n int) {
 	k, s, sizeA, sizeB := &e.k.int8.mixed, &e.mixed, 0, 0
-	m, n = pieces(m+k.rows+8, 1, blockWidth), pieces(n, 1, 2*blockWidth) // kernels and transposes work on whole tiles
+	// Round up, because the kernels and transposes always process whole tiles.
+	m, n = pieces(m+k.rows+8, 1, blockWidth), pieces(n, 1, 2*blockWidth)
 	for i := range s.product.terms {
 		t := &s.product.terms[i]
 		room := 0
@@ -108,7 +115,8 @@ func (e *Engine) placeTerms(m, n int) {
 			t.words, room = pieces(t.words, 1, t.groups), pieces(t.groups, 1, blockWidth)
 		}
 		t.words = pieces(t.words, 1, k.depth)
-		t.aRow = pieces(t.words+room, 1, blockWidth) | blockWidth // rows fall into different sets of the cache
+		// Use an odd number of cache lines per row, so that the rows map to different cache sets.
+		t.aRow = pieces(t.words+room, 1, blockWidth) | blockWidth
 		sizeA, sizeB = sizeA+m*(t.aRow+2), sizeB+n*(t.words+1)
 	}
 	s.a, s.b = grow(s.a, sizeA), grow(s.b, sizeB)
@@ -120,13 +128,14 @@ func (e *Engine) placeTerms(m, n int) {
 	}
 }
 
-// multiplyTerms cuts the product into blocks of columns whose B stays in L2, and runs it.
+// multiplyTerms runs the multiplication of the quantized terms. It splits C into blocks of columns, so that the piece
+// of B for one block stays in L2.
 func (e *Engine) multiplyTerms() {
 	k, p, words := e.k.int8, &e.mixed.product, 0
 	for i := range p.terms {
 		words += p.terms[i].words
 	}
-	pair := 2 * k.mixed.cols // a kernel may compute two panels at once
+	pair := 2 * k.mixed.cols // A kernel may compute two panels at once, so blocks consist of pairs of panels.
 	across := pieceCount(p.N, min(max(k.blockBytes/(4*words)/pair, 1)*pair, mixedCols))
 	p.cols = pieces(pieceCount(p.N, across), 1, pair)
 	across, p.down = pieceCount(p.N, p.cols), 1
@@ -139,7 +148,9 @@ func (e *Engine) multiplyTerms() {
 func (p *mixedProduct) part(w *worker, part int) {
 	k, s, j := &w.k.int8.mixed, w.mixedScratch(), part/p.down*p.cols
 	rows, cols := interval{0, p.M}.alignedPiece(part%p.down, p.down, k.rows), interval{j, min(j+p.cols, p.N)}
-	begun, ahead := rows.from, 0 // the rows that have the float32 part of the product, and how far that is ahead
+	// The float32 outlier product is computed for ahead rows at a time. begun is the first row that does not have it
+	// yet.
+	begun, ahead := rows.from, 0
 	if p.outliers.begins() {
 		ahead = pieces(outlierRows, 1, k.rows)
 	}
@@ -168,7 +179,8 @@ func (p *mixedProduct) part(w *worker, part int) {
 	}
 }
 
-// sums returns the arguments of a kernel that turns the sums of a term into these rows and columns of c.
+// sums returns the arguments for a kernel that rescales the integer sums of term t and stores them in the given rows
+// and columns of c.
 func (p *mixedProduct) sums(w *worker, t *mixedTerm, rows, cols interval) *vectorTile {
 	v := w.resetTile(rows.len(), cols.len(), 0)
 	v.x, v.xStep = start(w.mixed.sums), 4*mixedRow
@@ -177,7 +189,8 @@ func (p *mixedProduct) sums(w *worker, t *mixedTerm, rows, cols interval) *vecto
 	return v
 }
 
-// write scales the sums of a tile and writes them to c.
+// write converts the integer sums of one tile to float32 and writes them to c. It also applies Accumulate, the bias and
+// the activation.
 func (p *mixedProduct) write(w *worker, t *mixedTerm, rows, cols interval) {
 	v := p.sums(w, t, rows, cols)
 	switch {
@@ -202,7 +215,8 @@ func (p *mixedProduct) write(w *worker, t *mixedTerm, rows, cols interval) {
 	}
 }
 
-// addToLane scales the sums of a tile and adds them to the integer gradient, which c holds.
+// addToLane rescales the integer sums of one tile to the scale of the integer gradient, and adds them to that gradient,
+// whose memory c aliases. It also updates the maximum magnitude of the term's lane.
 func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows, cols interval) {
 	v, maxima := p.sums(w, t, rows, cols), w.ofRows[0][:rows.len()]
 	v.s2, v.totals = bits(p.grad.Scale), start(maxima)
@@ -214,15 +228,15 @@ func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows, cols interval) {
 	}
 }
 
-// mixedScratch is the memory of a worker for mixed operations.
+// mixedScratch is the scratch memory of one thread for mixed-precision operations.
 type mixedScratch struct {
 	tile        mixedTile
-	sums, zeros []float32 // rows of mixedRow, and one row
-	signs       []float32 // bentSign of each step of k
-	floats      []float32 // a panel that is being arranged
-	rotated     []float32 // a batch of rows, or a strip
-	squares     []float32 // of groups
-	words       []float32 // before they are transposed or copied to their place
+	sums, zeros []float32 // sums holds rows that are mixedRow apart, and zeros is one row of zeros.
+	signs       []float32 // signs[i] caches bentSign(i).
+	floats      []float32 // floats holds a copy of the panel that mixedKernel.arrange is reordering.
+	rotated     []float32 // rotated holds rows or columns after the Hadamard rotation.
+	squares     []float32 // squares holds the sums of squares of the quantization groups.
+	words       []float32 // words holds quantized values before they are transposed or copied to their final place.
 }
 
 func (w *worker) mixedScratch() *mixedScratch {
@@ -234,7 +248,8 @@ func (w *worker) mixedScratch() *mixedScratch {
 	return s
 }
 
-// signsOf returns what turns bytes that have 128 added into those of A or B.
+// signsOf returns the XOR mask that converts four bytes, each holding a value plus 128, to the storage format of A or
+// B. A is stored as signed bytes, and B with int8Bias added.
 func signsOf(ofB bool) uint64 {
 	if ofB {
 		return (128 ^ int8Bias) * 0x01010101

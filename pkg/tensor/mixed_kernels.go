@@ -2,44 +2,53 @@ package tensor
 
 import "unsafe"
 
-// mixedKernel is one implementation of the inner loop of mixed products. It only sums integers.
+// mixedKernel is one implementation of the inner loop of mixed-precision products. It only multiplies and sums
+// integers.
 //
-// A word holds four steps of k as bytes. Those of A are signed, and the magnitudes of bytes 0 and 1,
-// and of bytes 2 and 3, add up to at most 128. Those of B have int8Bias added. So two products
-// fit an int16, which VPMADDUBSW needs on CPUs without VNNI.
+// A 32-bit word holds four int8 values along k. The bytes of A are signed, and those of B have int8Bias added. In A,
+// the magnitudes of bytes 0 and 1 add up to at most 128, and so do those of bytes 2 and 3. The sum of such a pair of
+// products therefore fits in an int16, which the VPMADDUBSW instruction needs on CPUs without VNNI.
 //
-// The same two bytes of every groups-th word are a group, which has at most 16 steps. Without the bias, its products
-// fit an int16 too: see mixedNormOfA.
+// A group consists of the same pair of bytes in every n-th word, where n is mixedTerm.groups. It has at most 16 values.
+// Without the bias, the sum of a group's products also fits in an int16; see mixedNormOfA.
 type mixedKernel struct {
-	// A call multiplies this many rows, at most tileRows, by panels of cols columns, a multiple of 8 up to 32.
-	// The number of words along k is a multiple of depth.
+	// rows is the number of rows of A per kernel call, at most tileRows. cols is the width of a panel of B, a multiple
+	// of 8 up to 32. The number of words along k must be a multiple of depth.
 	rows, cols, depth int
 	multiply          func(*mixedTile)
-	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply; c has room for a copy
-	// Unless it is nil, multiply sums groups as int16, and the number of words is a multiple of that of groups. A panel
-	// of B then has group after group, each from its last word to its first.
-	// offsets writes one word for each group behind the words of as many rows of A as there are panels. It
-	// cancels int8Bias, so the sums have none.
+	// arrange is optional. It reorders the words of one panel of B into the layout that multiply reads, and may use
+	// mixedTile.c for a temporary copy.
+	arrange func(*mixedTile)
+	// offsets is set if multiply sums whole groups in int16. The number of words must then be a multiple of the number
+	// of groups. A panel of B is stored group by group, each from its last word to its first.
+	//
+	// offsets appends one correction word per group to each row of A, and takes the number of rows from
+	// mixedTile.panels. These words cancel int8Bias, so the sums need no further correction.
 	offsets func(*mixedTile)
 }
 
-// The quantization scales a line until no group has a greater Euclidean norm than these. Rounding adds at most
-// 2 to a norm, so by Cauchy-Schwarz the sum of a group is at most 152 * 215 < 2^15. On normal data, both bounds are
-// about as tight as those of single elements and pairs.
+// These bounds let kernels sum a group of up to 16 int8 products in an int16. Quantization scales each row of A and
+// each column of B so that no group's Euclidean norm exceeds its bound. Rounding adds at most 2 to a norm, so by the
+// Cauchy-Schwarz inequality the sum of a group is at most 152 * 215 < 2^15. On normally distributed data, both bounds
+// are about as tight as those on single elements and pairs.
 const (
 	mixedNormOfA = 150
 	mixedNormOfB = 213
 	groupWords   = 8
 )
 
-// boundNorm returns the magnitude that 127 stands for: top, or more if a group whose squares add up
-// to squares would then exceed the norm. It holds even if squares overflowed or underflowed.
+// boundNorm returns the magnitude that is quantized to 127. That is normally top. It is larger if a group with the sum
+// of squares squares would otherwise have a quantized norm above norm. The bound holds even if squares has overflowed
+// or underflowed.
 func boundNorm(top, squares, norm float32) float32 {
 	return max(top, min(sqrt32(squares+0x1p-126)*(127/norm), 3*top))
 }
 
-// setUnits sets the value of 1 in some lines of A or B, times gain, and its inverse. It takes their greatest magnitudes, to
-// which it adds poison, and the greatest squares of their groups. The value is NaN if a line is not finite.
+// setUnits computes the quantization scales for several rows of A or columns of B. It sets units to the value of one
+// integer step times gain, and inverses to the inverse of that step.
+//
+// tops holds the largest magnitude of each row or column, and squares its largest sum of squares in any group. poison
+// is 0 or NaN, and is added to tops. The scale is NaN if the input is not finite.
 func (w *worker) setUnits(units, inverses, tops, squares []float32, gain, poison float32, ofB bool) {
 	v := w.resetVec(len(units))
 	v.p, v.q, v.x, v.y = start(units), start(inverses), start(tops), start(squares)
@@ -47,7 +56,8 @@ func (w *worker) setUnits(units, inverses, tops, squares []float32, gain, poison
 	w.k.opUnits(v)
 }
 
-// finishRows must follow the writing of n rows of A, from row i on, and of the sums of their bytes to aOffsets.
+// finishRows computes the corrections that cancel int8Bias for n rows of A, starting at row i. Call it after the rows
+// are quantized and their byte sums are stored in t.aOffsets.
 func (w *worker) finishRows(t *mixedTerm, i, n int) {
 	factor := int32(-int8Bias)
 	if offsets := w.k.int8.mixed.offsets; offsets != nil {
@@ -60,7 +70,8 @@ func (w *worker) finishRows(t *mixedTerm, i, n int) {
 	}
 }
 
-// placePanel copies words (t.words, n), whose rows lie step apart, to the panel of B that begins with column j.
+// placePanel copies quantized words of shape (t.words, n), whose rows are step apart, into the panel of B that starts
+// at column j. It reorders them as the kernel requires.
 func (w *worker) placePanel(t *mixedTerm, j int, words []float32, step, n int) {
 	k, s, panel := &w.k.int8.mixed, &w.mixed, t.b[j*t.words:]
 	if k.offsets != nil {
@@ -79,8 +90,8 @@ func (w *worker) placePanel(t *mixedTerm, j int, words []float32, step, n int) {
 	}
 }
 
-// mixedTile holds the arguments of mixedKernel.multiply, which overwrites C with the int32 sums, and may change the tile.
-// Distances are in bytes. Assembly finds the fields by their order; each has 8 bytes.
+// mixedTile holds the arguments of mixedKernel.multiply. The kernel overwrites C with int32 sums, and may modify this
+// struct. All distances are in bytes. The assembly accesses the fields by position, so each must be 8 bytes long.
 type mixedTile struct {
 	a      unsafe.Pointer // (rows, words)
 	aRow   uintptr
@@ -90,11 +101,12 @@ type mixedTile struct {
 	panels int
 	c      unsafe.Pointer // (rows, panels * cols)
 	cRow   uintptr
-	// Where the caller will write what it makes of C, for prefetching. It need not exist.
+	// ahead and aheadRow locate the rows to which the caller will write its final results, so that the kernel can
+	// prefetch them. The addresses need not be valid.
 	ahead, aheadRow uintptr
-	// A kernel that sums groups also prefetches the rows of A from aNext on.
+	// aNext points to the next rows of A. Kernels that sum groups in int16 prefetch them.
 	aNext uintptr
-	used  int // such a kernel skips the words from here on, which are padding
+	used  int // used is the number of words without padding. Kernels that sum groups in int16 skip the rest.
 }
 
 const portableMixedCols = 16

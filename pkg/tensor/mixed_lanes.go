@@ -2,12 +2,14 @@ package tensor
 
 import "math"
 
-// mixedRun is the greatest number of rows that share the scale of a column.
+// mixedRun is the maximum number of input rows that GemmLanesMixed quantizes with one scale per column.
 const mixedRun = 1024
 
-// GemmLanesMixed does what GemmLanes does, but quantizes a and b to int8 first, lane by lane: see the
-// package comment. The engine keeps about 3 KiB for each column of a and b. It also keeps the float32 gradient of
-// a lane if that has more than 1,024 rows, or is rounded.
+// GemmLanesMixed is like GemmLanes, but quantizes a and b to int8 first, separately for each lane (slice of the batch).
+// The package comment describes the method.
+//
+// The engine keeps about 3 KiB of scratch memory for each column of a and b. It also keeps the float32 gradient of one
+// lane if a lane has more than 1,024 rows or stochastic rounding is used.
 func (e *Engine) GemmLanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
 	const op = "GemmLanesMixed"
 	last := laneRows(op, rows)
@@ -39,17 +41,18 @@ func (e *Engine) lanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
 	}
 }
 
-// addRun adds the product of some rows of a and b to g.
+// addRun adds the mixed-precision product aᵀ·b to the float32 gradient g (m, n). a and b have the given number of rows.
 func (e *Engine) addRun(g, a, b []float32, m, n, rows int) {
 	p := &e.mixed.product
 	*p = mixedProduct{c: g, terms: append(p.terms[:0], mixedTerm{tokens: interval{0, rows}})}
 	e.multiplyTokens(a, b, m, n)
 }
 
-// addShortLanes adds lanes from first on to the integers, as many as make a run, so that each piece of the
-// gradient is read once for all of them. It returns the next lane.
+// addShortLanes adds the gradients of several short lanes, starting with lane first, to the integer gradient dst. It
+// takes as many lanes as fit in mixedRun rows, so that dst is read only once for all of them. It returns the index of
+// the first lane that it did not process.
 func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, first int) (lane int) {
-	const leastRows = 64 // a term takes as much memory as this many rows
+	const leastRows = 64 // Count each lane as at least this many rows, because its padded operands take that much memory.
 	p, room := &e.mixed.product, mixedRun
 	*p = mixedProduct{c: floats(dst.Int), grad: *dst, terms: p.terms[:0]}
 	for lane = first; lane < len(rows)-1 && rows[lane+1]-rows[lane] <= room; lane++ {
@@ -62,21 +65,23 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 	return lane
 }
 
-// mixedTokens is a job that quantizes the columns of a (tokens, m) and b (tokens, n) for the terms of a
-// product. A part is a block of columns of one term.
+// mixedTokens is the job that quantizes the operands a (tokens, m) and b (tokens, n) of a mixed-precision weight
+// gradient, with one scale per column and term. Each parallel part covers one block of columns of one term.
 type mixedTokens struct {
 	a, b     []float32
 	m, n     int
 	terms    []mixedTerm
-	factors  [2][mixedRun + 3]float32 // of each token, in a and in b
-	all      interval                 // the tokens of all terms
-	balances int                      // parts of mixedBalance
+	factors  [2][mixedRun + 3]float32 // factors holds each token's balancing factor for a and for b; see mixedBalance.
+	all      interval                 // all is the range of tokens that the terms cover together.
+	balances int                      // balances is the number of parallel parts of mixedBalance.
 }
 
-// mixedBalance is the job that sets the factors. A part is a run of tokens.
+// mixedBalance is the job that computes the factors that give each token's rows of a and b the same norm before
+// quantization. Threads divide the tokens.
 type mixedBalance mixedTokens
 
-// multiplyTokens quantizes and multiplies the terms of the product, and resets it.
+// multiplyTokens quantizes a and b for every term of the engine's mixed product, multiplies them, and then resets that
+// product.
 func (e *Engine) multiplyTokens(a, b []float32, m, n int) {
 	p, q := &e.mixed.product, &e.mixed.tokens
 	if len(p.terms) > 0 {
@@ -94,7 +99,8 @@ func (e *Engine) multiplyTokens(a, b []float32, m, n int) {
 	*p, q.a, q.b = mixedProduct{terms: p.terms[:0]}, nil, nil
 }
 
-// part chooses factors that make the two rows of a token equally long, and leave their product alone.
+// part computes the factors f and 1/f for a range of tokens. They give the token's rows of a and b the same norm,
+// without changing the product of these rows.
 func (q *mixedBalance) part(w *worker, part int) {
 	own := q.all.piece(part, q.balances)
 	for t := own.from; t < own.to; t++ {
@@ -131,9 +137,9 @@ func (q *mixedTokens) part(w *worker, part int) {
 	}
 }
 
-// quantizeColumns writes the words of some columns of src, whose rows lie step apart, to the scratch
-// memory. Four tokens that follow each other make a word. It sets the value of 1 in each column, and the
-// sum of its bytes.
+// quantizeColumns quantizes some columns of src, whose rows are step elements apart, into w.mixed.words. Each word
+// packs the values of four consecutive tokens. It sets units to the quantization scale of each column, and totals to
+// the sum of the column's bytes.
 func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors, units []float32, totals []int32, ofB bool) {
 	s := &w.mixed
 	s.words = grow(s.words, (t.words+1)*mixedRow)
@@ -142,7 +148,7 @@ func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors,
 	v := w.resetVec(len(units))
 	clear(totals)
 	v.q, v.a, v.s4 = start(totals), start(inverses), signsOf(ofB)
-	v.s8 = uint64(4 * 4 * step) // prefetches the next word
+	v.s8 = uint64(4 * 4 * step) // This is the prefetch distance: the four tokens of the next word.
 	for i := range t.words {
 		words := s.words[i*mixedRow:][:len(units)]
 		if at := t.tokens.from + 4*i; at < t.tokens.to {
@@ -155,7 +161,8 @@ func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors,
 	}
 }
 
-// scaleColumns sets the value of 1 in each column of quantizeColumns, and its inverse.
+// scaleColumns computes the quantization scale of each column for quantizeColumns. It stores the scales in units and
+// their inverses in inverses.
 func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, units, inverses []float32, ofB bool) {
 	s, v, tops, poison := &w.mixed, w.resetVec(len(units)), w.k.opTopsOfA, float32(0)
 	if ofB {
@@ -166,7 +173,7 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 	clear(units)
 	clear(greatest)
 	v.p, v.a, v.q, v.r = start(units), start(greatest), start(s.squares[mixedRow:]), start(s.squares[2*mixedRow:])
-	v.s8 = uint64(4 * 4 * t.groups * step) // prefetches the next word of the group
+	v.s8 = uint64(4 * 4 * t.groups * step) // This is the prefetch distance: the next four tokens of the same group.
 	for group := range t.groups {
 		v.s4 = 0
 		for at := t.tokens.from + 4*group; at < t.tokens.to; at += 4 * t.groups {
@@ -178,8 +185,9 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 	w.setUnits(units, inverses, units, greatest, 1, poison, ofB)
 }
 
-// setTokens makes the first four tokens the inputs of a kernel, with their factors. Missing ones repeat the
-// last with the factor 0. It returns NaN if a factor is NaN, and otherwise 0.
+// setTokens sets the kernel inputs to the rows of the first four tokens in the range, and the scalars to their factors.
+// If the range is shorter, the last token is repeated with a factor of 0. It returns NaN if any factor is NaN, and 0
+// otherwise.
 func (v *vector) setTokens(src []float32, step int, factors []float32, tokens interval) float32 {
 	f := [4]float32(factors[tokens.from:])
 	for i := tokens.len(); i < len(f); i++ {

@@ -1,19 +1,21 @@
 package tensor
 
-// mixedRows rotates and quantizes n rows of k elements, for the only term of a
-// product. A part is a run of rows of A, or of panels of B.
+// mixedRows applies the Hadamard rotation to one operand of GemmMixed and quantizes it. The operand consists of n
+// vectors with k elements each, which are the rows of A or the columns of B. Threads divide the rows of A, or the
+// panels of B.
 type mixedRows struct {
 	src        []float32
 	step, n, k int
 	ofB        bool
-	transposed bool  // src is (k, n)
-	zeroed     []int // elements of each row that count as 0
+	transposed bool  // transposed means that src is stored as (k, n) instead of (n, k).
+	zeroed     []int // zeroed lists the indexes along k that are read as 0.
 	outliers   outlierPart
 	term       *mixedTerm
 	parts      int
 }
 
-// mixedOperands is a job that quantizes B and A. The parts of B come first, since they are fewer and longer.
+// mixedOperands is the job that quantizes both operands, B and then A. The parts of B are scheduled first, because they
+// are fewer and take longer.
 type mixedOperands [2]mixedRows
 
 func (e *Engine) quantizeRows(operands mixedOperands) {
@@ -64,7 +66,8 @@ func (r *mixedRows) part(w *worker, part int) {
 	}
 }
 
-// panel quantizes n rows from j on, which are the columns of a panel of B.
+// panel quantizes one panel of a B that is stored transposed. The panel consists of the n stored rows that start at row
+// j.
 func (r *mixedRows) panel(w *worker, j, n int) {
 	t, s, cols := r.term, &w.mixed, w.k.int8.mixed.cols
 	s.words = grow(s.words, cols*t.aRow)
@@ -75,12 +78,12 @@ func (r *mixedRows) panel(w *worker, j, n int) {
 	w.placePanel(t, j, s.rotated, cols, cols)
 }
 
-// quantize rotates rows of src and writes their words to dst, tile by tile. For each row, it sets the value of 1
-// in units and, for A, the sum of the bytes in totals.
+// quantize applies the Hadamard rotation to len(units) rows of src, quantizes them, and writes the packed bytes to dst.
+// It sets units to the quantization scale of each row. For A, it also sets totals to the sum of each row's bytes.
 func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int32) {
 	depth, gain := int8Blocks(r.k)*Int8Block, float32(1)
 	if !r.ofB {
-		gain /= Int8Block // which cancels that of the two rotations
+		gain /= Int8Block // Rotating both operands multiplies their product by Int8Block, so cancel that in the scales of A.
 	}
 
 	for first, height := 0, tileHeight(depth); first < len(units); first += height {
@@ -96,18 +99,19 @@ func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int3
 		t.ofRow0, t.totals, t.s4 = start(inverses), start(byteSums), signsOf(r.ofB)
 		w.k.opRowsBytes(t)
 		for i := 0; i < n && !r.ofB; i++ {
-			totals[first+i] = int32(byteSums[i]) // exact: at most 64 × MaxMixedDepth = 2²⁴
+			totals[first+i] = int32(byteSums[i]) // The float32 sum is exact, because it is at most 64 × MaxMixedDepth = 2²⁴.
 		}
 	}
 }
 
-// setFour makes four runs of x that lie step apart the inputs of a kernel.
+// setFour sets the four kernel inputs v.x, v.y, v.z and v.u to positions in x that are step elements apart.
 func (v *vector) setFour(x []float32, step int) {
 	v.x, v.y, v.z, v.u = start(x), start(x[step:]), start(x[2*step:]), start(x[3*step:])
 }
 
-// rowBounds returns two numbers for each of n rotated rows: the greatest magnitude in a row of B, or the greatest sum of
-// a pair in a row of A, and the greatest sum of the squares of a group. Either is NaN if its terms have one.
+// rowBounds returns the two statistics from which the quantization scale of each of n rotated rows is derived. tops is
+// the largest magnitude for B, and the largest sum of the magnitudes of a pair for A. squares is the largest sum of
+// squares of any group (see mixedKernel). A NaN in the input propagates to the result.
 func (w *worker) rowBounds(rows []float32, n, depth int, ofB bool) (tops, squares []float32) {
 	tops, squares = w.ofRows[0][:n], w.ofRows[1][:n]
 	t := w.resetTile(n, depth, depth)
@@ -120,7 +124,8 @@ func (w *worker) rowBounds(rows []float32, n, depth int, ofB bool) (tops, square
 		w.k.opRowsTopOfPairs(t)
 	}
 
-	// Each half of a row is a matrix whose columns are groups. Whole vectors are faster; the rows have slack.
+	// View each half of a row as a matrix with one column per group, and sum the squares down its columns. Round the
+	// width up to whole vectors, which is faster. That is safe, because the buffer has slack at its end.
 	s, groups := &w.mixed, depth/4/groupWords
 	padded := pieces(groups, 1, w.k.width)
 	s.squares = grow(s.squares, 2*n*(padded+1))
@@ -142,7 +147,7 @@ func (w *worker) rowBounds(rows []float32, n, depth int, ofB bool) (tops, square
 	return tops, squares
 }
 
-// bentSigns returns the bentSign of at least k steps.
+// bentSigns returns a cached table of bentSign(i) with at least k entries.
 func (w *worker) bentSigns(k int) []float32 {
 	s := &w.mixed
 	if len(s.signs) < k {
@@ -154,7 +159,9 @@ func (w *worker) bentSigns(k int) []float32 {
 	return s.signs
 }
 
-// rotateRows returns n rows of k elements times the signs, padded with zeros to whole blocks, and rotated.
+// rotateRows returns n rows of src, each with k elements, after the Hadamard rotation. Before rotating, it multiplies
+// each row by the signs of bentSign, clears the elements listed in zeroed, and pads the row with zeros to a multiple of
+// Int8Block.
 func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float32 {
 	s, depth := &w.mixed, int8Blocks(k)*Int8Block
 	signs := w.bentSigns(k)
@@ -171,7 +178,7 @@ func (w *worker) rotateRows(src []float32, step, n, k int, zeroed []int) []float
 		}
 	}
 	r.rows = int8Rows{dst: start(s.rotated), dstStep: 4 * Int8Block, src: start(s.rotated), srcStep: 4 * Int8Block, factors: start(r.ones[:]), n: n * depth / Int8Block}
-	r.rows.ahead = uintptr(start(src)) + uintptr(4*n*step) - uintptr(r.rows.dst) // the next tile
+	r.rows.ahead = uintptr(start(src)) + uintptr(4*n*step) - uintptr(r.rows.dst) // Prefetch the next n rows of src.
 	w.k.int8.rotate(&r.rows)
 	return s.rotated
 }

@@ -1,12 +1,14 @@
 package tensor
 
-// A B that is stored as (k, n) is quantized in strips of columns, with the same result as its transposed form. Every
-// vector holds neighboring columns, so nothing is transposed, and several cache lines of a row are read together.
+// This file quantizes a B that is stored as (k, n), in strips of columns. The result is the same as for the transposed
+// layout. Each SIMD vector holds adjacent columns, so nothing needs to be transposed, and several cache lines of a row
+// are read together.
 
-// stripCols is the greatest width of a strip. A block of Int8Block rows then stays in L1.
+// stripCols is the maximum number of columns of B that are quantized together. At this width, a block of Int8Block rows
+// stays in L1.
 const stripCols = 64
 
-// strip quantizes n columns of B from j on, where a panel begins.
+// strip rotates and quantizes n columns of B, starting at column j, which must be at a panel boundary.
 func (r *mixedRows) strip(w *worker, j, n int) {
 	t, s, cols := r.term, w.mixedScratch(), w.k.int8.mixed.cols
 	depth := int8Blocks(r.k) * Int8Block
@@ -26,9 +28,10 @@ func (r *mixedRows) strip(w *worker, j, n int) {
 	}
 }
 
-// rotateBlock sets block (Int8Block, n) to the rotated rows of B from row first and column j on.
+// rotateBlock applies the signs and the Hadamard rotation along k to Int8Block rows of B, starting at row first and
+// column j. It writes the result to block (Int8Block, n).
 func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
-	const rowsAhead = 8 // of the prefetches
+	const rowsAhead = 8 // rowsAhead is the prefetch distance, in rows.
 	n, signs := len(block)/Int8Block, w.bentSigns(Int8Block)
 	row := func(i int) []float32 {
 		if first+i >= r.k {
@@ -53,17 +56,20 @@ func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
 	}
 }
 
-// quarters makes the quarters of a row the inputs of a kernel.
+// quarters returns kernel arguments whose four inputs are the four quarters of row.
 func (w *worker) quarters(row []float32) *vector {
 	v := w.resetVec(len(row) / 4)
 	v.setFour(row, v.n)
 	return v
 }
 
-// stripBounds does what rowBounds does, for the n columns of a strip.
+// stripBounds returns the statistics that determine the quantization scales of the n columns of a rotated strip: each
+// column's largest magnitude, and its largest sum of squares in any group. It is the column-wise counterpart of
+// rowBounds.
 func (w *worker) stripBounds(strip []float32, n int) (tops, squares []float32) {
 	s, half := &w.mixed, len(strip)/2
-	size := half / (2 * groupWords) // one step of all groups of a half
+	// size is the number of elements in a block of rows that has one row from each group of a half.
+	size := half / (2 * groupWords)
 	s.squares = grow(s.squares, 4*size)
 	clear(s.squares)
 	tops, squares = s.squares[:2*size], s.squares[2*size:]
@@ -83,7 +89,8 @@ func (w *worker) stripBounds(strip []float32, n int) (tops, squares []float32) {
 	return tops, squares
 }
 
-// stripWords replaces the first quarter of a strip by its words.
+// stripWords quantizes a rotated strip in place, multiplying each column by its entry in inverses. Four int8 values are
+// packed into each word, so the result occupies the first quarter of the strip.
 func (w *worker) stripWords(strip, inverses []float32) {
 	s, quarter, run := &w.mixed, len(strip)/4, Int8Block/4*len(inverses)
 	s.words = grow(s.words, run)

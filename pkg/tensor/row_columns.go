@@ -1,22 +1,24 @@
 package tensor
 
-// columnJob sums the columns of each lane. Its parts are runs of columns.
+// columnJob adds the column sums of a matrix to a gradient, lane by lane (a lane is a slice of the batch). Threads
+// divide the columns.
 type columnJob struct {
 	dst   *Grad
 	adder laneAdder
-	x, y  []float32 // y is nil, or multiplied with x
-	n     int       // columns
+	x, y  []float32 // If y is not nil, the job sums x*y instead of x.
+	n     int       // n is the number of columns.
 	rows  []int
-	step  int // columns of a part
+	step  int // step is the number of columns per parallel part.
 }
 
-// ColSumLanes adds the column sums of each lane's rows of x (R, n). A chain of
-// additions runs over the rows, ascending, from +0 (fast: from dst).
+// ColSumLanes adds the column sums of x (R, n) to the gradient dst. Lane i of the batch has the rows rows[i] to
+// rows[i+1]. Rows are added in ascending order. For an integer gradient, each lane's sum starts from +0. For a float32
+// gradient, the sum continues from dst.
 func (e *Engine) ColSumLanes(dst *Grad, x []float32, n int, rows []int) {
 	e.columns("ColSumLanes", columnJob{dst: dst, x: x, n: n, rows: rows})
 }
 
-// ColDotLanes does what ColSumLanes does for the rounded products x*y.
+// ColDotLanes is like ColSumLanes, but sums the elementwise products x*y. Each product is rounded before it is added.
 func (e *Engine) ColDotLanes(dst *Grad, x, y []float32, n int, rows []int) {
 	size := volume("ColDotLanes", laneRows("ColDotLanes", rows), n)
 	need("ColDotLanes", "y", len(y), size)
@@ -58,14 +60,14 @@ func (j *columnJob) part(w *worker, i int) {
 	}
 }
 
-// Kernels go down a strip of at most columnStrip columns. Wider matrices are added columnRows rows at
-// a time, which the processor prefetches as that many streams.
+// The column sum kernels go down strips of at most columnStrip columns. A wider matrix is summed columnRows rows at a
+// time, so that the hardware prefetcher can follow each row as a separate stream.
 const (
 	columnStrip = 64
 	columnRows  = 8
 )
 
-// sum adds the columns of rows r0 to r1, from column from on, to sum.
+// sum adds the rows [r0, r1) of the input to sum. It covers len(sum) columns, starting at column from.
 func (j *columnJob) sum(w *worker, sum []float32, from, r0, r1 int) {
 	v, op, rows := w.resetVec(len(sum)), w.k.columns, r1-r0
 	if len(sum) > columnStrip {

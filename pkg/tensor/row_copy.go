@@ -22,24 +22,28 @@ func (e *Engine) TransposeStrided(dst, x Strided, rows, cols int) {
 	e.copyRows(copyJob{dst: dst, x: x, rows: cols, n: rows, transposed: true})
 }
 
-// copyJob fills rows of n elements with the rows of x, or with its columns. Its parts are runs of these.
+// copyJob copies or transposes the matrix x into dst, which has rows rows of n elements. Threads divide the rows of
+// dst.
 type copyJob struct {
 	dst, x         Strided
 	rows, n, parts int
 	transposed     bool
 }
 
-// longRow is the length from which rows are copied one after the other. Shorter ones are copied in strips of columns.
+// longRow is the minimum row length for which a matrix is copied row by row. Matrices with shorter rows are copied in
+// strips of columns.
 const longRow = 128
 
-// unit returns the number of rows at whose multiples parts begin: a cache line of x, if that is transposed.
+// unit returns the granularity, in rows of dst, at which the work is split among threads. For a transposition, that is
+// one cache line of x.
 func (j *copyJob) unit() int { return max(flag(j.transposed)*cacheLine/4, 1) }
 
 func (e *Engine) copyRows(job copyJob) {
 	if job.rows == 0 || job.n == 0 {
 		return
 	}
-	if job.parts = 1; e.threads > 1 && job.dst.Step >= job.n { // otherwise the last row must come last
+	// Use several threads only if the rows of dst do not overlap. Overlapping rows must be written in order.
+	if job.parts = 1; e.threads > 1 && job.dst.Step >= job.n {
 		job.parts = threadsFor(job.rows*job.n, e.k.eachPart, min(e.threads, pieceCount(job.rows, job.unit())))
 	}
 	if job.parts == 1 {
@@ -67,7 +71,8 @@ func (j *copyJob) copy(w *worker, rows interval) {
 		return
 	}
 
-	dst, x, whole := j.dst.From(rows.from*j.dst.Step), j.x.From(rows.from*j.x.Step), j.n/8*8 // the kernels write whole vectors
+	// The kernels write whole vectors of 8, so the remaining columns are copied separately below.
+	dst, x, whole := j.dst.From(rows.from*j.dst.Step), j.x.From(rows.from*j.x.Step), j.n/8*8
 	if rows.len() > 0 && whole > 0 {
 		w.copyLines(dst.X, dst.Step, x.X, x.Step, whole, rows.len())
 	}

@@ -10,13 +10,13 @@ func (e *Engine) Gather(dst, table []float32, ids []int32, dim int) {
 	e.gather(gatherJob{dst: dst, table: table, ids: ids, dim: dim})
 }
 
-// GatherBF16 does what Gather does with a table of bfloat16, which it widens.
+// GatherBF16 is like Gather, but reads a bfloat16 table and converts the rows to float32.
 func (e *Engine) GatherBF16(dst []float32, table []uint16, ids []int32, dim int) {
 	need("GatherBF16", "dst", len(dst), volume("GatherBF16", len(ids), dim))
 	e.gather(gatherJob{dst: dst, bf16: table, ids: ids, dim: dim})
 }
 
-// gatherJob looks up rows in a table of float32 or of bfloat16. Its parts are runs of ids.
+// gatherJob looks up rows in a float32 or bfloat16 table. Threads divide the ids.
 type gatherJob struct {
 	dst, table []float32
 	bf16       []uint16
@@ -42,9 +42,9 @@ func (j *gatherJob) part(w *worker, part int) {
 	}
 }
 
-// ScatterAddLanes adds row i of dy to row ids[i] of the gradient of a table with size
-// elements. It does so for each lane over its rows, ascending. Its cost grows with the
-// rows of dy, not with the table.
+// ScatterAddLanes accumulates the gradient of an embedding table, which has size elements in rows of dim. It adds row i
+// of dy to row ids[i] of dst. Lane l of the batch has the rows rows[l] to rows[l+1] of dy, which are added in ascending
+// order. The cost depends on the size of dy, not on the size of the table.
 func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size int, rows []int) {
 	last := laneRows("ScatterAddLanes", rows)
 	n := volume("ScatterAddLanes", last, dim)
@@ -69,7 +69,8 @@ func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size
 	*j = scatterJob{}
 }
 
-// row returns the index at which g holds row id of a table, and whether it holds that row.
+// row returns the index at which g stores the table row id. It returns false if g is sparse and does not contain that
+// row.
 func (g *Grad) row(id int32) (int, bool) {
 	if g.Rows == nil {
 		return int(id), true
@@ -77,7 +78,8 @@ func (g *Grad) row(id int32) (int, bool) {
 	return slices.BinarySearch(g.Rows, id)
 }
 
-// scatterJob adds rows to those of a table. A part has the ids with some hash values.
+// scatterJob adds rows of dy to the gradient of an embedding table. The ids are assigned to parallel parts by a hash,
+// so that no two threads write the same row.
 type scatterJob struct {
 	dst        laneAdder
 	dy         []float32
@@ -90,7 +92,7 @@ func (j *scatterJob) part(w *worker, part int) {
 	for lane := range len(j.rows) - 1 {
 		w.keys = slices.Grow(w.keys[:0], j.rows[lane+1]-j.rows[lane])
 		for r := j.rows[lane]; r < j.rows[lane+1]; r++ {
-			const golden = 0x9e3779b9 // spreads neighbors, and multiples of any number
+			const golden = 0x9e3779b9 // Fibonacci hashing spreads both consecutive and evenly spaced ids over the parts.
 			if id := uint32(j.ids[r]); int(uint64(id*golden)*uint64(j.parts)>>32) == part {
 				w.keys = append(w.keys, uint64(id)<<32|uint64(r))
 			}
@@ -110,8 +112,9 @@ func (j *scatterJob) part(w *worker, part int) {
 // term returns the row of dy for a key, which is id<<32 | row.
 func (j *scatterJob) term(key uint64) []float32 { return j.dy[int(uint32(key))*j.dim:][:j.dim] }
 
-// addLane sums the rows of dy that share an id, and quantizes each sum. All other rows of
-// the lane's gradient are zero, which changes neither the integers nor the maximum.
+// addLane adds one lane's gradient to an integer gradient. It sums the rows of dy that have the same id, and quantizes
+// each sum. The table rows that no id refers to have a zero gradient, so skipping them changes neither the integers nor
+// the maximum.
 func (j *scatterJob) addLane(w *worker, lane int, keys []uint64) {
 	slices.Sort(keys)
 	w.sum = grow(w.sum, j.dim)

@@ -1,12 +1,13 @@
 package tensor
 
-// RowNorm normalizes every row of x (rows, cols) to mean 0 and variance 1:
+// RowNorm computes layer normalization. It normalizes every row of x (rows, cols) to mean 0 and variance 1, and then
+// applies the weight w and the bias b:
 //
 //	mean = sum(x)/cols    hat = (x - mean) * root    y = hat*w + b
 //	root = 1/sqrt(sum((x - mean)²)/cols + eps)
 //
-// y may be x. w and b have cols elements. hat (rows, cols) and root (rows) are for
-// RowNormBackward.
+// y may be x. w and b have cols elements. RowNorm also stores hat (rows, cols) and root (rows), which RowNormBackward
+// needs.
 func (e *Engine) RowNorm(y, hat, root, x, w, b []float32, rows, cols int, eps float32) {
 	n := volume("RowNorm", rows, cols)
 	need2("RowNorm", n, len(x), len(y))
@@ -33,12 +34,12 @@ func normRow(j *rowJob, w *worker, r int) {
 	w.k.opNormalize(v)
 }
 
-// RowNormBackward sets dx, for every row, with g = dy*w, to
+// RowNormBackward computes the input gradient of RowNorm. With g = dy*w, the gradient of each row is
 //
 //	dx = ((g - sum(g)/cols) - hat*(sum(g*hat)/cols)) * root
 //
-// or, if add is set, adds that to dx. dx may be dy. The
-// gradients of w and b are the column sums of dy*hat and of dy.
+// If add is set, the gradient is added to dx instead of overwriting it. dx may be dy. The caller computes the gradients
+// of w and b, which are the column sums of dy*hat and of dy.
 func (e *Engine) RowNormBackward(dx, dy, hat, root, w []float32, rows, cols int, add bool) {
 	n := volume("RowNormBackward", rows, cols)
 	need2("RowNormBackward", n, len(dy), len(hat))

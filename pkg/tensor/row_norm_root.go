@@ -1,16 +1,17 @@
 package tensor
 
-// RootNorm describes a normalization that divides each row of a matrix by the root of its squares:
+// RootNorm describes an RMS or L2 normalization of each row of a matrix:
 //
 //	hat = x * root      root = 1/sqrt(sum(x²)/Count + Epsilon)
 //
-// Count is Cols for RMS normalization, and 1 for rows of length 1.
+// Set Count to Cols for RMS normalization, or to 1 to scale each row to unit length.
 type RootNorm struct {
 	Rows, Cols, Count int
 	Epsilon           float32
 }
 
-// RowRootNorm sets hat (Rows, Cols) and root (Rows) and, unless y is nil, y = hat*w. w has Cols elements.
+// RowRootNorm normalizes each row of x as s describes. It stores the normalized rows in hat (Rows, Cols), and the
+// factor of each row in root (Rows). Unless y is nil, it also sets y = hat*w, where w has Cols elements.
 func (e *Engine) RowRootNorm(y, hat, root, x, w []float32, s RootNorm) {
 	const op = "RowRootNorm"
 	n := volume(op, s.Rows, s.Cols)
@@ -40,11 +41,12 @@ func rootNormRow(j *rowJob, w *worker, r int) {
 	w.k.opRootNorm(v)
 }
 
-// RowRootNormBackward sets dx, for every row, with g = dy*w, to
+// RowRootNormBackward computes the input gradient of RowRootNorm. With g = dy*w, the gradient of each row is
 //
 //	dx = (g - hat*(sum(g*hat)/Count)) * root
 //
-// or, if add is set, adds that to dx. dx may be dy. The gradient of w is the column sum of dy*hat.
+// If add is set, the gradient is added to dx instead of overwriting it. dx may be dy. The caller computes the gradient
+// of w, which is the column sum of dy*hat.
 func (e *Engine) RowRootNormBackward(dx, dy, hat, root, w []float32, s RootNorm, add bool) {
 	const op = "RowRootNormBackward"
 	n := volume(op, s.Rows, s.Cols)

@@ -1,19 +1,22 @@
 package tensor
 
-// rowJob runs a function on each row of matrices. Its parts are runs of rows.
+// rowJob runs a function on each row of its operands. Threads divide the rows.
 type rowJob struct {
-	do         func(j *rowJob, w *worker, r int) // one row
+	do         func(j *rowJob, w *worker, r int) // do processes row r.
 	rows, cols int
 	step       int
 	y, x, z, u []float32
 	dst, dst2  []float32
 	classes    []int32
 	eps, count float32
-	add        bool // the result is added
-	causal     bool // row i of every square matrix has i+1 elements; others become 0
-	prefix     int  // if not 0, row i has prefix+i elements; others become 0
+	add        bool // add means that the result is added to dst instead of overwriting it.
+	// causal means that the rows form square matrices, in which row i uses only its first i+1 elements. The other
+	// outputs become 0.
+	causal bool
+	prefix int // If prefix is not 0, row i uses only its first prefix+i elements. The other outputs become 0.
 
-	// Unless it is nil, stages replaces do. It gets a tile of the rows from first on, whose output is dst.
+	// stages, if set, is called instead of do, and processes several rows at once. The tile t starts at row first, and
+	// its output already points into dst.
 	stages func(j *rowJob, w *worker, t *vectorTile, first int)
 }
 
@@ -42,7 +45,8 @@ func (j *rowJob) part(w *worker, i int) {
 	}
 }
 
-// visible returns a tile of the parts that count of at most that many rows from r on. It sets the rest of these rows of dst to 0.
+// visible returns the kernel arguments for the unmasked elements of up to rows rows, starting at row r. It sets the
+// elements of dst that the causal or prefix mask hides to 0.
 func (j *rowJob) visible(w *worker, r, rows int) *vectorTile {
 	t := w.resetTile(rows, j.cols, j.cols)
 	t.p, t.pStep = start(j.row(j.dst, r)), t.xStep
@@ -63,7 +67,7 @@ func (j *rowJob) visible(w *worker, r, rows int) *vectorTile {
 
 func (j *rowJob) row(s []float32, r int) []float32 { return s[r*j.cols:][:j.cols] }
 
-// rowExp sets y to exp(x - max x) and returns the maximum and the sum.
+// rowExp sets y to exp(x - max(x)). It returns the maximum of x and the sum of y.
 func (w *worker) rowExp(y, x []float32) (top, sum float32) {
 	top = w.greatest(x)
 	v := w.resetVec(len(x))
@@ -81,8 +85,8 @@ func (e *Engine) RowSoftmax(y, x []float32, rows, cols int) {
 	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, dst: y, x: x})
 }
 
-// RowSoftmaxPrefix applies RowSoftmax to the first prefix+i elements of row i, or to all if it has
-// fewer. All others of y become +0. prefix is at least 1.
+// RowSoftmaxPrefix computes a masked softmax. It applies RowSoftmax to the first prefix+i elements of row i, or to the
+// whole row if it is shorter. The remaining elements of y are set to +0. prefix must be at least 1.
 func (e *Engine) RowSoftmaxPrefix(y, x []float32, rows, cols, prefix int) {
 	n := volume("RowSoftmaxPrefix", rows, cols)
 	positive("RowSoftmaxPrefix", prefix)
@@ -91,8 +95,8 @@ func (e *Engine) RowSoftmaxPrefix(y, x []float32, rows, cols, prefix int) {
 	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, dst: y, x: x, prefix: prefix})
 }
 
-// RowSoftmaxCausal applies RowSoftmax to count matrices (n, n), of which row i has only its
-// first i+1 elements. All others of y become +0.
+// RowSoftmaxCausal computes a softmax with a causal mask, for count matrices of shape (n, n). It applies RowSoftmax to
+// the first i+1 elements of row i. The remaining elements of y are set to +0.
 func (e *Engine) RowSoftmaxCausal(y, x []float32, count, n int) {
 	all := volume("RowSoftmaxCausal", count, n, n)
 	need2("RowSoftmaxCausal", all, len(x), len(y))
@@ -125,7 +129,8 @@ func (e *Engine) RowSoftmaxBackward(dx, dy, y []float32, rows, cols int) {
 	e.eachRow(rowJob{stages: softmaxBackRows, rows: rows, cols: cols, dst: dx, x: dy, y: y})
 }
 
-// RowSoftmaxCausalBackward does what RowSoftmaxBackward does, for RowSoftmaxCausal.
+// RowSoftmaxCausalBackward computes the input gradient of RowSoftmaxCausal. It works like RowSoftmaxBackward, and sets
+// the masked elements of dx to 0.
 func (e *Engine) RowSoftmaxCausalBackward(dx, dy, y []float32, count, n int) {
 	all := volume("RowSoftmaxCausalBackward", count, n, n)
 	need2("RowSoftmaxCausalBackward", all, len(y), len(dy))
@@ -142,8 +147,8 @@ func softmaxBackRows(j *rowJob, w *worker, t *vectorTile, first int) {
 	w.k.opRowsSoftmaxBack(t)
 }
 
-// RowLogSumExp sets dst to log(sum(exp(x))) for each row of x (rows, cols). The result is
-// NaN if the row has one, otherwise Inf if it has one, and -Inf if it has nothing else.
+// RowLogSumExp sets dst to log(sum(exp(x))) for each row of x (rows, cols). The result is NaN if the row contains a
+// NaN. Otherwise it is +Inf if the row contains +Inf, and -Inf if all its elements are -Inf.
 func (e *Engine) RowLogSumExp(dst, x []float32, rows, cols int) {
 	need("RowLogSumExp", "dst", len(dst), rows)
 	need("RowLogSumExp", "x", len(x), volume("RowLogSumExp", rows, cols))
@@ -156,7 +161,7 @@ func logSumExpRow(j *rowJob, w *worker, r int) {
 	x := j.row(j.x, r)
 	top, sum := w.rowExp(w.spare, x)
 	if abs32(top) == inf32 && w.maxAbs(x) == inf32 {
-		j.dst[r] = top // differences to it are not numbers
+		j.dst[r] = top // The maximum is infinite, so subtracting it has made the sum NaN.
 		return
 	}
 	j.dst[r] = top + log32(sum)

@@ -6,7 +6,8 @@ import "math"
 // partial sum i mod 16.
 const sums = 16
 
-// tree joins partial sums by halves: p[i] += p[i+8], then 4, 2, 1.
+// tree adds up 16 partial sums in a fixed order, by repeated halving: first p[i] += p[i+8], and then the same with
+// distances 4, 2 and 1.
 func tree(p *[sums]float32) float32 {
 	a, b, c, d := p[0]+p[8], p[1]+p[9], p[2]+p[10], p[3]+p[11]
 	a, b, c, d = a+(p[4]+p[12]), b+(p[5]+p[13]), c+(p[6]+p[14]), d+(p[7]+p[15])
@@ -22,7 +23,7 @@ func tree64(p *[sums]float64) float64 {
 	return p[0]
 }
 
-// Sum returns the sum of x in float64, in 16 strided partial sums.
+// Sum returns the sum of x. It accumulates in float64, and adds element i to partial sum i mod 16.
 func (e *Engine) Sum(x []float32) float64 {
 	p := e.pool.workers[0].sum64(e.k.sum64, x)
 	for i, v := range x[len(x)/sums*sums:] {
@@ -31,7 +32,8 @@ func (e *Engine) Sum(x []float32) float64 {
 	return tree64(p)
 }
 
-// SumSquares returns the sum of squares of x in float64, in 16 strided partial sums.
+// SumSquares returns the sum of the squares of x. It accumulates in float64, and adds element i to partial sum i mod
+// 16.
 func (e *Engine) SumSquares(x []float32) float64 { return e.pool.workers[0].sumSquares(x) }
 
 func (w *worker) sumSquares(x []float32) float64 {
@@ -42,7 +44,8 @@ func (w *worker) sumSquares(x []float32) float64 {
 	return tree64(p)
 }
 
-// sum64 adds up the whole runs of 16 of x.
+// sum64 runs the reduction kernel op over x and returns its 16 float64 partial sums. The caller must add the last
+// len(x)%16 elements.
 func (w *worker) sum64(op func(*vector), x []float32) *[sums]float64 {
 	w.part64 = [sums]float64{}
 	if len(x) >= sums {
@@ -53,7 +56,7 @@ func (w *worker) sum64(op func(*vector), x []float32) *[sums]float64 {
 	return &w.part64
 }
 
-// Dot returns the sum of x*y, in 16 strided chains of fused multiply-adds.
+// Dot returns the dot product of x and y. It accumulates product i in partial sum i mod 16, with fused multiply-adds.
 func (e *Engine) Dot(x, y []float32) float32 {
 	need("Dot", "y", len(y), len(x))
 	return e.pool.workers[0].dot(x, y)
@@ -66,7 +69,7 @@ func (w *worker) dot(x, y []float32) float32 {
 	return tree(&v.part0)
 }
 
-// MaxAbs returns the greatest |x|, NaN if x has one, 0 if x is empty.
+// MaxAbs returns the largest absolute value in x. It returns NaN if x contains a NaN, and 0 if x is empty.
 func (e *Engine) MaxAbs(x []float32) float32 { return e.pool.workers[0].maxAbs(x) }
 
 func (w *worker) maxAbs(x []float32) float32 {
@@ -90,8 +93,8 @@ func (e *Engine) RowSums(dst, x []float32, rows, cols int) {
 	}
 }
 
-// ArgMaxRows sets dst to the column of the greatest element of each row of x
-// (rows, cols), the first of equal ones; a NaN is never chosen before a number.
+// ArgMaxRows sets dst[r] to the column index of the largest element in row r of x (rows, cols). If several elements are
+// equal, the first one wins. A NaN is chosen only if the whole row is NaN.
 func (e *Engine) ArgMaxRows(dst []int32, x []float32, rows, cols int) {
 	need("ArgMaxRows", "dst", len(dst), rows)
 	need("ArgMaxRows", "x", len(x), volume("ArgMaxRows", rows, cols))

@@ -3,9 +3,9 @@ package tensor
 // Act is an activation function.
 type Act int
 
-// The activations. LeakyReLU has slope 0.01 and ELU alpha 1. GELU is exact: x times the
-// normal distribution function. GELUTanh is its tanh approximation, ReLU6 is min(6, max(0, x)),
-// and HardSwish is x*ReLU6(x + 3)/6.
+// These are the supported activations. By default, LeakyReLU has a slope of 0.01 and ELU an alpha of 1. GELU is the
+// exact form, x times the standard normal CDF, and GELUTanh is its tanh approximation. ReLU6 is min(6, max(0, x)), and
+// HardSwish is x*ReLU6(x + 3)/6.
 const (
 	ActNone Act = iota
 	ActReLU
@@ -23,7 +23,7 @@ const (
 	actCount
 )
 
-// slope returns the default parameter of an activation.
+// slope returns the default negative slope of LeakyReLU. For other activations it returns 1, the default alpha of ELU.
 func (a Act) slope() float32 {
 	if a == ActLeakyReLU {
 		return 0.01
@@ -38,7 +38,7 @@ func (a Act) check(op string) {
 	}
 }
 
-// ReadsX reports whether the derivative is computed from x instead of y.
+// ReadsX reports whether the derivative of the activation is computed from its input x instead of its output y.
 func (a Act) ReadsX() bool {
 	return a == ActGELU || a == ActSiLU || a == ActSoftplus || a == ActHardSwish || a == ActGELUTanh
 }
@@ -46,8 +46,8 @@ func (a Act) ReadsX() bool {
 // ActForward sets y to act(x). y may be x.
 func (e *Engine) ActForward(y, x []float32, act Act) { e.ActForwardSlope(y, x, act, act.slope()) }
 
-// ActForwardSlope does what ActForward does, with the slope of LeakyReLU for x < 0 or the
-// alpha of ELU. Other activations ignore it.
+// ActForwardSlope is like ActForward, but takes a parameter: slope is the negative slope of LeakyReLU, or the alpha of
+// ELU. Other activations ignore it.
 func (e *Engine) ActForwardSlope(y, x []float32, act Act, slope float32) {
 	need("ActForward", "x", len(x), len(y))
 	inPlace("ActForward", y, x[:len(y)])
@@ -67,8 +67,8 @@ func (e *Engine) ActBackward(dx, dy, x, y []float32, act Act) {
 	e.ActBackwardSlope(dx, dy, x, y, act, act.slope())
 }
 
-// ActBackwardSlope does what ActBackward does, with the slope of ActForwardSlope. The alpha
-// of ELU must not be negative.
+// ActBackwardSlope is like ActBackward, but takes the slope that was passed to ActForwardSlope. For ELU, slope must not
+// be negative.
 func (e *Engine) ActBackwardSlope(dx, dy, x, y []float32, act Act, slope float32) {
 	need("ActBackward", "dy", len(dy), len(dx))
 	inPlace("ActBackward", dx, dy[:len(dx)])
@@ -88,15 +88,15 @@ func (e *Engine) ActBackwardSlope(dx, dy, x, y []float32, act Act, slope float32
 	e.each(op)
 }
 
-// actForward applies act on one thread.
+// actForward sets y to act(x), on the calling thread.
 func (w *worker) actForward(y, x []float32, act Act) {
 	v := w.resetVec(len(y))
 	v.p, v.x, v.s0 = start(y), start(x), bits(act.slope())
 	w.k.actForward(act)(v)
 }
 
-// actBackward turns dy, on one thread, into the gradient before act. y is the output of act, or its
-// input if act.ReadsX.
+// actBackward backpropagates dy through act in place, on the calling thread. y is the output of the activation, or its
+// input if act.ReadsX is true.
 func (w *worker) actBackward(dy, y []float32, act Act) {
 	v := w.resetVec(len(dy))
 	v.p, v.x, v.y, v.s0 = start(dy), start(dy), start(y), bits(act.slope())

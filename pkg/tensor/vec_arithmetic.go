@@ -95,10 +95,11 @@ func (w *worker) add(dst, x []float32) {
 	w.k.opAdd(v)
 }
 
-// floats returns the memory of integers as floats, the form that kernels take.
+// floats reinterprets the memory of q as float32 values, without converting them. This lets integers be passed to
+// functions that take float32 slices.
 func floats(q []int32) []float32 {
 	return unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(q))), len(q))
 }
 
-// integers is the reverse of floats.
+// integers reinterprets the memory of f as int32 values, without converting them.
 func integers(f []float32) []int32 { return unsafe.Slice((*int32)(start(f)), len(f)) }

@@ -2,17 +2,16 @@ package tensor
 
 import "unsafe"
 
-// Strided holds rows of a matrix: row r begins at X[r*Step]. With a Step of 0 all rows are
-// the same.
+// Strided is a view of a matrix whose row r starts at X[r*Step]. With a Step of 0, all rows refer to the same memory.
 type Strided struct {
 	X    []float32
 	Step int
 }
 
-// From returns the same rows from column i on.
+// From returns a view of s without its first i columns.
 func (s Strided) From(i int) Strided { return Strided{X: s.X[min(i, len(s.X)):], Step: s.Step} }
 
-// check panics unless x has rows of n elements.
+// check panics unless s is long enough for the given number of rows with n elements each.
 func (s Strided) check(op, name string, rows, n int) {
 	need(op, "shape", min(rows, n, s.Step), 0)
 	if rows > 0 && n > 0 {
@@ -20,24 +19,24 @@ func (s Strided) check(op, name string, rows, n int) {
 	}
 }
 
-// checkRows checks several arguments whose rows have n elements.
+// checkRows panics unless every argument is long enough for the given number of rows with n elements each.
 func checkRows(op string, rows, n int, args ...Strided) {
 	for _, s := range args {
 		s.check(op, "a row", rows, n)
 	}
 }
 
-// cellJob runs a kernel over rows of its arguments. Its parts are runs of rows.
+// cellJob runs an elementwise kernel on each row of several strided matrices. Threads divide the rows.
 type cellJob struct {
 	op    func(*vector)
-	v     vector     // of row 0
-	next  [9]uintptr // from row to row, in bytes: x, y, z, u, a, b, p, q, r
+	v     vector     // v holds the kernel arguments for row 0.
+	next  [9]uintptr // next holds the row strides of x, y, z, u, a, b, p, q and r, in bytes.
 	rows  int
 	chunk int
 }
 
-// cells runs a kernel over rows of n elements. The arguments are x, y, z, u, a, b, p, q, r;
-// those without elements are left out. scalar becomes s0.
+// cells runs the elementwise kernel op on the given number of rows with n elements each. args holds the kernel's
+// operands in the order x, y, z, u, a, b, p, q, r, with a nil X for unused ones. scalar is passed as s0.
 func (e *Engine) cells(op func(*vector), rows, n int, scalar float32, args [9]Strided) {
 	if rows == 0 || n == 0 {
 		return
@@ -89,36 +88,37 @@ func (e *Engine) ScaleStrided(dst Strided, alpha float32, rows, n int) {
 	e.cells(e.k.opScale, rows, n, alpha, [9]Strided{0: dst, 6: dst})
 }
 
-// LSTMForward computes the elementwise part of one step of an LSTM for rows records, with n
-// numbers in each gate:
+// LSTMForward computes the elementwise part of one LSTM time step, for a batch of rows sequences with n hidden units.
+// before is the previous cell state. Each row of gates holds the pre-activations of i, f, g and o, and is overwritten
+// with their activations:
 //
-//	i, f, o = sigmoid(…), g = tanh(…)    in place: gates is i, f, g, o
+//	i, f, o = sigmoid(…), g = tanh(…)
 //	c = f*before + i*g    t = tanh(c)    h = o*t
 //
-// Every product and every sum is rounded.
+// Every product and every sum is rounded separately.
 func (e *Engine) LSTMForward(rows, n int, h, c, t, gates, before Strided) {
 	gates.check("LSTMForward", "gates", rows, 4*n)
 	checkRows("LSTMForward", rows, n, h, c, t, before)
 	e.cells(e.k.opLSTM, rows, n, 0, [9]Strided{gates, gates.From(n), gates.From(2 * n), gates.From(3 * n), before, Strided{}, c, t, h})
 }
 
-// LSTMBackward replaces the gates of LSTMForward by the gradients with respect to their
-// arguments. dh is the gradient with respect to h, and becomes 0. dc is the gradient with
-// respect to c, and becomes that with respect to the c before.
+// LSTMBackward is the backward pass of LSTMForward. It overwrites gates with the gradients of the gate pre-activations.
+// On entry, dh and dc are the gradients with respect to h and c. On return, dh is 0, and dc is the gradient with
+// respect to the previous cell state.
 func (e *Engine) LSTMBackward(rows, n int, gates, dh, dc, before, t Strided) {
 	gates.check("LSTMBackward", "gates", rows, 4*n)
 	checkRows("LSTMBackward", rows, n, dh, dc, before, t)
 	e.cells(e.k.opLSTMBack, rows, n, 0, [9]Strided{gates, gates.From(n), gates.From(2 * n), gates.From(3 * n), before, t, dh, dc, Strided{}})
 }
 
-// GRUForward computes the elementwise part of one step of a GRU for rows records, with n
-// numbers in each gate. gates has the three gates of x, and hidden the three of the state
-// before:
+// GRUForward computes the elementwise part of one GRU time step, for a batch of rows sequences with n hidden units.
+// before is the previous hidden state. Each row of gates holds the three projections of the input, and each row of
+// hidden the three projections of before:
 //
 //	r, z = sigmoid(gates + hidden)    n = tanh(gates + r*hidden)
 //	h = n + z*(before - n)
 //
-// gates becomes r, z, n; hidden stays.
+// gates is overwritten with r, z and n, and hidden is left unchanged.
 func (e *Engine) GRUForward(rows, n int, h, gates, hidden, before Strided) {
 	gates.check("GRUForward", "gates", rows, 3*n)
 	hidden.check("GRUForward", "hidden", rows, 3*n)
@@ -126,9 +126,8 @@ func (e *Engine) GRUForward(rows, n int, h, gates, hidden, before Strided) {
 	e.cells(e.k.opGRU, rows, n, 0, [9]Strided{gates, gates.From(n), gates.From(2 * n), hidden.From(2 * n), before, Strided{}, hidden, hidden.From(n), h})
 }
 
-// GRUBackward replaces gates and hidden of GRUForward by the gradients with respect to
-// them. dh is the gradient with respect to h, and becomes that with respect to the state
-// before.
+// GRUBackward is the backward pass of GRUForward. It overwrites gates and hidden with their gradients. On entry, dh is
+// the gradient with respect to h. On return, it is the gradient with respect to before, the previous hidden state.
 func (e *Engine) GRUBackward(rows, n int, gates, hidden, dh, before Strided) {
 	gates.check("GRUBackward", "gates", rows, 3*n)
 	hidden.check("GRUBackward", "hidden", rows, 3*n)

@@ -2,7 +2,7 @@ package tensor
 
 import "math"
 
-// ToBF16 rounds to the nearest bfloat16, ties to even. A NaN stays a NaN.
+// ToBF16 converts x to bfloat16, rounding to nearest with ties to even. A NaN stays a NaN.
 func (e *Engine) ToBF16(dst []uint16, x []float32) {
 	need("ToBF16", "x", len(x), len(dst))
 	for i := range dst {
@@ -10,13 +10,14 @@ func (e *Engine) ToBF16(dst []uint16, x []float32) {
 	}
 }
 
-// FromBF16 widens bfloat16, exactly.
+// FromBF16 converts the bfloat16 values in x to float32. The conversion is exact.
 func (e *Engine) FromBF16(dst []float32, x []uint16) {
 	need("FromBF16", "x", len(x), len(dst))
 	e.pool.workers[0].widen(dst, x)
 }
 
-// widen sets dst to the bfloat16 in x. The kernel reads aligned pairs of them.
+// widen converts the bfloat16 values in x to float32. The kernel reads aligned pairs of values, so the first and last
+// element are converted separately.
 func (w *worker) widen(dst []float32, x []uint16) {
 	if x = x[:len(dst)]; len(x) == 0 {
 		return
@@ -30,8 +31,8 @@ func (w *worker) widen(dst []float32, x []uint16) {
 	}
 }
 
-// ToFP16 rounds to the nearest number in IEEE half precision, ties to even. Numbers that
-// round beyond 65504 become Inf. A NaN stays a NaN.
+// ToFP16 converts x to IEEE half precision, rounding to nearest with ties to even. Values that round to more than 65504
+// in magnitude become Inf. A NaN stays a NaN.
 func (e *Engine) ToFP16(dst []uint16, x []float32) {
 	need("ToFP16", "x", len(x), len(dst))
 	for i := range dst {
@@ -39,7 +40,7 @@ func (e *Engine) ToFP16(dst []uint16, x []float32) {
 	}
 }
 
-// FromFP16 widens IEEE half precision, exactly.
+// FromFP16 converts the IEEE half-precision values in x to float32. The conversion is exact.
 func (e *Engine) FromFP16(dst []float32, x []uint16) {
 	need("FromFP16", "x", len(x), len(dst))
 	for i := range dst {
@@ -63,7 +64,9 @@ func fp16(x float32) uint16 {
 		return sign | 0x7e00
 	case b >= 0x47800000: // 2^16
 		return sign | 0x7c00
-	case b < 0x38800000: // 2^-14: adding 1/2 leaves the last place of a subnormal
+	// Below 2^-14 the result is subnormal. Adding 0.5 rounds the value to a multiple of 2^-24, the spacing of these
+	// subnormals.
+	case b < 0x38800000:
 		return sign | uint16(math.Float32bits(math.Float32frombits(b)+0.5)-0x3f000000)
 	}
 	b += 0xfff + b>>13&1

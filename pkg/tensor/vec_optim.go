@@ -1,18 +1,19 @@
 package tensor
 
-// SGDStep holds the factors of an update of stochastic gradient descent:
+// SGDStep holds the hyperparameters for one update of stochastic gradient descent:
 //
 //	g += Decay*w
 //	v  = Momentum*v + g
 //	w -= LR*v            (Nesterov: LR*(g + Momentum*v))
 //
-// Every product and every sum is rounded.
+// Every product and every sum is rounded separately.
 type SGDStep struct {
 	LR, Momentum, Decay float32
 	Nesterov            bool
 }
 
-// SGD updates w and v. It leaves g as it is, and ignores v if Momentum is 0.
+// SGD updates the weights w and the momentum buffer v from the gradient g. It does not modify g, and ignores v if
+// Momentum is 0.
 func (e *Engine) SGD(w, v, g []float32, s SGDStep) {
 	need("SGD", "g", len(g), len(w))
 	apart("SGD", w, g)
@@ -31,20 +32,20 @@ func (e *Engine) SGD(w, v, g []float32, s SGDStep) {
 	e.each(op)
 }
 
-// AdamStep holds the factors of an update of Adam:
+// AdamStep holds the coefficients for one update of Adam:
 //
 //	g += Decay*w
 //	m  = Beta1*m + Rest1*g
 //	v  = Beta2*v + Rest2*g²
 //	w  = Shrink*w - Step*m / (sqrt(v)*Root + Epsilon)
 //
-// The caller corrects the bias of step t: Step = LR/(1-Beta1^t) and
-// Root = 1/sqrt(1-Beta2^t). Shrink is 1, or 1 - LR*decay of AdamW.
+// The caller applies the bias correction for step t, by setting Step = LR/(1-Beta1^t) and Root = 1/sqrt(1-Beta2^t).
+// Shrink is 1 for Adam, and 1 - LR*decay for AdamW.
 type AdamStep struct {
 	Decay, Beta1, Rest1, Beta2, Rest2, Shrink, Step, Root, Epsilon float32
 }
 
-// Adam updates w, m and v, and leaves g as it is.
+// Adam updates the weights w and the moment estimates m and v from the gradient g. It does not modify g.
 func (e *Engine) Adam(w, m, v, g []float32, s AdamStep) {
 	need2("Adam", len(w), len(m), len(v))
 	need("Adam", "g", len(g), len(w))
@@ -70,7 +71,8 @@ type RMSPropStep struct {
 	Centred                                          bool
 }
 
-// RMSProp updates w and v, mean if the step is centred, and m if its momentum is positive. It leaves g as it is.
+// RMSProp updates the weights w and the squared-gradient average v from the gradient g. It also updates mean if
+// s.Centred is set, and m if s.Momentum is positive. It does not modify g.
 func (e *Engine) RMSProp(w, v, mean, m, g []float32, s RMSPropStep) {
 	need2("RMSProp", len(w), len(v), len(g))
 	mean = optionalSlot("RMSProp", "mean", mean, len(w), s.Centred)
@@ -116,7 +118,7 @@ type AdadeltaStep struct {
 	LR, Decay, Rho, Rest, Epsilon float32
 }
 
-// Adadelta updates w, v and u, and leaves g as it is.
+// Adadelta updates the weights w and the running averages v and u from the gradient g. It does not modify g.
 func (e *Engine) Adadelta(w, v, u, g []float32, s AdadeltaStep) {
 	need2("Adadelta", len(w), len(v), len(u))
 	need("Adadelta", "g", len(g), len(w))

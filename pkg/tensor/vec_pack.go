@@ -1,10 +1,9 @@
 package tensor
 
-// PackInts packs integers of 8 or 16 bits into words, 4 or 2 of them in each, so that the sum
-// of packed words is the packed sum, as long as that fits the bits as well. It needs
-// PackedLen(len(q), bits) words.
+// PackInts packs the integers q into 32-bit words: four per word if bits is 8, and two if it is 16. Adding packed words
+// adds the integers in them, as long as each sum still fits in that many bits.
 //
-// With n words, integer i is in word i mod n.
+// words must have n = PackedLen(len(q), bits) elements. Integer i is stored in word i mod n.
 func (e *Engine) PackInts(words, q []int32, bits int) {
 	n := PackedLen(len(q), bits)
 	need("PackInts", "words", len(words), n)
@@ -24,7 +23,7 @@ func (e *Engine) PackInts(words, q []int32, bits int) {
 	}
 }
 
-// UnpackInts sets q to the integers in words, which it uses up.
+// UnpackInts reverses PackInts: it sets q to the integers that are packed in words. It destroys the contents of words.
 func (e *Engine) UnpackInts(q, words []int32, bits int) {
 	n := PackedLen(len(q), bits)
 	need("UnpackInts", "words", len(words), n)
@@ -41,7 +40,7 @@ func (e *Engine) UnpackInts(q, words []int32, bits int) {
 	}
 }
 
-// PackedLen returns the number of words for n packed integers.
+// PackedLen returns the number of 32-bit words that PackInts needs for n integers with the given number of bits.
 func PackedLen(n, bits int) int {
 	if bits != 8 && bits != 16 {
 		fail("PackedLen", "integers of %d bits; must be 8 or 16", bits)

@@ -2,8 +2,8 @@ package tensor
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/philox"
 
-// DropoutMask sets dst[i] to 1/keep if word base+i of the stream, read as a number in [0,
-// 1) of 24 bits, is below keep, and otherwise to 0.
+// DropoutMask fills dst with a dropout mask, in which each element is 1/keep with probability keep, and 0 otherwise.
+// Element i is kept if word base+i of the random stream, read as a 24-bit fraction in [0, 1), is less than keep.
 func (e *Engine) DropoutMask(dst []float32, keep float32, s philox.Stream, base uint64) {
 	j := &e.maskJob
 	*j = maskJob{dst: dst, keep: keep, stream: s, base: base}
@@ -12,7 +12,7 @@ func (e *Engine) DropoutMask(dst []float32, keep float32, s philox.Stream, base 
 	*j = maskJob{}
 }
 
-// maskJob draws a mask of dropout. Its parts are runs of elements.
+// maskJob generates a dropout mask. Threads divide the elements.
 type maskJob struct {
 	dst    []float32
 	keep   float32
@@ -30,7 +30,8 @@ func (j *maskJob) part(w *worker, part int) {
 	}
 }
 
-// Uniform sets dst[i] to lo + (hi-lo)*u, u in [0, 1) from word base+i.
+// Uniform fills dst with uniformly distributed values. It sets dst[i] to lo + (hi-lo)*u, where u in [0, 1) comes from
+// word base+i of the random stream.
 func (e *Engine) Uniform(dst []float32, lo, hi float32, s philox.Stream, base uint64) {
 	w := e.pool.workers[0]
 	for i := 0; i < len(dst); i += wordChunk {
@@ -41,15 +42,15 @@ func (e *Engine) Uniform(dst []float32, lo, hi float32, s philox.Stream, base ui
 	}
 }
 
-// Normal sets dst to draws of the normal distribution, by Box and Muller. Word
-// base+2j gives the radius and word base+2j+1 the angle of elements 2j and 2j+1.
+// Normal fills dst with normally distributed values, using the Box-Muller transform. For the elements 2j and 2j+1, word
+// base+2j of the random stream gives the radius, and word base+2j+1 the angle.
 func (e *Engine) Normal(dst []float32, mean, deviation float32, s philox.Stream, base uint64) {
 	w := e.pool.workers[0]
 	for i := 0; i < len(dst); i += wordChunk {
 		n := min(wordChunk, len(dst)-i)
 		words := w.words(n+n%2, s, base+uint64(i))
 		for j := 0; j < n; j += 2 {
-			// 1-u lies in (0, 1]: its logarithm is finite.
+			// Use 1-u, which lies in (0, 1], so that the logarithm is finite.
 			radius := sqrt32(-2 * log32(1-unit(words[j])))
 			sin, cos := sincosTurn(unit(words[j+1]))
 			dst[i+j] = fma32(deviation, radius*cos, mean)
@@ -60,10 +61,11 @@ func (e *Engine) Normal(dst []float32, mean, deviation float32, s philox.Stream,
 	}
 }
 
-// wordChunk is the number of words to draw at once: they stay in the first-level cache.
+// wordChunk is the number of random words to generate at once. This many words stay in L1.
 const wordChunk = 2048
 
-// drawn sets the arguments of a kernel that computes dst from random words.
+// drawn generates one random word per element of dst, starting at word base of the stream. It returns kernel arguments
+// with these words as the input and dst as the output.
 func (w *worker) drawn(dst []float32, s philox.Stream, base uint64) *vector {
 	words := w.words(len(dst), s, base)
 	v := w.resetVec(len(dst))
@@ -71,9 +73,9 @@ func (w *worker) drawn(dst []float32, s philox.Stream, base uint64) *vector {
 	return v
 }
 
-// words draws words base to base+n of the stream. They are valid until the next call.
+// words returns the n words of the random stream that start at index base. The result is valid until the next call.
 func (w *worker) words(n int, s philox.Stream, base uint64) []uint32 {
-	const each = 32 // words of one round of the kernel: 8 blocks
+	const each = 32 // One round of the kernel generates 8 blocks of 4 words.
 	skip := int(base % 4)
 	rounds := (skip + n + each - 1) / each
 	if len(w.random) < rounds*each {
@@ -85,18 +87,19 @@ func (w *worker) words(n int, s philox.Stream, base uint64) []uint32 {
 	if v.s2>>32 == (v.s2+uint64(8*rounds))>>32 {
 		w.k.philox(v)
 	} else {
-		v.philox() // the counter carries within the call
+		// The low 32 bits of the counter overflow within this call, so use the Go version, which handles the carry.
+		v.philox()
 	}
 	return w.random[skip : skip+n]
 }
 
-// unit turns the 24 high bits into a number in [0, 1).
+// unit converts the 24 high bits of w to a number in [0, 1).
 func unit(w uint32) float32 { return float32(float32(w>>8) * 0x1p-24) }
 
-// sincosTurn returns sine and cosine of u full turns, 0 <= u < 1.
+// sincosTurn returns the sine and cosine of the angle 2π*u, for 0 <= u < 1.
 func sincosTurn(u float32) (sin, cos float32) {
 	const turn = 6.28318530717958647692
-	q := int(float32(u*4) + 0.5) // the nearest quarter
+	q := int(float32(u*4) + 0.5) // Reduce the angle by the nearest multiple of a quarter turn.
 	x := float32(turn * (u - float32(float32(q)*0.25)))
 	z := float32(x * x)
 	sin = fma32(z, 1.0/362880, -1.0/5040)
