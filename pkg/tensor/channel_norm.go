@@ -102,8 +102,8 @@ func (e *Engine) ChannelNormSums(dw, db, dy, y []float32, n ChannelNorm) {
 // elements per channel. dy must be as ChannelNormSums left it. dx may be the same slice as dy.
 func (e *Engine) ChannelNormInput(dx, dw, db, dy, y []float32, n ChannelNorm) {
 	need("ChannelNormInput", "dx", len(dx), n.volume("ChannelNormInput"))
-	e.normBackward("ChannelNormInput", normJob{ChannelNorm: n, factor: (*normJob).setSlope, perPlane: (*normJob).slopePlane,
-		rows: (*normJob).slopeRows, pixels: (*pixelJob).slope, y: y, dx: dx, dy: dy, dw: dw, db: db})
+	e.normBackward("ChannelNormInput", normJob{ChannelNorm: n, factor: (*normJob).setInputGradFactors, perPlane: (*normJob).inputGradPlane,
+		rows: (*normJob).inputGradRows, pixels: (*pixelJob).inputGrad, y: y, dx: dx, dy: dy, dw: dw, db: db})
 }
 
 // BackwardReadsY reports whether the backward pass of a ChannelNorm with this shape needs the forward output y. act is
@@ -257,14 +257,14 @@ func (j *normJob) measure(w *worker, ch int) {
 // setScale precomputes the scale and the shift that applyPlane uses for channel ch.
 func (j *normJob) setScale(ch int) {
 	weight, bias, root := j.factors(ch)
-	j.part5(0)[ch], j.part5(1)[ch] = weight*root, -bias
+	j.scratchRow(0)[ch], j.scratchRow(1)[ch] = weight*root, -bias
 }
 
 // applyPlane normalizes channel ch of image r, adds the optional residual input, and applies the activation.
 func (j *normJob) applyPlane(w *worker, r, ch int) {
 	y := j.plane(j.y, r, ch)
 	v := w.resetVec(j.Plane)
-	v.p, v.x, v.s0, v.s1, v.s2 = start(y), start(j.plane(j.X, r, ch)), bits(j.Mean[ch]), bits(j.part5(0)[ch]), bits(j.part5(1)[ch])
+	v.p, v.x, v.s0, v.s1, v.s2 = start(y), start(j.plane(j.X, r, ch)), bits(j.Mean[ch]), bits(j.scratchRow(0)[ch]), bits(j.scratchRow(1)[ch])
 	if k := w.k; j.Plus == nil {
 		rectified(j.Act, k.opPlane, k.opPlaneReLU, k.opPlaneReLU6)(v)
 	} else {
@@ -291,9 +291,9 @@ func rectified(act Act, plain, relu, relu6 func(*vector)) func(*vector) {
 	return plain
 }
 
-// included returns the activation that is fused into the backward kernels, or ActNone. If the activation is not fused,
+// fusedAct returns the activation that is fused into the backward kernels, or ActNone. If the activation is not fused,
 // the caller must backpropagate dy through it before computing the sums.
-func (j *normJob) included() Act {
+func (j *normJob) fusedAct() Act {
 	if j.Act.rectifies() && j.Plus == nil {
 		return j.Act
 	}
@@ -305,16 +305,16 @@ func (j *normJob) backward(w *worker, ch int) {
 	if j.dx == nil {
 		return
 	}
-	j.setSlope(ch)
+	j.setInputGradFactors(ch)
 	for r := range j.Rows {
-		j.slopePlane(w, r, ch)
+		j.inputGradPlane(w, r, ch)
 	}
 }
 
 // sumBack computes the weight gradient dw and the bias gradient db of channel ch.
 func (j *normJob) sumBack(w *worker, ch int) {
 	var sum, dots float32
-	sums := rectified(j.included(), w.k.opPlaneSums, w.k.opPlaneSumsReLU, w.k.opPlaneSumsReLU6)
+	sums := rectified(j.fusedAct(), w.k.opPlaneSums, w.k.opPlaneSumsReLU, w.k.opPlaneSumsReLU6)
 	weight, bias, root := j.factors(ch)
 	for r := range j.Rows {
 		// Backpropagate dy through the activation, unless the kernel does that itself. The input of the activation was
@@ -325,7 +325,7 @@ func (j *normJob) sumBack(w *worker, ch int) {
 			v.p, v.x, v.s0, v.s1, v.s2 = start(w.sum), start(j.plane(j.X, r, ch)), bits(j.Mean[ch]), bits(weight*root), bits(-bias)
 			w.k.opPlane(v)
 			w.actBackward(j.plane(j.dy, r, ch), w.sum, j.Act)
-		} else if j.included() != j.Act {
+		} else if j.fusedAct() != j.Act {
 			w.actBackward(j.plane(j.dy, r, ch), j.plane(j.y, r, ch), j.Act)
 		}
 		v := j.setBackward(w, r, ch)
@@ -338,21 +338,21 @@ func (j *normJob) sumBack(w *worker, ch int) {
 	j.setSums(ch, sum, dots)
 }
 
-// setSlope precomputes the factors a, b and shift of channel ch, from which slopePlane computes dx = a*dy - b*(x -
-// mean) - shift.
-func (j *normJob) setSlope(ch int) {
+// setInputGradFactors precomputes the factors a, b and shift of channel ch, from which inputGradPlane computes dx =
+// a*dy - b*(x - mean) - shift.
+func (j *normJob) setInputGradFactors(ch int) {
 	weight, bias, root := j.factors(ch)
 	a := float32(weight * root)
 	b := float32(float32(a*root)*j.dw[ch]) * j.each()
-	j.part5(0)[ch], j.part5(1)[ch], j.part5(2)[ch], j.part5(3)[ch] = a, b, float32(a*j.db[ch])*j.each(), -bias
+	j.scratchRow(0)[ch], j.scratchRow(1)[ch], j.scratchRow(2)[ch], j.scratchRow(3)[ch] = a, b, float32(a*j.db[ch])*j.each(), -bias
 }
 
-// slopePlane computes the input gradient dx for channel ch of image r.
-func (j *normJob) slopePlane(w *worker, r, ch int) {
+// inputGradPlane computes the input gradient dx for channel ch of image r.
+func (j *normJob) inputGradPlane(w *worker, r, ch int) {
 	v := j.setBackward(w, r, ch)
-	v.p, v.s1, v.s2 = start(j.plane(j.dx, r, ch)), bits(j.part5(0)[ch]), bits(j.part5(1)[ch])
-	v.s3, v.s4 = bits(j.part5(2)[ch]), bits(j.part5(3)[ch])
-	rectified(j.included(), w.k.opPlaneBack, w.k.opPlaneBackReLU, w.k.opPlaneBackReLU6)(v)
+	v.p, v.s1, v.s2 = start(j.plane(j.dx, r, ch)), bits(j.scratchRow(0)[ch]), bits(j.scratchRow(1)[ch])
+	v.s3, v.s4 = bits(j.scratchRow(2)[ch]), bits(j.scratchRow(3)[ch])
+	rectified(j.fusedAct(), w.k.opPlaneBack, w.k.opPlaneBackReLU, w.k.opPlaneBackReLU6)(v)
 }
 
 // setBackward returns the arguments that the backward kernels have in common, for channel ch of image r.

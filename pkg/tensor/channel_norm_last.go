@@ -28,8 +28,8 @@ func (j *pixelJob) setScales() {
 		j.setScale(ch)
 	}
 	j.repeat(factorMean, j.Mean)
-	j.repeat(factorScale, j.part5(0))
-	j.repeat(factorShift, j.part5(1))
+	j.repeat(factorScale, j.scratchRow(0))
+	j.repeat(factorShift, j.scratchRow(1))
 }
 
 // vector returns the arguments for a kernel call over n elements, with the per-channel mean, scale and shift already
@@ -60,7 +60,7 @@ func applyPixels(j *pixelJob, w *worker, at, n int, _, _ []float32) {
 
 func (j *pixelJob) backward(e *Engine) {
 	if j.sumBack(e); j.dx != nil {
-		j.slope(e)
+		j.inputGrad(e)
 	}
 }
 
@@ -75,7 +75,7 @@ func (j *pixelJob) sumBack(e *Engine) {
 }
 
 func sumBackPixels(j *pixelJob, w *worker, at, n int, sum, dots []float32) {
-	dy, act := j.dy[at:][:n], j.included()
+	dy, act := j.dy[at:][:n], j.fusedAct()
 	if j.Act.ReadsX() {
 		w.sum = grow(w.sum, n)
 		v := j.vector(w, n)
@@ -90,18 +90,18 @@ func sumBackPixels(j *pixelJob, w *worker, at, n int, sum, dots []float32) {
 	rectified(act, w.k.opPixelSums, w.k.opPixelSumsReLU, w.k.opPixelSumsReLU6)(v)
 }
 
-func (j *pixelJob) slope(e *Engine) {
+func (j *pixelJob) inputGrad(e *Engine) {
 	for ch := range j.Count {
-		j.setSlope(ch)
+		j.setInputGradFactors(ch)
 	}
 	j.repeat(factorMean, j.Mean)
 	for i, factor := range [...]int{factorScale, factorSlope, factorOffset, factorShift} {
-		j.repeat(factor, j.part5(i))
+		j.repeat(factor, j.scratchRow(i))
 	}
 	j.pass(e, 0, func(j *pixelJob, w *worker, at, n int, _, _ []float32) {
 		v := j.vector(w, n)
 		v.p, v.x, v.y = start(j.dx[at:]), start(j.dy[at:]), start(j.X[at:])
 		v.b, v.q = start(j.repeated(factorSlope)), start(j.repeated(factorOffset))
-		rectified(j.included(), w.k.opPixelBack, w.k.opPixelBackReLU, w.k.opPixelBackReLU6)(v)
+		rectified(j.fusedAct(), w.k.opPixelBack, w.k.opPixelBackReLU, w.k.opPixelBackReLU6)(v)
 	})
 }

@@ -3,8 +3,8 @@ package tensor
 // This file implements ChannelNorm for inputs with one element per channel and row, such as the output of a dense
 // layer. SIMD vectors run along the channels, so each channel is summed sequentially over the rows.
 
-// part5 returns the i-th of the five scratch rows. Each has one element per channel.
-func (j *normJob) part5(i int) []float32 { return j.spare[i*j.Count:][:j.Count] }
+// scratchRow returns the i-th of the five scratch rows. Each has one element per channel.
+func (j *normJob) scratchRow(i int) []float32 { return j.spare[i*j.Count:][:j.Count] }
 
 func (j *normJob) forwardRows(w *worker) {
 	j.measureRows(w)
@@ -27,7 +27,7 @@ func (j *normJob) measureRows(w *worker) {
 }
 
 func (j *normJob) applyRows(w *worker) {
-	scale, shift := j.part5(0), j.part5(1)
+	scale, shift := j.scratchRow(0), j.scratchRow(1)
 	for ch := range scale {
 		j.setScale(ch)
 	}
@@ -45,7 +45,7 @@ func (j *normJob) applyRows(w *worker) {
 
 // centred returns row r of the input minus the channel means. The result is valid until the next call.
 func (j *normJob) centred(w *worker, r int) []float32 {
-	d := j.part5(4)
+	d := j.scratchRow(4)
 	v := w.resetVec(j.Count)
 	v.p, v.x, v.y = start(d), start(j.row(j.X, r)), start(j.Mean)
 	w.k.opSub(v)
@@ -54,7 +54,7 @@ func (j *normJob) centred(w *worker, r int) []float32 {
 
 // addProduct adds x*y to dst, element by element. The product is rounded before it is added.
 func (j *normJob) addProduct(w *worker, dst, x, y []float32) {
-	product := j.part5(3)
+	product := j.scratchRow(3)
 	v := w.resetVec(j.Count)
 	v.p, v.x, v.y = start(product), start(x), start(y)
 	w.k.opMul(v)
@@ -64,7 +64,7 @@ func (j *normJob) addProduct(w *worker, dst, x, y []float32) {
 func (j *normJob) backwardRows(w *worker) {
 	j.sumBackRows(w)
 	if j.dx != nil {
-		j.slopeRows(w)
+		j.inputGradRows(w)
 	}
 }
 
@@ -78,8 +78,8 @@ func (j *normJob) sumBackRows(w *worker) {
 	for r := range j.Rows {
 		dy := j.row(j.dy, r)
 		if j.Act.ReadsX() {
-			w.affineRow(j.part5(2), j.centred(w, r), j.part5(0), j.part5(1))
-			w.actBackward(dy, j.part5(2), j.Act)
+			w.affineRow(j.scratchRow(2), j.centred(w, r), j.scratchRow(0), j.scratchRow(1))
+			w.actBackward(dy, j.scratchRow(2), j.Act)
 		} else if j.Act != ActNone {
 			w.actBackward(dy, j.row(j.y, r), j.Act)
 		}
@@ -91,10 +91,10 @@ func (j *normJob) sumBackRows(w *worker) {
 	}
 }
 
-func (j *normJob) slopeRows(w *worker) {
-	a, b, shift := j.part5(0), j.part5(1), j.part5(2)
+func (j *normJob) inputGradRows(w *worker) {
+	a, b, shift := j.scratchRow(0), j.scratchRow(1), j.scratchRow(2)
 	for ch := range a {
-		j.setSlope(ch)
+		j.setInputGradFactors(ch)
 	}
 	for r := range j.Rows {
 		d := j.centred(w, r)

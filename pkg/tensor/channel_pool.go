@@ -68,9 +68,9 @@ func (p Pool) check(op string, x, y []float32, argmax int) {
 	}
 }
 
-// whole reports whether all windows are 2 x 2 with stride 2 and lie entirely inside the input. This common case has
+// plain2x2 reports whether all windows are 2 x 2 with stride 2 and lie entirely inside the input. This common case has
 // dedicated kernels.
-func (p Pool) whole() bool {
+func (p Pool) plain2x2() bool {
 	return p.KH == 2 && p.KW == 2 && p.StrideH == 2 && p.StrideW == 2 && p.PadH == 0 && p.PadW == 0 &&
 		(!p.Ceil || p.H%2 == 0 && p.W%2 == 0)
 }
@@ -129,7 +129,7 @@ func (e *Engine) MaxPoolForward(y []float32, argmax []int32, x []float32, p Pool
 		return
 	}
 	plane := maxPlane
-	if p.whole() {
+	if p.plain2x2() {
 		plane = maxPlaneWhole
 	} else if p.KH == 3 && p.KW == 3 && p.StrideW == 2 && p.W > 3 {
 		plane = maxPlaneThree
@@ -202,7 +202,7 @@ func (e *Engine) MaxPoolBackward(dx, dy []float32, argmax []int32, p Pool) {
 		return
 	}
 	plane := maxPlaneBack
-	if p.whole() {
+	if p.plain2x2() {
 		plane = maxPlaneBackWhole
 	}
 	e.pooled(p, dx, dy, argmax, plane)
@@ -238,7 +238,7 @@ func (e *Engine) AvgPoolForward(y, x []float32, p Pool) {
 		return
 	}
 	plane := avgPlane
-	if p.whole() {
+	if p.plain2x2() {
 		plane = avgPlaneWhole
 	} else if p.KH == p.H && p.KW == p.W && p.PadH == 0 && p.PadW == 0 && p.C%4 == 0 {
 		plane = avgFourPlanes

@@ -49,7 +49,7 @@ func maxPixel(j *windowJob, w *worker, x []float32, at, row, col int) {
 }
 
 func maxPixelBack(j *windowJob, _ *worker, dx []float32, at, _, _ int) {
-	dy, argmax, stores := j.y[at:][:j.C], j.argmax[at:][:j.C], j.whole()
+	dy, argmax, stores := j.y[at:][:j.C], j.argmax[at:][:j.C], j.plain2x2()
 	for ch, v := range dy {
 		if to := &dx[int(argmax[ch])*len(dy)+ch]; stores {
 			*to = v
@@ -64,7 +64,7 @@ func avgPixel(j *windowJob, w *worker, x []float32, at, row, col int) {
 	y, v := j.y[at:][:j.C], w.resetVec(j.C)
 	// The channels-first kernel for 2 x 2 windows starts each sum from its first element. Starting from -0 gives the
 	// same bits, because adding -0 changes no number.
-	if v.p, v.s0 = start(y), 0; j.whole() {
+	if v.p, v.s0 = start(y), 0; j.plain2x2() {
 		v.s0 = 1 << 31 // the bits of -0
 	}
 	w.k.opFill(v)

@@ -39,9 +39,10 @@ func (p *product) wide(k *kernels, rows int) bool {
 	return k.wide != nil && (rows <= most || p.crowded(k) || !p.aligned())
 }
 
-// deep returns the number of steps of k per block when B is read in place. Blocks are shorter if the rows of B compete
-// for the same L2 sets. They are also shorter if the rows compete for L1 sets and are reused by several panels of A.
-func (p *product) deep(k *kernels, rows int) int {
+// inPlaceDepth returns the number of steps of k per block when B is read in place. Blocks are shorter if the rows of B
+// compete for the same L2 sets. They are also shorter if the rows compete for L1 sets and are reused by several panels
+// of A.
+func (p *product) inPlaceDepth(k *kernels, rows int) int {
 	switch {
 	case multiple(p.bRow, k.farApart):
 		return k.farDepth
@@ -55,7 +56,7 @@ func (p *product) deep(k *kernels, rows int) int {
 
 // multiplyInPlace computes the rows [i0, i1) and columns [j0, j1) of C without packing B.
 func (w *worker) multiplyInPlace(p *product, i0, i1, j0, j1 int) {
-	rows, deep := i1-i0, p.deep(w.k, i1-i0)
+	rows, deep := i1-i0, p.inPlaceDepth(w.k, i1-i0)
 	b := blockOfB{j0: j0, j1: j1, direct: true, wide: p.wide(w.k, rows)}
 	depths := blocksOf(p.k, deep)
 	heights := blocksOf(rows, min(max(w.k.blockA/max(1, min(p.k, deep)), w.k.rows), w.k.blockRows))

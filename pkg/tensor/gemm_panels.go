@@ -2,9 +2,9 @@ package tensor
 
 import "unsafe"
 
-// skims reports whether a block of a transposed A should be read in place, although the kernels are slower that way.
-// Repacking does not pay off for a single panel of rows or of columns, or for few steps of k.
-func (p *product) skims(k *kernels, rows, steps int) bool {
+// readsAInPlace reports whether a block of a transposed A should be read in place, although the kernels are slower that
+// way. Repacking does not pay off for a single panel of rows or of columns, or for few steps of k.
+func (p *product) readsAInPlace(k *kernels, rows, steps int) bool {
 	return rows <= k.rows || p.n <= k.panel() || steps <= k.skimmedDepth
 }
 
@@ -55,7 +55,7 @@ func (w *worker) packA(p *product, i, rows, k0 int) source {
 	if kn == 0 || p.aCol == 1 && (!multiple(p.aRow, w.k.pageApart) || p.n <= w.k.streamN || rows <= w.k.rows) {
 		return source{a: p.a, at: at, row: p.aRow, col: 1}
 	}
-	if p.aCol != 1 && p.skims(w.k, rows, kn) {
+	if p.aCol != 1 && p.readsAInPlace(w.k, rows, kn) {
 		return source{a: p.a, at: at, row: p.aRow, col: p.aCol}
 	}
 	return w.copyA(p, at, rows, kn)

@@ -33,9 +33,9 @@ package tensor
 // number of registers and C is small, multiplyHeld keeps a vector-wide strip of B in registers.
 //
 // The kernels read the rows of A along k. An A that is stored transposed is therefore repacked, unless it is small or
-// read only once (see skims). A transposed B is repacked too, or transposed in registers if A has very few rows (see
-// multiplyTransposed). If B is much larger than A, the operands are swapped instead, and C is transposed at the end
-// (see betterSwapped).
+// read only once (see readsAInPlace). A transposed B is repacked too, or transposed in registers if A has very few rows
+// (see multiplyTransposed). If B is much larger than A, the operands are swapped instead, and C is transposed at the
+// end (see betterSwapped).
 //
 // A narrow product transposes nothing, because multiplyNarrow reads both operands along k.
 //
@@ -113,7 +113,7 @@ func (p *product) cost(k *kernels) int {
 	case !p.direct(k, p.m):
 		sums += p.n * p.k / (4 * transposeCost)
 	}
-	if p.aCol != 1 && !p.skims(k, p.m, p.k) {
+	if p.aCol != 1 && !p.readsAInPlace(k, p.m, p.k) {
 		sums += p.m * p.k / transposeCost
 	}
 	return sums

@@ -209,7 +209,7 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 // It adds the products to the worker's sums.
 func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	s, t, kernels := &w.int8, &w.int8.tile, p.form.multiply
-	size, grouped := p.form.record(), p.form.grouped != nil && rows >= 2*len(kernels) && s.narrowToAlike(p.form)
+	size, grouped := p.form.record(), p.form.grouped != nil && rows >= 2*len(kernels) && s.selectForGrouped(p.form)
 	t.aBlock, t.spare = uintptr(p.blockStep), start(s.other)
 	for done := 0; done < rows; {
 		height := min(len(kernels), rows-done)
@@ -223,9 +223,9 @@ func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	}
 }
 
-// narrowToAlike reports whether the first selected weight tile is small enough for the grouped kernel, which sums in
+// selectForGrouped reports whether the first selected weight tile is small enough for the grouped kernel, which sums in
 // int16. It shortens the selection so that the answer is the same for all selected tiles.
-func (s *int8Scratch) narrowToAlike(f *int8Form) (suits bool) {
+func (s *int8Scratch) selectForGrouped(f *int8Form) (suits bool) {
 	for i := range s.tile.blocks {
 		s.rows.dst, s.rows.src = unsafe.Pointer(&s.excess), unsafe.Add(s.tile.b, i*int8TileSize)
 		if f.excess(&s.rows); i > 0 && suits != (s.excess == 0) {

@@ -248,9 +248,9 @@ func (w *worker) mixedScratch() *mixedScratch {
 	return s
 }
 
-// signsOf returns the XOR mask that converts four bytes, each holding a value plus 128, to the storage format of A or
-// B. A is stored as signed bytes, and B with int8Bias added.
-func signsOf(ofB bool) uint64 {
+// storageMask returns the XOR mask that converts four bytes, each holding a value plus 128, to the storage format of A
+// or B. A is stored as signed bytes, and B with int8Bias added.
+func storageMask(ofB bool) uint64 {
 	if ofB {
 		return (128 ^ int8Bias) * 0x01010101
 	}

@@ -147,7 +147,7 @@ func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors,
 	w.scaleColumns(t, src, step, factors, units, inverses, ofB)
 	v := w.resetVec(len(units))
 	clear(totals)
-	v.q, v.a, v.s4 = start(totals), start(inverses), signsOf(ofB)
+	v.q, v.a, v.s4 = start(totals), start(inverses), storageMask(ofB)
 	v.s8 = uint64(4 * 4 * step) // This is the prefetch distance: the four tokens of the next word.
 	for i := range t.words {
 		words := s.words[i*mixedRow:][:len(units)]

@@ -96,7 +96,7 @@ func (r *mixedRows) quantize(w *worker, dst, src, units []float32, totals []int3
 		t := w.resetTile(n, depth/4, depth)
 		t.setFour(rows, depth/4)
 		t.p, t.pStep = start(dst[first*r.term.aRow:]), uintptr(4*r.term.aRow)
-		t.ofRow0, t.totals, t.s4 = start(inverses), start(byteSums), signsOf(r.ofB)
+		t.ofRow0, t.totals, t.s4 = start(inverses), start(byteSums), storageMask(r.ofB)
 		w.k.opRowsBytes(t)
 		for i := 0; i < n && !r.ofB; i++ {
 			totals[first+i] = int32(byteSums[i]) // The float32 sum is exact, because it is at most 64 × MaxMixedDepth = 2²⁴.

@@ -99,7 +99,7 @@ func (w *worker) stripWords(strip, inverses []float32) {
 	}
 
 	v := w.resetVec(run)
-	v.a, v.s4 = start(s.words), signsOf(true)
+	v.a, v.s4 = start(s.words), storageMask(true)
 	for at := 0; at < quarter; at += run {
 		v.x, v.y, v.z, v.u = start(strip[at:]), start(strip[quarter+at:]), start(strip[2*quarter+at:]), start(strip[3*quarter+at:])
 		v.p = v.x

@@ -396,7 +396,7 @@ func sweepMaxPool(c *trial) {
 			switch {
 			case int(where[y]) != i%(p.H*p.W):
 				return sum
-			case p.whole():
+			case p.plain2x2():
 				return exact(dy[y])
 			}
 			return sum.add(exact(dy[y]))

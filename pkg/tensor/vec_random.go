@@ -24,7 +24,7 @@ type maskJob struct {
 func (j *maskJob) part(w *worker, part int) {
 	end := min((part+1)*j.step, len(j.dst))
 	for i := part * j.step; i < end; i += wordChunk {
-		v := w.drawn(j.dst[i:min(i+wordChunk, end)], j.stream, j.base+uint64(i))
+		v := w.randomArgs(j.dst[i:min(i+wordChunk, end)], j.stream, j.base+uint64(i))
 		v.s0, v.s1 = bits(j.keep), bits(1/j.keep)
 		w.k.opKeep(v)
 	}
@@ -36,7 +36,7 @@ func (e *Engine) Uniform(dst []float32, lo, hi float32, s philox.Stream, base ui
 	w := e.pool.workers[0]
 	for i := 0; i < len(dst); i += wordChunk {
 		to := dst[i:min(i+wordChunk, len(dst))]
-		v := w.drawn(to, s, base+uint64(i))
+		v := w.randomArgs(to, s, base+uint64(i))
 		v.s0, v.s1 = bits(hi-lo), bits(lo)
 		e.k.opUniform(v)
 	}
@@ -64,9 +64,9 @@ func (e *Engine) Normal(dst []float32, mean, deviation float32, s philox.Stream,
 // wordChunk is the number of random words to generate at once. This many words stay in L1.
 const wordChunk = 2048
 
-// drawn generates one random word per element of dst, starting at word base of the stream. It returns kernel arguments
-// with these words as the input and dst as the output.
-func (w *worker) drawn(dst []float32, s philox.Stream, base uint64) *vector {
+// randomArgs generates one random word per element of dst, starting at word base of the stream. It returns kernel
+// arguments with these words as the input and dst as the output.
+func (w *worker) randomArgs(dst []float32, s philox.Stream, base uint64) *vector {
 	words := w.words(len(dst), s, base)
 	v := w.resetVec(len(dst))
 	v.p, v.x = start(dst), start(words)
