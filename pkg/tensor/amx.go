@@ -104,7 +104,8 @@ func (u *amxUnit) choose(setting string) amxChoice {
 	for _, p := range u.products() {
 		// Compare two sets of kernels that differ only in using AMX for this kind of product.
 		both := [2]*int8Kernels{u.fallback().int8, u.fallback().int8}
-		if p.install(both[1]); !probe.agree(p, both) {
+		p.install(both[1])
+		if !probe.agree(p, both) {
 			return amxChoice{report: "not used: wrong results for " + p.name + "; the CPU or the hypervisor may be faulty"}
 		}
 		use, reason := true, amxVariable+" is on"

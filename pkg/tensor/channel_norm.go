@@ -147,7 +147,8 @@ func (n *ChannelNorm) check(op string, y int) {
 	if n.Plus != nil {
 		need(op, "Plus", len(n.Plus), n.size())
 	}
-	if n.Act.check(op); n.Act.ReadsX() && n.Plus != nil {
+	n.Act.check(op)
+	if n.Act.ReadsX() && n.Plus != nil {
 		fail(op, "the derivative of this activation does not follow from y")
 	}
 }

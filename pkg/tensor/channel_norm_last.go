@@ -47,7 +47,8 @@ func (j *pixelJob) apply(e *Engine) {
 
 func applyPixels(j *pixelJob, w *worker, at, n int, _, _ []float32) {
 	k, v, y := w.k, j.vector(w, n), j.y[at:][:n]
-	if v.p, v.x = start(y), start(j.X[at:]); j.Plus == nil {
+	v.p, v.x = start(y), start(j.X[at:])
+	if j.Plus == nil {
 		rectified(j.Act, k.opPixel, k.opPixelReLU, k.opPixelReLU6)(v)
 	} else {
 		v.y = start(j.Plus[at:])
@@ -59,7 +60,8 @@ func applyPixels(j *pixelJob, w *worker, at, n int, _, _ []float32) {
 }
 
 func (j *pixelJob) backward(e *Engine) {
-	if j.sumBack(e); j.dx != nil {
+	j.sumBack(e)
+	if j.dx != nil {
 		j.inputGrad(e)
 	}
 }

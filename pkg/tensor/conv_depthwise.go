@@ -136,7 +136,8 @@ func (j *depthwiseJob) block(w *worker, n, band, first int) {
 	for i := range p.phases {
 		ph := &p.phases[i]
 		s.w, s.ins, s.outs, s.taps, s.k = start(filters), start(ph.ins), start(ph.outs), start(ph.taps), len(ph.kernel)
-		if s.groups = pieceCount(phaseSize(rows, ph.first, ph.stride)*ph.width, stencilGroup); s.groups > 0 {
+		s.groups = pieceCount(phaseSize(rows, ph.first, ph.stride)*ph.width, stencilGroup)
+		if s.groups > 0 {
 			w.k.depthwise(s)
 		}
 		filters = filters[len(ph.kernel)*blockWidth:]

@@ -56,7 +56,8 @@ func (j *depthwiseJob) directBand(w *worker, filters []float32, n, band int) {
 		for i := range phases {
 			ph := &phases[i]
 			s.w, s.ins, s.outs, s.taps, s.k = start(taps), start(ph.ins), start(ph.outs), start(ph.taps), len(ph.kernel)
-			if s.groups = len(ph.ins) / stencilGroup; s.groups > 0 {
+			s.groups = len(ph.ins) / stencilGroup
+			if s.groups > 0 {
 				w.k.depthwise(s)
 			}
 			taps = taps[len(ph.kernel)*blockWidth:]

@@ -139,7 +139,8 @@ func (e *Engine) multiplyPatches(dst, src []float32, n int) {
 // multiplyPixels multiplies src, which has one row per output pixel, by the weights of the convolution.
 func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
 	j := &e.patches
-	if j.g.M = pixels; j.w != nil {
+	j.g.M = pixels
+	if j.w != nil {
 		e.multiplyInt8(dst, src, j.w, &e.k.int8.plain, &j.g)
 	} else {
 		e.multiplyMixed(dst, src, j.filters, &j.g)

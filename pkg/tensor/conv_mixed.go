@@ -73,7 +73,8 @@ func (e *Engine) addPatches(g, x, dy []float32, c *Conv, pixels int) {
 			e.transposeImages(e.filters, g, c.OutC, c.InC, c.KH*c.KW)
 			sum = e.filters
 		}
-		if e.addRun(sum, dy[run.from*c.OutC:], patches, c.OutC, depth, run.len()); c.KH*c.KW > 1 {
+		e.addRun(sum, dy[run.from*c.OutC:], patches, c.OutC, depth, run.len())
+		if c.KH*c.KW > 1 {
 			e.transposeImages(g, sum, c.OutC, c.KH*c.KW, c.InC)
 		}
 	}

@@ -14,7 +14,8 @@ func (e *Engine) runPixelwise(call *convCall) {
 	}
 	g.complete()
 	e.product.set(call.dst, call.src, call.w, &g)
-	if e.product.narrow = false; g.N > thinChannels || g.K <= g.N || g.K > e.k.manyDepth {
+	e.product.narrow = false
+	if g.N > thinChannels || g.K <= g.N || g.K > e.k.manyDepth {
 		e.multiply(&e.product)
 		return
 	}

@@ -38,7 +38,8 @@ func (e *Engine) convolvePlanar(call *convCall) {
 			s.y = grow(s.y, chunk.n*to.size())
 			chunk.dst = s.y
 		}
-		if e.convolve(&chunk); to.last {
+		e.convolve(&chunk)
+		if to.last {
 			e.transposeImages(call.dst[n*to.size():], s.y, chunk.n, to.channels, to.height*to.width)
 		}
 	}

@@ -217,7 +217,8 @@ func (w *worker) splitPlane(g *grid, dst, src []float32) {
 	remainder, firstPart, firstAt := g.top%len(g.read), g.left%g.split, g.left/g.split
 	for h := range g.height {
 		read := g.read[remainder]
-		if remainder++; remainder == len(g.read) {
+		remainder++
+		if remainder == len(g.read) {
 			remainder = 0
 		}
 		if !read {
@@ -235,7 +236,8 @@ func (w *worker) splitPlane(g *grid, dst, src []float32) {
 		}
 		for _, v := range line {
 			row[part*g.wide+at] = v
-			if part++; part == g.split {
+			part++
+			if part == g.split {
 				part, at = 0, at+1
 			}
 		}

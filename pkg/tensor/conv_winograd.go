@@ -46,7 +46,8 @@ const minTiles = 24
 
 func (j *winogradJob) runSharedTiles(e *Engine) {
 	p, rows := j.pass, j.rows.len()
-	if j.unit = e.k.panel(); pieceCount(p.out.channels, j.unit)*partsOf(rows*p.wide, minTiles, rows) < e.threads {
+	j.unit = e.k.panel()
+	if pieceCount(p.out.channels, j.unit)*partsOf(rows*p.wide, minTiles, rows) < e.threads {
 		j.unit = blockWidth
 	}
 	panels, images := pieceCount(p.out.channels, j.unit), pieceCount(rows, p.high)

@@ -48,7 +48,8 @@ func volume(op string, sizes ...int) int {
 // positive panics if a size is less than 1, or so large that sums could overflow.
 func positive(op string, sizes ...int) {
 	for _, s := range sizes {
-		if volume(op, s); s < 1 {
+		volume(op, s)
+		if s < 1 {
 			fail(op, "a size is %d, needs to be 1 at least", s)
 		}
 	}

@@ -71,7 +71,8 @@ func newPool(k *kernels, threads int) *pool {
 // run runs the parts 0 to n-1 of j and returns when all are done. If a part panics, run panics in the calling
 // goroutine.
 func (p *pool) run(j job, n int) {
-	if p.job = j; p.serial != nil {
+	p.job = j
+	if p.serial != nil {
 		p.serial(n, func(i int) { j.part(p.workers[0], i) })
 	} else {
 		p.threads.Run(n)

@@ -16,7 +16,8 @@ type batchJob struct {
 func (e *Engine) GemmBatch(c, a, b []float32, g Gemm, count, strideC, strideA, strideB int) {
 	g.complete()
 	sizeC, sizeA, sizeB := g.check("GemmBatch", math.MaxInt, math.MaxInt, math.MaxInt)
-	if volume("GemmBatch", count); count == 0 || sizeC == 0 {
+	volume("GemmBatch", count)
+	if count == 0 || sizeC == 0 {
 		return
 	}
 	need("GemmBatch", "c", len(c), volume("GemmBatch", count-1, strideC)+sizeC)

@@ -31,7 +31,8 @@ func (w *worker) multiplyBlocks(p *product, i0, i1, j0, j1 int) {
 		b.j0, b.j1 = j, min(j+cols, j1)
 		for d := range depths {
 			b.k0, b.last = w.depth(p, d, depths)
-			if b.made = b.shared && p.bCol == 1 && p.packed == nil && p.taps == nil; b.made {
+			b.made = b.shared && p.bCol == 1 && p.packed == nil && p.taps == nil
+			if b.made {
 				w.packB(p, b.k0, b.k0+w.t.k, b.j0, b.j1) // Packing all panels at once reads B in long contiguous runs.
 			}
 			for h := range heights {

@@ -80,7 +80,8 @@ func (p *laneProduct) group(lane, depth int) laneGroup {
 		g.first += n
 	}
 	if r := p.dst.Round; r != nil {
-		if g.c = p.fine; r.Deferred != nil {
+		g.c = p.fine
+		if r.Deferred != nil {
 			g.c = r.Deferred[lane]
 		}
 		return g

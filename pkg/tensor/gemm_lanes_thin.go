@@ -16,7 +16,8 @@ func (p *laneProduct) thinLane(w *worker, g laneGroup, rows, cols interval) {
 			w.sum = grow(w.sum, m*n)
 			*block = p.view(g)
 			block.m, block.n, block.a, block.b, block.c, block.cRow = m, n, block.a[i:], block.b[j:], w.sum, n
-			if w.computeStrips(block); n == p.n {
+			w.computeStrips(block)
+			if n == p.n {
 				m, n = 1, m*n
 			}
 			for r := range m {

@@ -47,7 +47,8 @@ func (w *worker) narrowRows(p *product, rows []int64, i0, i1, high, few, j0, j1 
 		n.bias = pointer(p.colBias, from)
 		if p.far {
 			n.prefetch = uintptr(i1-i0+ask) * n.aRow
-			if ask += (high + 1) / 2; ask >= high {
+			ask += (high + 1) / 2
+			if ask >= high {
 				ask = 0
 			}
 		}

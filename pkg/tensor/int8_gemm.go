@@ -228,7 +228,8 @@ func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 func (s *int8Scratch) selectForGrouped(f *int8Form) (suits bool) {
 	for i := range s.tile.blocks {
 		s.rows.dst, s.rows.src = unsafe.Pointer(&s.excess), unsafe.Add(s.tile.b, i*int8TileSize)
-		if f.excess(&s.rows); i > 0 && suits != (s.excess == 0) {
+		f.excess(&s.rows)
+		if i > 0 && suits != (s.excess == 0) {
 			s.tile.blocks = i
 			break
 		}

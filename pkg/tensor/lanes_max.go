@@ -27,7 +27,8 @@ func (e *Engine) runLanes(j job, n int, top []float32) {
 	if len(t.maxima) < threads*t.stride {
 		t.maxima = make([]uint32, threads*t.stride)
 	}
-	if e.pool.run(t, n); n == 1 {
+	e.pool.run(t, n)
+	if n == 1 {
 		threads = 1
 	}
 	for thread := range threads {

@@ -79,7 +79,8 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 	for j := 0; j < across && down > 0; j++ {
 		cols := interval{0, g.N}.piece(j, across)
 		*p = mixedProduct{Gemm: *g, terms: append(p.terms[:0], mixedTerm{words: depth / 4})}
-		if p.N = cols.len(); g.Bias != nil {
+		p.N = cols.len()
+		if g.Bias != nil {
 			p.Bias = g.Bias[cols.from:]
 		}
 		e.placeTerms(pieceCount(g.M, down), p.N)
@@ -111,7 +112,8 @@ func (e *Engine) placeTerms(m, n int) {
 		t := &s.product.terms[i]
 		room := 0
 		t.used = t.words
-		if t.groups = pieceCount(t.words, groupWords); k.offsets != nil {
+		t.groups = pieceCount(t.words, groupWords)
+		if k.offsets != nil {
 			t.words, room = pieces(t.words, 1, t.groups), pieces(t.groups, 1, blockWidth)
 		}
 		t.words = pieces(t.words, 1, k.depth)

@@ -42,8 +42,9 @@ func (e *Engine) copyRows(job copyJob) {
 	if job.rows == 0 || job.n == 0 {
 		return
 	}
+	job.parts = 1
 	// Use several threads only if the rows of dst do not overlap. Overlapping rows must be written in order.
-	if job.parts = 1; e.threads > 1 && job.dst.Step >= job.n {
+	if e.threads > 1 && job.dst.Step >= job.n {
 		job.parts = threadsFor(job.rows*job.n, e.k.eachPart, min(e.threads, pieceCount(job.rows, job.unit())))
 	}
 	if job.parts == 1 {

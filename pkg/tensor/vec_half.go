@@ -19,7 +19,8 @@ func (e *Engine) FromBF16(dst []float32, x []uint16) {
 // widen converts the bfloat16 values in x to float32. The kernel reads aligned pairs of values, so the first and last
 // element are converted separately.
 func (w *worker) widen(dst []float32, x []uint16) {
-	if x = x[:len(dst)]; len(x) == 0 {
+	x = x[:len(dst)]
+	if len(x) == 0 {
 		return
 	}
 	first, last := int(uintptr(start(x))/2%2), len(x)-1
