@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
@@ -20,9 +21,30 @@ import (
 // files of its own.
 const commandGrace = time.Minute
 
+// checkCommand returns an error with the likely remedy if the command's program cannot be run.
+func checkCommand(command []string) error {
+	name := command[0]
+	_, err := exec.LookPath(name)
+	if err == nil {
+		return nil
+	}
+
+	problem := fmt.Errorf("the command %q is not a program in the PATH", name)
+	switch _, missing := os.Stat(name); {
+	case slices.Contains(command, "--"):
+		return usererr.Hint(problem, "only flags may stand before --, and --hosts takes a list with commas, as in --hosts a,b,c")
+	case missing == nil:
+		return usererr.Hint(problem, "to run a script, name its interpreter too, as in `lockstep run -- python train.py`")
+	}
+	return usererr.Hint(problem, "give the whole command, as in `lockstep run -- lockstep train data.csv --target label`")
+}
+
 // runCommand runs the user's command with further variables, and returns its exit code as a shell would report it.
 // When ctx ends, it stops the command and waits for it.
 func runCommand(ctx context.Context, command, variables []string) (int, error) {
+	if err := checkCommand(command); err != nil {
+		return 0, err
+	}
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	inherited := slices.DeleteFunc(launchenv.WithoutRank(os.Environ()), func(v string) bool { return strings.HasPrefix(v, SecretVariable+"=") })

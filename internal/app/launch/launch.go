@@ -41,9 +41,11 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/launch/launchenv"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -103,6 +105,11 @@ func (c Config) Validate() error {
 	if slices.Contains(c.Hosts, "") {
 		errs = append(errs, errors.New("--hosts has an empty name: expected a list such as a,b,c"))
 	}
+	for _, host := range c.Hosts {
+		if _, _, err := net.SplitHostPort(host); err == nil && !strings.HasPrefix(host, "ssh://") {
+			errs = append(errs, fmt.Errorf("--hosts %s: ssh takes a port only in a URL, so write ssh://%[1]s", host))
+		}
+	}
 	if len(c.Hosts) > 0 && c.Address != "" {
 		errs = append(errs, errors.New("--address cannot be combined with --hosts, whose machines reach this one through ssh"))
 	}
@@ -149,6 +156,12 @@ func (c Config) firstAddress() (host string, port int, err error) {
 // Run plays the part of this rank until the launch has ended, and returns the exit code of the command. When ctx ends,
 // the workers hand over their state first. An error means that this rank could not learn the command's code.
 func Run(ctx context.Context, c Config) (code int, err error) {
+	// With several ranks, the first must meet the others before it fails, or they would wait for it until their deadline.
+	if c.Task.Ranks == 1 {
+		if err := checkCommand(c.Command); err != nil {
+			return 0, usererr.Usage(err)
+		}
+	}
 	if c.Task.Rank == 0 {
 		return runFirst(ctx, c)
 	}

@@ -27,6 +27,8 @@ func TestValidate(t *testing.T) {
 		"has rank 3":             func(c *Config) { c.Task.Rank = 3 },
 		"leave out one":          func(c *Config) { c.Hosts = []string{"a"} },
 		"empty name":             func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a", ""}, 1 },
+		"write ssh://a:22":       func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a:22"}, 1 },
+		"  ":                     func(c *Config) { c.Hosts, c.Task.Ranks = []string{"ssh://me@a:22", "me@b", "fd00::1"}, 1 },
 		"too easy to guess":      func(c *Config) { c.Secret, c.Address = "hunter2", "a" },
 		"needs --address":        func(c *Config) { c.Secret = secret },
 		"expected HOST or":       func(c *Config) { c.Address = "a:http" },

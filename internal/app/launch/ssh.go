@@ -85,11 +85,13 @@ func (f *first) startHosts(ctx context.Context) {
 
 		host := sshHost{name: name, rank: rank, script: script, first: f}
 		f.background.Go(func() {
-			host.keepConnected(ctx, retrying, func(err error) {
+			host.keepConnected(ctx, retrying, func(err error) bool {
 				// One host may be rebooting. If none answers, the cause is here, and waiting would only hide it.
-				if errors.Is(err, errAgentFailed) || unreachable.Add(1) == int64(len(f.Hosts)) {
+				fatal := errors.Is(err, errAgentFailed) || unreachable.Add(1) == int64(len(f.Hosts))
+				if fatal {
 					f.abort(err)
 				}
+				return fatal
 			})
 		})
 	}
@@ -116,13 +118,13 @@ type sshHost struct {
 	first  *first
 }
 
-// keepConnected connects to the host, and connects again with backoff until retrying ends. It calls failedAtOnce if
-// the very first attempt fails.
-func (h sshHost) keepConnected(ctx, retrying context.Context, failedAtOnce func(error)) {
+// keepConnected connects to the host, and connects again with backoff until retrying ends. If the very first
+// attempt fails, it asks giveUp whether to return instead.
+func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error) bool) {
 	pause, down := minSSHPause, false
 	for attempt := 0; ; attempt++ {
 		joined, err := h.connect(ctx, retrying)
-		if retrying.Err() != nil {
+		if retrying.Err() != nil || !joined && attempt == 0 && giveUp(err) {
 			return
 		}
 
@@ -132,9 +134,6 @@ func (h sshHost) keepConnected(ctx, retrying context.Context, failedAtOnce func(
 			pause = minSSHPause
 		case !down:
 			h.first.log.Printf("warning: %v", err)
-		}
-		if !joined && attempt == 0 {
-			failedAtOnce(err)
 		}
 		down = true
 
@@ -188,7 +187,7 @@ func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error)
 	if code := cmd.ProcessState.ExitCode(); code > 0 && code != 255 {
 		return false, fmt.Errorf("%s: %w: %s\n  %v", h.name, errAgentFailed, stderr.text(), err)
 	}
-	return false, fmt.Errorf("cannot reach %s: %s\n  `ssh %[1]s true` must work without asking for a password", h.name, stderr.text())
+	return false, fmt.Errorf("cannot reach %s: %s\n  correct the name or remove it from --hosts; `ssh %[1]s true` must work without asking for a password or about the host's key", h.name, stderr.text())
 }
 
 // startAgent leads the script on the host until the agent has greeted. An error says what the user can check.

@@ -85,7 +85,7 @@ func (c *Conn) ReportIdle(ctx context.Context, spec *job.Spec) Observer {
 		if usable := min(c.on.Launch.Workers, int(j.GetLanes()), int(j.GetWorkersMax())); usable > used {
 			advice += fmt.Sprintf("; %s uses %d without changing the model", remedy.Set("workers.prefer", usable), usable)
 		}
-		pipe.Notify(c.on.Log, "warning: %s trains on %d of the %s (%s)\n  %s",
+		pipe.Notify(c.on.Log, "%s trains on only %d of the %s\n  %s\n  %s",
 			j.GetId(), used, display.Plural(c.on.Launch.Workers, "worker"), explained.GetUnusedWorkers(), advice)
 	}
 }

@@ -145,6 +145,8 @@ func TestLaunchPassesOnExitCodes(t *testing.T) {
 	s := newSite(t)
 	allEnd(s.launch(2, "run", "--", "sh", "-c", `sleep 1000 & echo "ranks: $RANK$LOCAL_RANK$WORLD_SIZE."; exit 7`), 7, `ranks: \.`, "!keeps the state")
 	allEnd(s.launch(2, "run", "--", "no-such-program"), 1, "no-such-program")
+	s.launch(1, "run", "--hosts", "a", "b", "--", "true")[0].ends(2, "a list with commas")
+	s.launch(1, "run", "job.yaml")[0].ends(2, "name its interpreter")
 	s.launch(1, "run")[0].ends(2, "the command to run is missing")
 	s.awaitClean()
 }
@@ -163,7 +165,7 @@ lockstep submit job.yaml --set epochs=8 --set workers.min=4
 
 	// The state is elsewhere, so the coordinator may not read the data in place.
 	out := allEnd(s.launch(2, "run", "--state-dir", "tmp", "sh", "script.sh"), 0,
-		"may use 2 workers", `trains on 1 of the 2 workers \(.*workers.max is 1`, "--workers has no effect", "!training locally")
+		"may use 2 workers", `trains on only 1 of the 2 workers\n.*workers.max is 1`, "--workers has no effect", "!training locally")
 
 	// Seven jobs precede the last one, whose model is the only one that no command has saved.
 	saved := regexp.MustCompile(`the model of (\S+) is in (\S+)`).FindAllStringSubmatch(out, -1)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,9 @@ func NewRun(r job.Reader) *cobra.Command {
 func completeLaunch(c *launch.Config, ranks int) (err error) {
 	if outer, _ := launchenv.Inside(); outer != nil {
 		return errors.New("this command is already inside `lockstep run`: leave out the inner one")
+	}
+	for i, host := range c.Hosts {
+		c.Hosts[i] = strings.TrimSpace(host)
 	}
 	if c.Dir, err = filepath.Abs(c.Dir); err != nil {
 		return err

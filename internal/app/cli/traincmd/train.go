@@ -105,6 +105,9 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		if text := err.Error(); strings.Contains(text, "'c' in -c") || strings.Contains(text, `"--coordinators" flag`) {
 			return usererr.Usage(usererr.Hint(err, "train starts a cluster of its own; `lockstep submit FILE --watch -c HOST:PORT` uses one that runs"))
 		}
+		if err.Error() == "unknown flag: --hosts" {
+			return usererr.Usage(usererr.Hint(err, "put the hosts before the command, as in `lockstep run --hosts a,b,c -- lockstep train FILE`"))
+		}
 		if err.Error() == "unknown flag: --precision" {
 			return usererr.Usage(usererr.Hint(err, "the precision of a training is a field of its job: "+remedy.Set("precision", "mixed")+", or int8"))
 		}
