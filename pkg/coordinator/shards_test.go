@@ -87,7 +87,7 @@ func TestQuarantinedWorkerEncodesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		pool := leader.newEncoders(g.ctx(), "")
-		defer pool.close()
+		defer pool.Close()
 		if n := pool.Size(); n != 0 {
 			t.Errorf("the pool takes %d tasks", n)
 		}

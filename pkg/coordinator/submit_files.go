@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/encoders"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -86,11 +87,22 @@ func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files inta
 	workers := c.newEncoders(ctx, required)
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
 		Cluster: c.available(ctx, r, required)})
-	if notes := workers.close(); err == nil {
+	if notes := workers.Close(); err == nil {
 		checked.Notes = append(checked.Notes, notes...)
 		checked.Base.InPlace = c.conf.BaseInPlace && files.Local
 	}
 	return &checked, err
+}
+
+// newEncoders returns a pool of the free workers that have some labels. It must be closed.
+func (c *Coordinator) newEncoders(ctx context.Context, required string) *encoders.Pool {
+	free := func() []*pb.Hello {
+		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
+			return l.sessions.Free(required)
+		}
+		return nil
+	}
+	return encoders.NewPool(ctx, free, c.connTo, c.log)
 }
 
 // filesFor returns the files of this machine that a user's jobs may read. Errors and models reveal

@@ -130,8 +130,8 @@ func TestOnlyTheLeadersReleaseEncodes(t *testing.T) {
 		g.connect(&pb.Hello{WorkerId: "new"})
 
 		pool := g.nodes["c1"].c.newEncoders(g.ctx(), "")
-		defer pool.close()
-		if free := pool.free(); len(free) != 1 || free[0].WorkerId != "new" {
+		defer pool.Close()
+		if free := pool.Candidates(); len(free) != 1 || free[0].WorkerId != "new" {
 			t.Errorf("encoders: %v", free)
 		}
 	})

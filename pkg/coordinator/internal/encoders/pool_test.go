@@ -1,4 +1,4 @@
-package coordinator
+package encoders
 
 import (
 	"testing"
@@ -18,7 +18,7 @@ func TestTaskGoesToTheWorkerThatKeptItsResult(t *testing.T) {
 	idle := &encoder{hello: &pb.Hello{Threads: 8}, call: &encodeCall{}}
 	busy := &encoder{hello: &pb.Hello{}, call: &encodeCall{}, running: tasksPerThread}
 	busy.call.deliver(&pb.EncodeResponse{Output: []byte{7, 0, 0, 0}})
-	p := &encoders{workers: map[string]*encoder{"idle": idle, "busy": busy}}
+	p := &Pool{workers: map[string]*encoder{"idle": idle, "busy": busy}}
 
 	if got, _ := p.acquire(0, nil, 7); got != busy {
 		t.Error("a kept result is computed again")

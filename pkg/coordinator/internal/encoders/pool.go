@@ -1,4 +1,11 @@
-package coordinator
+// Package encoders lets idle workers help the leader prepare a dataset.
+//
+// Before a job is queued, a child process of the leader decodes its images and tokenizes its texts. For a large dataset that would
+// take long on one machine, so the child splits the work into tasks of tens of milliseconds each. A [Pool] sends those tasks to the
+// workers that have no job, over one gRPC stream per worker (call.go).
+//
+// The pool promises nothing. The child repeats a task that fails for any reason, so a worker may be lost, or get a job, at any time.
+package encoders
 
 import (
 	"context"
@@ -11,6 +18,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/intake"
@@ -32,11 +40,14 @@ const (
 
 var errNoEncoder = errors.New("no worker can take the task")
 
-// encoders is the pool of free workers that decode images and tokenize texts for the check of one job. The
-// leader's child repeats a task that fails for any reason, so a worker may be lost or get a job at any time.
-type encoders struct {
+// DialFunc returns the connection to a worker.
+type DialFunc func(worker, address string) (*grpc.ClientConn, error)
+
+// Pool holds the free workers that help with the check of one job. Pass it to intake.WithWorkers.
+type Pool struct {
 	ctx  context.Context
-	c    *Coordinator
+	dial DialFunc
+	log  *zap.Logger
 	free func() []*pb.Hello
 	work sync.WaitGroup
 
@@ -57,17 +68,14 @@ type encoder struct {
 	failed  time.Time
 }
 
-// newEncoders returns a pool of the workers that have some labels. It must be closed.
-func (c *Coordinator) newEncoders(ctx context.Context, required string) *encoders {
-	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
-	p.free = func() []*pb.Hello {
-		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
-			return slices.DeleteFunc(l.sessions.Free(required), ofAnotherRelease)
-		}
-		return nil
-	}
-	return p
+// NewPool returns a pool for the check of one job. It must be closed. free returns the workers that have no job and may get
+// the job's data, and dial returns the connection to one of them.
+func NewPool(ctx context.Context, free func() []*pb.Hello, dial DialFunc, log *zap.Logger) *Pool {
+	return &Pool{ctx: ctx, free: free, dial: dial, log: log, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
 }
+
+// Candidates returns the free workers that may get tasks.
+func (p *Pool) Candidates() []*pb.Hello { return slices.DeleteFunc(p.free(), ofAnotherRelease) }
 
 // ofAnotherRelease reports whether a worker might ignore a setting of a task, and then seem to be faulty.
 func ofAnotherRelease(worker *pb.Hello) bool {
@@ -75,7 +83,7 @@ func ofAnotherRelease(worker *pb.Hello) bool {
 }
 
 // Size returns the number of tasks that the free workers can take at once.
-func (p *encoders) Size() (size int) {
+func (p *Pool) Size() (size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Since(p.looked) >= freeEvery {
@@ -88,10 +96,10 @@ func (p *encoders) Size() (size int) {
 }
 
 // lookLocked adds the workers that have become free, and hangs up on those that no longer are.
-func (p *encoders) lookLocked() {
+func (p *Pool) lookLocked() {
 	old := p.workers
 	p.workers, p.looked = map[string]*encoder{}, time.Now()
-	for _, hello := range p.free() {
+	for _, hello := range p.Candidates() {
 		w := old[hello.WorkerId]
 		if w != nil && w.hello.Incarnation == hello.Incarnation {
 			delete(old, hello.WorkerId)
@@ -120,7 +128,7 @@ func (w *encoder) hangUp() {
 }
 
 // Run runs a task on the worker that has kept its result, or else on the one with the most unused slots.
-func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error) {
+func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error) {
 	if len(setup)+len(input) > maxEncodeMessage {
 		return nil, errNoEncoder
 	}
@@ -140,14 +148,14 @@ func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte
 		return output, nil
 	}
 	if p.repeated++; w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
-		p.c.log.Warn("a worker could not encode data, so the leader does", zap.String("worker", w.hello.WorkerId), zap.Error(err))
+		p.log.Warn("a worker could not encode data, so the leader does", zap.String("worker", w.hello.WorkerId), zap.Error(err))
 		w.call, w.failed = nil, time.Now()
 	}
 	return nil, err
 }
 
 // acquire takes a slot. It returns nil if there is none.
-func (p *encoders) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *encoder, _ *encodeCall) {
+func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *encoder, _ *encodeCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	most := 0
@@ -167,7 +175,7 @@ func (p *encoders) acquire(setupNumber int, setup []byte, tag intake.Tag) (best 
 		best.hangUp()
 		call, hello := newEncodeCall(p.ctx, setupNumber, setup), best.hello
 		p.work.Go(func() {
-			conn, err := p.c.connTo(hello.WorkerId, hello.Address)
+			conn, err := p.dial(hello.WorkerId, hello.Address)
 			if err == nil {
 				err = call.exchange(conn)
 			}
@@ -181,7 +189,7 @@ func (p *encoders) acquire(setupNumber int, setup []byte, tag intake.Tag) (best 
 }
 
 // Forget makes all workers that have got a task drop their results, even those that are no longer free.
-func (p *encoders) Forget() {
+func (p *Pool) Forget() {
 	p.mu.Lock()
 	asked := maps.Clone(p.asked)
 	p.mu.Unlock()
@@ -189,20 +197,20 @@ func (p *encoders) Forget() {
 	var calls sync.WaitGroup
 	for id, address := range asked {
 		calls.Go(func() {
-			conn, err := p.c.connTo(id, address)
+			conn, err := p.dial(id, address)
 			if err == nil {
 				err = forgetResults(p.ctx, conn)
 			}
 			if err != nil {
-				p.c.log.Warn("a worker may keep wrongly encoded data; restart it", zap.String("worker", id), zap.Error(err))
+				p.log.Warn("a worker may keep wrongly encoded data; restart it", zap.String("worker", id), zap.Error(err))
 			}
 		})
 	}
 	calls.Wait()
 }
 
-// close ends all calls, and returns a note for the job's log if workers were asked.
-func (p *encoders) close() (notes []string) {
+// Close ends all calls, and returns a note for the job's log if workers were asked.
+func (p *Pool) Close() (notes []string) {
 	defer p.work.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
