@@ -249,7 +249,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessionService{c: c})
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
-	pb.RegisterPlanningServer(c.server, &planning{jobs: jobs})
+	pb.RegisterPlanningServer(c.server, &planningService{jobs: jobs})
 	pb.RegisterRecoveryServer(c.server, &recovery{jobs: jobs})
 	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/planning"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 )
@@ -44,10 +45,10 @@ type leader struct {
 	streams  *sessions.Server
 	orders   *sessions.Dispatcher
 	progress *live.Tracker
+	surveyor *planning.Surveyor
 	searches *hpsearch.Driver
 	clients  calls.Clients
 	places   lastPlaces
-	probes   linkProbes
 	requests requests
 }
 
@@ -154,6 +155,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	}
 	l.ctx, l.end = context.WithCancel(ctx)
 	l.openSessions()
+	l.surveyor = &planning.Surveyor{State: c.fsm.Clone, View: l.view, Dial: c.connTo, Log: c.log}
 	l.searches = newSearchDriver(l)
 	l.requests.byKey = map[requestKey]*request{}
 	l.clients.Config = l.callsConfig()

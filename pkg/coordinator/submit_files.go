@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
@@ -178,4 +179,13 @@ func refusal(err error) error {
 		}
 	}
 	return s.Err()
+}
+
+// available describes the workers for the notes of a job. It is nil if there are none, or if the request wants no such notes.
+func (c *Coordinator) available(ctx context.Context, r *pb.SubmitRequest, required string) *survey.Cluster {
+	l := c.leading.Load()
+	if l == nil || r.OmitClusterNotes {
+		return nil
+	}
+	return l.surveyor.Available(ctx, required)
 }

@@ -7,15 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/perf/cost"
-	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -24,14 +19,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// planning implements the Planning service. Its handler runs only on the leader.
-type planning struct {
+// planningService implements the Planning service. Its handler runs only on the leader.
+type planningService struct {
 	pb.UnimplementedPlanningServer
 	jobs *jobs
 }
 
 // Survey describes the workers that a job of the caller may use.
-func (p *planning) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
+func (p *planningService) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
 	if j := calls.Planned(p.jobs.c.fsm.Clone(), auth.UserOf(ctx).Name, r); j != nil {
 		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil
 	}
@@ -63,83 +58,7 @@ func (s *jobs) survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster
 		return nil, err
 	}
 
-	state := s.c.fsm.Clone()
-	required := labels.Union(r.Labels, state.DataLabels(r.Dataset))
-	usable := cluster.UsableBy(state, l.view(time.Now()), auth.UserOf(ctx).Name, required)
-	if len(usable.Workers) == 0 {
-		if required != "" {
-			required = " with the labels " + required
-		}
-		return nil, status.Errorf(codes.FailedPrecondition, "the cluster has no worker%.200s that this job may use: "+
-			"see `lockstep workers` and `lockstep cluster limit`, or plan for a number of machines", required)
-	}
-	if r.Probe {
-		l.probes.refresh(ctx, usable, l.measureLink)
-	}
-	return describeWorkers(usable, l.probes.get(usable)), nil
-}
-
-// available describes the workers for the notes of a job, without a probe. It is nil if there are none.
-func (c *Coordinator) available(ctx context.Context, r *pb.SubmitRequest, required string) *survey.Cluster {
-	l := c.leading.Load()
-	if l == nil || r.OmitClusterNotes {
-		return nil
-	}
-	usable := cluster.UsableBy(c.fsm.Clone(), l.view(time.Now()), auth.UserOf(ctx).Name, required)
-	if len(usable.Workers) == 0 {
-		return nil
-	}
-	return describeWorkers(usable, l.probes.get(usable))
-}
-
-// describeWorkers prefers a complete probe to what a job has measured since, so that a repeated command gets the same plan.
-func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
-	rate, source := u.AssumedBitsPerSecond, survey.Assumed
-	switch {
-	case len(u.Machines) == 1:
-		rate, source = placement.FastRate, survey.OneMachine
-	case probe.links == len(u.Machines):
-		rate, source = probe.bitsPerSecond, survey.Probed
-	case u.BitsPerSecond > 0:
-		rate, source = u.BitsPerSecond, survey.Jobs
-	case probe.links > 0:
-		rate, source = probe.bitsPerSecond, survey.PartlyProbed
-	}
-
-	c := survey.Cluster{Cores: u.Threads, BitsPerSecond: int64(rate), Source: source, Latency: probe.latency}
-	speeds := map[string]float64{}
-	for _, w := range u.Workers {
-		c.Memory = append(c.Memory, w.Memory)
-		speeds[w.ID] = w.Speed * float64(max(w.Threads, 1))
-	}
-
-	if c.Slow = survey.FindSlow(speeds); c.Slow != nil {
-		var threads []int
-		for _, w := range u.Workers {
-			if speeds[w.ID] > speeds[c.Slow[0].ID] {
-				threads = append(threads, max(w.Threads, 1))
-			}
-		}
-		slices.Sort(threads)
-		c.Cores = threads[(len(threads)-1)/2]
-	}
-
-	c = c.Rounded()
-	c.Speeds = coreSpeeds(u.Workers, c.Cores)
-	return &c
-}
-
-// coreSpeeds returns survey.Cluster.Speeds. It prices a step, because twice the threads are not twice as fast.
-func coreSpeeds(workers []cluster.Worker, cores int) (speeds []float64) {
-	seconds := func(speed float64, threads int) float64 {
-		return cost.Job{Lanes: 1, Forward: 1e12}.Step([]cost.Worker{{Speed: speed, Threads: threads}}, cost.Link{}).Compute
-	}
-	for _, w := range workers {
-		speeds = append(speeds, seconds(1, cores)/seconds(w.Speed, w.Threads))
-	}
-	slices.Sort(speeds)
-	slices.Reverse(speeds)
-	return speeds
+	return l.surveyor.Survey(ctx, r)
 }
 
 // expansion is a request without "machines: all".
@@ -185,4 +104,17 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried []
 	}
 	r.Overrides, r.ScaleOverride = append(r.Overrides, head.ScaleOverride), head.ScaleOverride
 	return expansion{request: r, notes: []string{head.ScaleNote}}, nil
+}
+
+// estimateBenchmark prices a step on each number of the usable workers. It returns nil unless the request has a benchmark.
+func (s *jobs) estimateBenchmark(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (*pb.BenchmarkEstimate, error) {
+	if r.Benchmark == nil {
+		return nil, nil
+	}
+	l, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+
+	return l.surveyor.EstimateBenchmark(ctx, op), nil
 }

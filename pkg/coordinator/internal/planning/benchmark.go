@@ -1,4 +1,4 @@
-package coordinator
+package planning
 
 import (
 	"cmp"
@@ -14,24 +14,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// estimateBenchmark prices a step on each number of the usable workers. It returns nil unless the request has a benchmark.
-func (s *jobs) estimateBenchmark(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (*pb.BenchmarkEstimate, error) {
-	if r.Benchmark == nil {
-		return nil, nil
-	}
-	l, err := s.leader()
-	if err != nil {
-		return nil, err
-	}
-
-	state := s.c.fsm.Clone()
-	usable := cluster.UsableBy(state, l.view(time.Now()), auth.UserOf(ctx).Name, labels.Union(op.Labels, state.DataLabels(op.Data)))
+// EstimateBenchmark estimates the time of a job's step on each number of the workers that it may use.
+func (s *Surveyor) EstimateBenchmark(ctx context.Context, op *cluster.Submit) *pb.BenchmarkEstimate {
+	state := s.State()
+	usable := cluster.UsableBy(state, s.View(time.Now()), auth.UserOf(ctx).Name, labels.Union(op.Labels, state.DataLabels(op.Data)))
 	var link cost.Link
 	if len(usable.Machines) > 1 {
-		c := describeWorkers(usable, l.probes.get(usable))
+		c := describeWorkers(usable, s.probes.get(usable))
 		link = cost.Link{BitsPerSecond: float64(c.BitsPerSecond), Latency: c.Latency}
 	}
-	return &pb.BenchmarkEstimate{StepSeconds: stepSeconds(op, usable.Workers, link), RoundSteps: int32(cmp.Or(op.Cost.LocalSteps, 1))}, nil
+	return &pb.BenchmarkEstimate{StepSeconds: stepSeconds(op, usable.Workers, link), RoundSteps: int32(cmp.Or(op.Cost.LocalSteps, 1))}
 }
 
 // stepSeconds returns BenchmarkEstimate.StepSeconds for some workers, the fastest first.

@@ -1,4 +1,4 @@
-package coordinator
+package planning
 
 import (
 	"context"
@@ -144,13 +144,13 @@ func (measure measureLink) ring(ctx context.Context, machines []cluster.Worker, 
 }
 
 // measureLink calls a real worker. Those of release 0.8 answer probes, but send none.
-func (l *leader) measureLink(ctx context.Context, from cluster.Worker, r *pb.MeasureLinkRequest) (link *pb.MeasureLinkResponse) {
-	conn, err := l.c.connTo(from.ID, from.Address)
+func (s *Surveyor) measureLink(ctx context.Context, from cluster.Worker, r *pb.MeasureLinkRequest) (link *pb.MeasureLinkResponse) {
+	conn, err := s.Dial(from.ID, from.Address)
 	if err == nil {
 		link, err = pb.NewLinkMeterClient(conn).Measure(ctx, r)
 	}
 	if err != nil {
-		l.log.Info("could not probe a link", zap.String("from", from.ID), zap.String("to", r.To.WorkerId), zap.Error(err))
+		s.Log.Info("could not probe a link", zap.String("from", from.ID), zap.String("to", r.To.WorkerId), zap.Error(err))
 	}
 	return link
 }
