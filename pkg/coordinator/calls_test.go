@@ -137,7 +137,7 @@ func TestWorkersThatCannotChangeYetAreNamed(t *testing.T) {
 			g := newGroup(t, 1, func(c *Config) { c.newestLog = version })
 			p := g.program(client.Config{})
 			p.submit(leased)
-			g.nodes["c1"].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+			g.nodes["c1"].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 				op, err := fakePrepare(ctx, r)
 				op.MaxWorkers = 2
 				return op, err

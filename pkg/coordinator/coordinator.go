@@ -31,6 +31,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
@@ -75,7 +76,7 @@ type Coordinator struct {
 
 	refused refusedSubmissions
 	intake  *intake.Intake
-	queue   intake.Queue
+	checker *jobcheck.Checker
 
 	records  *records
 	identity *identity.Service
@@ -90,9 +91,6 @@ type Coordinator struct {
 	closing   atomic.Bool    // no further proposals are accepted
 	fresh     atomic.Bool    // this node was the first leader of the cluster, and has met no member of an earlier release
 	restoring atomic.Int32   // restores under way, during which the state is incomplete and nothing is scheduled
-
-	// prepare checks a submitted job; outside tests it is receive in submit_files.go.
-	prepare func(context.Context, *pb.SubmitRequest) (*intake.Checked, error)
 }
 
 // Run runs a coordinator until ctx ends. A leader then hands its role to another
@@ -126,8 +124,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 		return nil, err
 	}
 	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: replica.New(), throttles: sessions.NewThrottles()}
-	c.prepare, c.intake = c.receive, intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
-	c.queue.Slots = conf.Children.Parallel
+	c.intake = intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	c.ended, c.end = context.WithCancel(context.Background())
 	c.records = newRecords(c)
@@ -165,6 +162,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if err := c.startRaft(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}
+	c.checker = c.newChecker()
 	c.observe()
 	c.openServer()
 	return c, nil

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -66,7 +67,7 @@ func (g *group) add(to, at string, p *blobstore.Upload) *pb.AddDataResponse {
 // try checks a job on the leader, as Submit does, and returns the canonical job or the error.
 func (g *group) try(root string, set ...string) (text string, err error) {
 	g.t.Helper()
-	op, err := g.nodes[g.leader()].c.receive(g.ctx(), &pb.SubmitRequest{JobYaml: []byte(flatsJob), FileName: "job.yaml", DataRoot: root, Overrides: set})
+	op, err := g.nodes[g.leader()].c.checker.Receive(g.ctx(), &pb.SubmitRequest{JobYaml: []byte(flatsJob), FileName: "job.yaml", DataRoot: root, Overrides: set})
 	if err != nil {
 		return "", err
 	}
@@ -261,7 +262,7 @@ func testNamedDataWithWeights(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := g.try(dir, "start.weights=w.safetensors")
-	if s := status.Convert(refusal(err)); len(s.Details()) != 1 {
+	if s := status.Convert(jobcheck.Refusal(err)); len(s.Details()) != 1 {
 		t.Errorf("weights that were not sent: %v", err)
 	}
 	p, err := blobstore.Pack(t.Context(), dir, []string{file}, func(int64, int64) {})

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -99,7 +100,7 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 	}
 	answer, err := s.files.AddData(ctx, r)
 	if errors.As(err, new(*intake.MissingData)) {
-		return nil, refusal(err)
+		return nil, jobcheck.Refusal(err)
 	}
 	s.jobs.wake()
 	return answer, s.jobs.c.toStatus(err)
@@ -117,4 +118,17 @@ func (s *datasets) List(context.Context, *pb.ListDataRequest) (*pb.ListDataRespo
 func (s *datasets) Remove(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
 	answer, err := s.files.RemoveData(ctx, r)
 	return answer, s.jobs.c.toStatus(err)
+}
+
+// filesFor returns the files of this machine that a user's jobs may read. Errors and models reveal
+// their content, so only administrators get any without --data-roots.
+func (c *Coordinator) filesFor(role secure.Role) intake.Files {
+	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
+		return intake.Files{}
+	}
+	private := append([]string{c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken}, c.conf.Private...)
+	if c.conf.Authority != "" { // the key may be a link to a file of any name
+		private = append(private, secure.Files(c.conf.Authority, "ca").Key)
+	}
+	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: private}
 }

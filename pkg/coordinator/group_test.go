@@ -137,7 +137,7 @@ func (g *group) start(id string, l net.Listener) {
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	c.prepare = fakePrepare
+	c.checker.Prepare = fakePrepare
 	c.files.CopyEvery, c.files.CopyTimeout = 200*time.Millisecond, time.Second
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{c: c, stop: cancel, done: make(chan error, 1)}

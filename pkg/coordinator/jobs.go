@@ -2,18 +2,15 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -117,16 +114,13 @@ func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, input stri
 	ctx, releaseCache := s.c.files.HoldShards(ctx)
 	defer releaseCache()
 	r := planned.request
-	checked, err := s.checkJob(ctx, r)
+	checked, err := s.c.checker.Check(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	op := &checked.Submit
 	op.Notes = append(planned.notes, op.Notes...)
-	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
-	if l := s.c.leading.Load(); l != nil {
-		advice = append(advice, l.idleWarning(op)...)
-	}
+	advice := append(s.c.intake.Unsearched(ctx, intake.Request{Job: r}), s.c.checker.IdleWarning(op)...)
 	estimate, err := s.estimateBenchmark(ctx, r, op)
 	if err != nil {
 		return nil, err
@@ -171,28 +165,6 @@ func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, input stri
 		return nil, s.c.toStatus(err)
 	}
 	return s.accepted(ctx, op, id, op.Resumes != nil && op.Resumes.Job == id, answer)
-}
-
-// checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.
-func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
-	ctx, cancel := progress.WithStallTimeout(ctx, s.c.conf.SubmitTimeout)
-	defer cancel()
-	op, err := s.c.prepare(ctx, r)
-	if err == nil && !r.ValidateOnly && s.c.files.DropDamagedShards(ctx, &op.Submit) {
-		op, err = s.c.prepare(ctx, r)
-	}
-	if l := s.c.leading.Load(); err == nil && l != nil {
-		err = l.sessions.Fits(&op.Submit)
-	}
-	switch cause := context.Cause(ctx); {
-	case err == nil:
-		return op, s.c.toStatus(s.c.canQueue(ctx, &op.Submit))
-	case errors.Is(cause, progress.ErrStalled):
-		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s reads the job's data: %v; check the disk or network that the data is on", s.c.conf.ID, cause)
-	case cause != nil:
-		return nil, s.c.toStatus(ctx.Err())
-	}
-	return nil, refusal(err)
 }
 
 // audit records in the log of a job who changed it.

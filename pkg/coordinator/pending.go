@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -105,8 +106,8 @@ func (s *pending) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.An
 
 // lookUp answers an announcement that lists nothing.
 func (l *leader) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.AnnounceResponse, error) {
-	if err := l.c.mayPrepare(); err != nil {
-		return nil, refusal(err)
+	if err := l.c.checker.MayPrepare(); err != nil {
+		return nil, jobcheck.Refusal(err)
 	}
 
 	if err := l.admits(ctx, r); err != nil {

@@ -32,13 +32,13 @@ func (g *group) prepareSlowly() *atomic.Int32 {
 	var count atomic.Int32
 	g.eventually("upgrade of the log", func() bool { return g.nodes[g.leader()].c.fsm.Clone().Writes(submissionsVersion) })
 	for _, n := range g.nodes {
-		n.c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+		n.c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			count.Add(1)
 			progress.Report(ctx, "decoding", 1, 2)
 			if err := ctxtime.Sleep(ctx, 10*time.Second); err != nil {
 				return nil, err
 			}
-			return n.c.receive(ctx, r)
+			return n.c.checker.Receive(ctx, r)
 		}
 	}
 	return &count

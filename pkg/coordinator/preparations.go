@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -156,7 +157,7 @@ func (l *leader) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submit
 			_, _ = l.c.ownList(ctx, r) // only the last leader may have written it; FetchOwn reports an error
 		}
 		if err := l.c.files.FetchOwn(ctx, u.Upload); err != nil {
-			return nil, refusal(err)
+			return nil, jobcheck.Refusal(err)
 		}
 		if err := l.c.files.ReplicateUpload(ctx, u.Upload); err != nil {
 			return nil, err

@@ -21,7 +21,7 @@ func TestKnowingAHashIsNotEnough(t *testing.T) { synctest.Test(t, testKnowingAHa
 func testKnowingAHashIsNotEnough(t *testing.T) {
 	g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ben": secure.Submit, "tom": secure.Submit, "ada": secure.Admin})
 	leader, file := g.nodes[g.leader()].c, filepath.Join(t.TempDir(), "train.csv")
-	leader.prepare = leader.receive
+	leader.checker.Prepare = leader.checker.Receive
 	if err := os.WriteFile(file, []byte(flats), 0o600); err != nil {
 		t.Fatal(err)
 	}

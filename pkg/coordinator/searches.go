@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -41,7 +42,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	defer release()
 	var baseline *intake.Checked
 	err = l.checkListed(ctx, r.Job, func(ctx context.Context) (err error) {
-		baseline, err = s.jobs.checkJob(ctx, r.Job)
+		baseline, err = s.c.checker.Check(ctx, r.Job)
 		return err
 	})
 	if err != nil {
@@ -52,7 +53,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	}
 	op, warnings, err := hpsearch.Start(ctx, s.c.intake, r, &baseline.Submit)
 	if err != nil {
-		return nil, refusal(err)
+		return nil, jobcheck.Refusal(err)
 	}
 	op.Owner, op.Role = auth.UserOf(ctx).Name, auth.UserOf(ctx).Role.String()
 	answer := &pb.SubmitSearchResponse{Warnings: append(warnings, baseline.StartWarnings...)}
@@ -65,7 +66,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	for _, root := range op.Uploads {
 		if s.c.files.Blobs.VerifyList(ctx, root) { // later trials may parse it, when the client is gone
 			if s.c.files.Fetch(ctx, root, s.c.files.CopyTimeout) != nil {
-				return nil, refusal(filestore.ErrDamaged)
+				return nil, jobcheck.Refusal(filestore.ErrDamaged)
 			}
 		}
 		if err := s.c.files.ReplicateUpload(ctx, root); err != nil {
@@ -214,7 +215,7 @@ func (l trialJobs) Check(ctx context.Context, h *cluster.Search, r *pb.SubmitReq
 	if err := l.Fetch(ctx, h, l.c.files.CopyTimeout); err != nil {
 		return nil, err
 	}
-	checked, err := (&jobs{c: l.c}).checkJob(auth.NewContext(ctx, auth.Caller{Role: secure.ParseRole(h.Role), Name: h.Owner}), r)
+	checked, err := l.c.checker.Check(auth.NewContext(ctx, auth.Caller{Role: secure.ParseRole(h.Role), Name: h.Owner}), r)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func TestOwnersOfSearches(t *testing.T) { synctest.Test(t, testOwnersOfSearches)
 func testOwnersOfSearches(t *testing.T) {
 	g, dir := newTLSGroup(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit})
 	node, leader := g.follower(), g.nodes[g.leader()].c
-	leader.prepare = leader.receive
+	leader.checker.Prepare = leader.checker.Receive
 	as := func(name string) pb.SearchesClient { return pb.NewSearchesClient(g.as(dir, name, node)) }
 	addData := func(more string) {
 		p := flatsUpload(t, more)
@@ -98,11 +98,11 @@ func testOnlySettingsFailATrial(t *testing.T, field, want string) {
 	g := newGroup(t, 1)
 	leader, searches := g.nodes[g.leader()].c, pb.NewSearchesClient(g.dial(g.leader()))
 	var broken atomic.Bool
-	leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+	leader.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		if broken.Load() {
 			return nil, errors.New("input/output error")
 		}
-		return leader.receive(ctx, r)
+		return leader.checker.Receive(ctx, r)
 	}
 	r := flatsSearch("{method: grid, fields: {" + field + "}}")
 	r.Job.JobYaml, r.Job.DataRoot = []byte(strings.Replace(flatsJob, "{name: flats, ", "{", 1)), t.TempDir()
@@ -141,7 +141,7 @@ func TestTrialWaitsForDataAfterRestore(t *testing.T) {
 		old := newGroup(t, 1)
 		node := old.leader()
 		leader := old.nodes[node].c
-		leader.prepare = leader.receive
+		leader.checker.Prepare = leader.checker.Receive
 		old.add(node, node, p)
 		if _, err := pb.NewSearchesClient(old.dial(node)).Submit(old.ctx(), flatsSearch("{trials: 2, fields: {seed: [1, 2]}}")); err != nil {
 			t.Fatal(err)
@@ -155,7 +155,7 @@ func TestTrialWaitsForDataAfterRestore(t *testing.T) {
 func restoreSearch(t *testing.T, saved [][]byte, p *blobstore.Upload) {
 	g := newGroup(t, 1)
 	leader, conn := g.nodes[g.leader()].c, g.dial(g.leader())
-	leader.prepare = leader.receive
+	leader.checker.Prepare = leader.checker.Receive
 	if _, err := restore(t, pb.NewGroupClient(conn), saved...); err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 func submitTable(g *group) (*pb.SubmitResponse, *cluster.Job) {
 	g.t.Helper()
 	leader, dir := g.nodes[g.leader()].c, g.t.TempDir()
-	leader.prepare = leader.receive
+	leader.checker.Prepare = leader.checker.Receive
 	file, table := filepath.Join(dir, "train.csv"), []byte("area,price\n")
 	for i := range 10000 {
 		table = fmt.Appendf(table, "%9d,%9d\n", i, i*i)
@@ -86,7 +86,7 @@ func TestQuarantinedWorkerEncodesNothing(t *testing.T) {
 		if _, err := leader.propose(&cluster.Mismatch{Job: id, Key: j.Key, Suspects: []string{"faulty"}, Outvoted: true}); err != nil {
 			t.Fatal(err)
 		}
-		pool := leader.newEncoders(g.ctx(), "")
+		pool := leader.checker.NewEncoders(g.ctx(), "")
 		defer pool.Close()
 		if n := pool.Size(); n != 0 {
 			t.Errorf("the pool takes %d tasks", n)

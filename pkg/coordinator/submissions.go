@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync/atomic"
 
@@ -10,9 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/base/labels"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -57,17 +53,4 @@ func (c *Coordinator) noteRefusal(ctx context.Context, r *pb.SubmitRequest, err 
 func firstLineOf(err error) string {
 	line, _, _ := strings.Cut(status.Convert(err).Message(), "\n")
 	return convert.Truncate(line)
-}
-
-// idleWarning returns a note if a job has too few lanes for the workers that are free, or else nil.
-func (l *leader) idleWarning(op *cluster.Submit) []string {
-	if op.MaxWorkers < op.Lanes || op.Cost.Plan.Machines > 0 { // the user chose that limit
-		return nil
-	}
-	free := len(l.sessions.Free(labels.Union(op.Labels, l.c.fsm.Clone().DataLabels(op.Data))))
-	if free <= op.Lanes {
-		return nil
-	}
-	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to allow all, use %s "+
-		"and a global_batch of at least that, which changes the result", op.Lanes, free, remedy.Set("lanes", free))}
 }

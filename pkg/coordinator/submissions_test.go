@@ -21,7 +21,7 @@ import (
 func TestCheckHasNoTimeLimitWhileItAdvances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 3, func(c *Config) { c.SubmitTimeout = time.Second })
-		g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+		g.nodes[g.leader()].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			if r.RequestId == "stalls" {
 				return nil, ctxtime.Sleep(ctx, time.Hour)
 			}

@@ -42,7 +42,7 @@ func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 		}{{secure.Submit, nil, ""}, {secure.Submit, []string{dir}, "t.csv"}, {secure.Admin, nil, "t.csv"}} {
 			conf.DataRoots = user.roots
 			ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: auth.Caller{Role: user.role}})
-			_, err := (&Coordinator{fsm: replica.New(), conf: conf, files: new(filestore.Store), intake: intake.New(conf.Kinds, conf.Children, 0, nil)}).receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
+			_, err := (&Coordinator{fsm: replica.New(), conf: conf, files: new(filestore.Store), intake: intake.New(conf.Kinds, conf.Children, 0, nil)}).newChecker().Receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
 			quoted := strings.Contains(fmt.Sprint(err), "confidential")
 			if quoted != (file == user.readable) || !quoted && !errors.As(err, new(*intake.MissingData)) {
 				t.Errorf("%s for %+v: %v", file, user, err)
@@ -55,9 +55,9 @@ func TestCheckedShardsSurviveAFullDiskUntilTheyAreStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1)
 		leader, conn := g.nodes[g.leader()].c, g.dial(g.leader())
-		leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+		leader.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			defer leader.files.Blobs.Reclaim()
-			return leader.receive(ctx, r)
+			return leader.checker.Receive(ctx, r)
 		}
 
 		r := flatsSearch("{method: grid, fields: {seed: [5, 6]}}")

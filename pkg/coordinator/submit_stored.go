@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -61,12 +62,12 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.Subm
 	}
 	if isNew && blobstore.IsID(r.DataRoot) { // nobody keeps room for the list of another user
 		if err := s.c.files.CheckOwnList(ctx, r.DataRoot); err != nil {
-			return nil, refusal(err)
+			return nil, jobcheck.Refusal(err)
 		}
 	}
 	if isNew && u.Upload == "" && len(r.FileDigests) > 0 { // the client asks whether it must upload
 		if err := s.c.intake.CompareFiles(ctx, intake.Request{Job: r, Files: s.c.filesFor(auth.UserOf(ctx).Role), Cache: s.c.conf.preparedDir()}); err != nil {
-			return nil, refusal(err)
+			return nil, jobcheck.Refusal(err)
 		}
 	}
 

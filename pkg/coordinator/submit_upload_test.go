@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -56,8 +57,8 @@ func testSubmitWithUpload(t *testing.T) {
 	g.sendContent(g.follower(), flats)
 	try := func(u *pb.Upload, root string, set ...string) error {
 		r := &pb.SubmitRequest{JobYaml: []byte(flatsJob), Upload: u, DataRoot: root, Overrides: append(set, "data.name=null")}
-		if _, err := g.nodes[g.leader()].c.receive(g.ctx(), r); err != nil {
-			return refusal(err)
+		if _, err := g.nodes[g.leader()].c.checker.Receive(g.ctx(), r); err != nil {
+			return jobcheck.Refusal(err)
 		}
 		return nil
 	}
@@ -106,7 +107,7 @@ func testAddDatasetWithUpload(t *testing.T) {
 	if answer := g.add(at, at, flatsUpload(t, "")); answer.Added {
 		t.Error("the same files from package client are another version")
 	}
-	if _, err := g.nodes[g.leader()].c.receive(g.ctx(), &pb.SubmitRequest{JobYaml: []byte(flatsJob), Upload: uploadOf()}); err != nil {
+	if _, err := g.nodes[g.leader()].c.checker.Receive(g.ctx(), &pb.SubmitRequest{JobYaml: []byte(flatsJob), Upload: uploadOf()}); err != nil {
 		t.Errorf("a job on the dataset needs no files, but: %v", err)
 	}
 	for _, r := range []*pb.AddDataRequest{

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -100,7 +101,7 @@ func (s *jobs) expandMachines(ctx context.Context, r *pb.SubmitRequest, tried []
 		return expansion{}, err
 	}
 	if head, err = s.c.intake.Read(ctx, intake.Request{Job: r, Cluster: workers}); err != nil {
-		return expansion{}, refusal(err)
+		return expansion{}, jobcheck.Refusal(err)
 	}
 	r.Overrides, r.ScaleOverride = append(r.Overrides, head.ScaleOverride), head.ScaleOverride
 	return expansion{request: r, notes: []string{head.ScaleNote}}, nil

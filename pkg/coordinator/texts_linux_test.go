@@ -57,7 +57,7 @@ func newLiveGroup(b *testing.B, size int) *liveGroup {
 	for id, l := range listeners {
 		c, err := open(Config{ID: id, Peers: peers, Listener: l, DataDir: b.TempDir()})
 		g.must(err)
-		c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+		c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			op, err := fakePrepare(ctx, r)
 			op.Spec, op.About, op.TrainManifest = spec(r.RequestId), about(r.RequestId), bytes.Repeat([]byte(" "), 2000)
 			return op, err

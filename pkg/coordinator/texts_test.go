@@ -20,7 +20,7 @@ func largeText(word string) []byte { return bytes.Repeat([]byte(word), 40_000/le
 
 // submitLarge submits a job whose job file, manifest and description are large.
 func (g *group) submitLarge(requestID string) string {
-	g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+	g.nodes[g.leader()].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		op, err := fakePrepare(ctx, r)
 		op.Spec, op.TrainManifest, op.About = largeText("spec"), largeText("manifest"), largeText("about")
 		return op, err
@@ -119,7 +119,7 @@ func TestLargeSearch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1)
 		leader, searches := g.nodes[g.leader()].c, pb.NewSearchesClient(g.dial("c1"))
-		leader.prepare = leader.receive
+		leader.checker.Prepare = leader.checker.Receive
 		r := flatsSearch("{trials: 2, fields: {seed: [1, 2]}}")
 		r.Job.JobYaml, r.Job.DataRoot = append([]byte(strings.Replace(flatsJob, "{name: flats, ", "{", 1)+"\n"), largeText("#")...), t.TempDir()
 		if err := os.WriteFile(filepath.Join(r.Job.DataRoot, "train.csv"), []byte(flats), 0o600); err != nil {

@@ -24,7 +24,7 @@ func readsBaseLog(c *Config) { c.newestLog = buildinfo.BaseLogVersion }
 // submitNewer submits a job of the edition after the first.
 func (g *group) submitNewer() (string, error) {
 	at := g.leader()
-	g.nodes[at].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+	g.nodes[at].c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 		op, err := fakePrepare(ctx, r)
 		op.MinEdition = edition.First + 1
 		return op, err
@@ -129,7 +129,7 @@ func TestOnlyTheLeadersReleaseEncodes(t *testing.T) {
 		g.connect(&pb.Hello{WorkerId: "old", Version: "0.7"})
 		g.connect(&pb.Hello{WorkerId: "new"})
 
-		pool := g.nodes["c1"].c.newEncoders(g.ctx(), "")
+		pool := g.nodes["c1"].c.checker.NewEncoders(g.ctx(), "")
 		defer pool.Close()
 		if free := pool.Candidates(); len(free) != 1 || free[0].WorkerId != "new" {
 			t.Errorf("encoders: %v", free)

@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,7 +25,7 @@ func (s *uploads) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.Che
 	defer func() { s.c.noteRefusal(ctx, r, err) }()
 	id, err := s.c.ownList(ctx, r)
 	if err != nil {
-		return nil, refusal(err)
+		return nil, jobcheck.Refusal(err)
 	}
 	return s.c.admitUpload(ctx, r, id, r.Detach)
 }
@@ -40,7 +41,7 @@ func (c *Coordinator) admitUpload(ctx context.Context, r *pb.SubmitRequest, id s
 	answer := &pb.CheckRoomResponse{}
 	err = c.files.AdmitUpload(ctx, id, func() error {
 		if err := c.files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return c.intake.ShardBytes(ctx, r, some, whole) }); err != nil {
-			return refusal(err)
+			return jobcheck.Refusal(err)
 		}
 
 		mayCount := r.Upload == nil && len(r.JobYaml) > 0 && r.TableBytes == 0 // other clients read no tables
@@ -78,18 +79,18 @@ func (c *Coordinator) admitHere(ctx context.Context, req any, info *grpc.UnarySe
 // Describe finds the splits of the caller's upload.
 func (s *uploads) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
 	if r.Upload.GetRoot() != "" {
-		return nil, refusal(errors.New("upload.root must be empty: give the paths as the job should name them"))
+		return nil, jobcheck.Refusal(errors.New("upload.root must be empty: give the paths as the job should name them"))
 	}
 	id, err := s.c.files.PutList(ctx, "/", r.Upload)
 	if err == nil {
 		err = s.c.files.FetchOwn(ctx, id)
 	}
 	if err != nil {
-		return nil, refusal(err)
+		return nil, jobcheck.Refusal(err)
 	}
 	tree, err := s.c.files.Blobs.Open(ctx, id)
 	if err != nil {
-		return nil, refusal(filestore.Evicted(err))
+		return nil, jobcheck.Refusal(filestore.Evicted(err))
 	}
 	defer tree.Close() // the next start removes what is left
 
@@ -98,10 +99,10 @@ func (s *uploads) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*p
 	found, err := s.c.intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), List: tree.List},
 		Cache: s.c.conf.preparedDir(), Threads: s.c.conf.Threads})
 	if err != nil && s.c.files.Blobs.VerifyList(ctx, id) {
-		return nil, refusal(filestore.ErrDamaged)
+		return nil, jobcheck.Refusal(filestore.ErrDamaged)
 	}
 	if err != nil {
-		return nil, refusal(errors.New(tree.Local(err.Error())))
+		return nil, jobcheck.Refusal(errors.New(tree.Local(err.Error())))
 	}
 	return found, nil
 }

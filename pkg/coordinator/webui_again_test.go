@@ -27,7 +27,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	}
 	g, certs := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ada": secure.Admin})
 	leader, dir := g.nodes[g.leader()].c, t.TempDir()
-	leader.prepare = leader.receive
+	leader.checker.Prepare = leader.checker.Receive
 	page := webBackend{leader}
 	send := func(name string, content []byte) string {
 		must(os.WriteFile(filepath.Join(dir, name), content, 0o600))

@@ -20,7 +20,7 @@ func TestUploadOnPage(t *testing.T) { synctest.Test(t, testUploadOnPage) }
 func testUploadOnPage(t *testing.T) {
 	g, certs := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ben": secure.Submit, "val": secure.View})
 	leader, node := g.nodes[g.leader()].c, g.follower()
-	leader.prepare = leader.receive
+	leader.checker.Prepare = leader.checker.Receive
 	hash := sha256.Sum256([]byte(flats))
 	listed := fmt.Sprintf(`[{"path": "train.csv", "sha256": "%x", "size": %d}]`, hash, len(flats))
 

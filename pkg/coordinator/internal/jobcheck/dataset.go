@@ -1,4 +1,4 @@
-package coordinator
+package jobcheck
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -19,30 +21,33 @@ import (
 // receiveNamed checks a submitted job that refers to a named dataset. The job then names the
 // version that it uses, and its data root is that of the version. If it starts from weights, the
 // file was sent with it, and its data root has the files of both.
-func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
+func (c *Checker) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	ref := head.Dataset
-	if u := c.submission(callKey(ctx, r.RequestId)); u != nil && u.Data != "" { // a later version may have been added since
+	isOwn := func(u *cluster.Submission) bool {
+		return u.Owner == auth.UserOf(ctx).Name && u.RequestID == r.RequestId
+	}
+	if u := c.State.FindSubmission(isOwn); u != nil && u.Data != "" { // a later version may have been added since
 		ref = u.Data
 	}
 
-	set, root, err := c.files.LookUp(ctx, ref)
+	set, root, err := c.Files.LookUp(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.intake.Read(ctx, intake.Request{Job: r, Dataset: set}); err != nil {
+	if _, err := c.Intake.Read(ctx, intake.Request{Job: r, Dataset: set}); err != nil {
 		return nil, err
 	}
 	pinned := proto.CloneOf(r)
 	pinned.DataRoot = root
 	pinned.Overrides = append(pinned.Overrides, "data.name="+set.Ref)
 	if len(head.Weights) > 0 {
-		if err := joinWeights(ctx, c.files, head.Weights, r.DataRoot, pinned); err != nil {
+		if err := joinWeights(ctx, c.Files, head.Weights, r.DataRoot, pinned); err != nil {
 			return nil, filestore.Evicted(err)
 		}
 	}
 	op, err := c.receiveSent(ctx, pinned, head, set.Ref)
 	if _, missing := errors.AsType[*intake.MissingData](err); missing { // the check may have dropped a damaged file of the dataset
-		_, _, lost := c.files.LookUp(ctx, set.Ref)
+		_, _, lost := c.Files.LookUp(ctx, set.Ref)
 		err = cmp.Or(lost, err)
 	}
 	if err != nil {

@@ -1,0 +1,139 @@
+package jobcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/perf/survey"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/encoders"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Receive checks a submitted job on the files that it names: those that were sent with it or
+// for a named dataset, or those of this machine that jobs may read.
+func (c *Checker) Receive(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
+	if err := c.MayPrepare(); err != nil {
+		return nil, err
+	}
+	if r.DataRoot == blobstore.Unsent {
+		return nil, filestore.ErrUnsent
+	}
+	if r.Upload != nil {
+		return c.receiveUpload(ctx, r)
+	}
+	head, err := c.Intake.Read(ctx, intake.Request{Job: r})
+	if err != nil {
+		return nil, err
+	}
+	return c.receiveRead(ctx, r, head)
+}
+
+// receiveRead is Receive for a request without an Upload message, whose job file has been read.
+func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
+	switch {
+	case head.Dataset != "":
+		return c.receiveNamed(ctx, r, head)
+	case blobstore.IsID(r.DataRoot):
+		return c.receiveSent(ctx, r, head, "")
+	}
+	return c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
+		return c.checkFiles(ctx, r, c.LocalFiles(auth.UserOf(ctx).Role), head.Labels)
+	})
+}
+
+// inTurn calls check when the queue of preparations allows it.
+func (c *Checker) inTurn(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
+	claim := intake.Claim{Owner: auth.UserOf(ctx).Name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
+	if c.State.Clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
+		claim.Priority = 0
+	}
+
+	err = c.queue.Run(ctx, claim, func(ctx context.Context) (err error) {
+		op, err = check(ctx)
+		return err
+	})
+	return op, err
+}
+
+// checkFiles checks a job on these files, and returns the command that queues it. Only workers with the
+// required labels help.
+func (c *Checker) checkFiles(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*intake.Checked, error) {
+	defer c.Files.PreparingIn(ctx)()
+	pool := c.NewEncoders(ctx, required)
+	checked, err := c.Intake.Check(intake.WithWorkers(ctx, pool), intake.Request{Job: r, Files: files, Cache: c.Cache, Threads: c.Threads,
+		Cluster: c.available(ctx, r, required)})
+	if notes := pool.Close(); err == nil {
+		checked.Notes = append(checked.Notes, notes...)
+		checked.Base.InPlace = c.BaseInPlace && files.Local
+	}
+	return &checked, err
+}
+
+// NewEncoders returns a pool of the free workers that have some labels. It must be closed.
+func (c *Checker) NewEncoders(ctx context.Context, required string) *encoders.Pool {
+	free := func() []*pb.Hello {
+		if workers := c.Workers(); workers != nil && !c.SharedCache { // otherwise they have the leader's cores
+			return workers.Free(required)
+		}
+		return nil
+	}
+	return encoders.NewPool(ctx, free, c.DialWorker, c.Log)
+}
+
+// receiveSent checks a job on files that were sent. It may use the named dataset with a DataRef.
+func (c *Checker) receiveSent(ctx context.Context, r *pb.SubmitRequest, head intake.Head, dataset string) (*intake.Checked, error) {
+	for repaired := false; ; repaired = true {
+		if err := c.Files.FetchOwn(ctx, r.DataRoot); err != nil {
+			return nil, err
+		}
+
+		// The check verifies only the files that it uses. A damaged one may cause any error.
+		op, err := c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
+			return c.checkSent(ctx, r, head.Labels, dataset)
+		})
+		if err == nil || repaired || ctx.Err() != nil || !c.Files.Blobs.VerifyList(ctx, r.DataRoot) {
+			return op, err
+		}
+	}
+}
+
+// checkSent is receiveSent for files that are here.
+func (c *Checker) checkSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*intake.Checked, error) {
+	copied, notes, err := c.Files.CopiedLabels(ctx, r.DataRoot, dataset)
+	if err != nil {
+		return nil, filestore.Evicted(err)
+	}
+	required = labels.Union(required, copied)
+
+	release := c.Files.MakeRoomForShards(ctx, r.DataRoot, func(some, whole *blobstore.List) int64 { return c.Intake.ShardBytes(ctx, r, some, whole) })
+	defer release()
+	tree, err := c.Files.Blobs.Open(ctx, r.DataRoot)
+	if err != nil {
+		return nil, filestore.Evicted(err)
+	}
+	op, err := c.checkFiles(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root,
+		OmitClusterNotes: r.OmitClusterNotes, Benchmark: r.Benchmark, Feeds: r.Feeds || r.ValidateOnly},
+		intake.Files{Tree: tree.Dir(), List: tree.List}, labels.Union(required, c.State.Clone().DataLabels(dataset)))
+	if err == nil {
+		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)
+	} else if !errors.Is(err, child.ErrStart) {
+		err = errors.New(tree.Local(err.Error()))
+	}
+	return op, errors.Join(err, tree.Close())
+}
+
+// available describes the workers for the notes of a job. It is nil if there are none, or if the request wants no such notes.
+func (c *Checker) available(ctx context.Context, r *pb.SubmitRequest, required string) *survey.Cluster {
+	workers := c.Workers()
+	if workers == nil || r.OmitClusterNotes {
+		return nil
+	}
+	return workers.Available(ctx, required)
+}
