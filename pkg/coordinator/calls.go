@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,13 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// followsVersion is the log version that has cluster.Follows.
-const followsVersion = 7
 
 // callsConfig connects package calls to the leader.
 func (l *leader) callsConfig() calls.Config {
@@ -85,23 +80,6 @@ func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cl
 	return &l.clients, j, g.c.toStatus(err)
 }
 
-// describeCall adds to op what a request says about its client. During an upgrade, the client does without what
-// some coordinators cannot read.
-func (c *Coordinator) describeCall(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) {
-	op.Owner, op.RequestID = auth.UserOf(ctx).Name, r.RequestId
-	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
-	op.Callbacks = calls.FromStepCallbacks(r.StepCallbacks, op.Cost.Steps)
-	op.Follows = cluster.Follows{Job: convert.Truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}
-	op.AttachKey = calls.Key(r.AttachKey)
-	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: convert.Truncate(r.ScaleOverride)}
-	_ = c.canQueue(ctx, op) // raises the log version if it can
-	c.fsm.Read(func(s *cluster.State) { s.Trim(op) })
-
-	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
-		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3 // the two moments of Adam
-	}
-}
-
 // attach implements [calls.Clients.Attach]. Its error is a gRPC status.
 func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (id string, retry bool, err error) {
 	if op.AttachKey == "" {
@@ -121,26 +99,4 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 		err = replica.ErrNotLeading
 	}
 	return id, retry, s.c.toStatus(err)
-}
-
-// accepted completes the answer to a request that has got a job.
-func (s *jobs) accepted(ctx context.Context, op *cluster.Submit, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
-	s.wake()
-	j, err := s.c.fsm.Job(id)
-	if err != nil {
-		return nil, s.c.toStatus(err)
-	}
-	if attached {
-		s.audit(ctx, id, "attached to")
-	}
-	if attached && !j.Phase.Ended() && (j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.PreferWorkers != op.PreferWorkers) {
-		answer.Notes = append(answer.Notes, fmt.Sprintf("warning: %s keeps its earlier numbers of workers, %d to %d, because %v; repeat the call after the upgrade",
-			id, j.MinWorkers, j.MaxWorkers, cluster.ErrLogVersion))
-	}
-
-	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
-	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
-	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
-	s.c.fsm.Read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(followsVersion) })
-	return answer, nil
 }

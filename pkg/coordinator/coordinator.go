@@ -36,6 +36,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -74,9 +75,9 @@ type Coordinator struct {
 	throttles sessions.Throttles
 	watchdog  watchdog
 
-	refused refusedSubmissions
-	intake  *intake.Intake
-	checker *jobcheck.Checker
+	intake      *intake.Intake
+	checker     *jobcheck.Checker
+	submissions *submissions.Service
 
 	records  *records
 	identity *identity.Service
@@ -220,6 +221,8 @@ func (c *Coordinator) openServer() {
 	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
 		leads: c.answers, stopping: c.stopping}
 	c.guard = &diskGuard{c: c}
+	jobs := &jobs{c: c, page: pageSize}
+	c.submissions = c.newSubmissions(jobs)
 	c.server = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxMessage),
 		// With windows of fixed size, gRPC sends no ping after each heartbeat of a worker.
@@ -230,18 +233,15 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(auth.Credentials()),
-		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, c.guard.unary, c.dismissUnary, c.admitHere, c.forward.unary, c.resolveUnary),
+		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, c.guard.unary, c.dismissUnary, c.submissions.AdmitOnFollower, c.forward.unary, c.resolveUnary),
 		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, c.guard.stream, c.forward.stream, c.resolveStream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)
-	jobs := &jobs{c: c, page: pageSize}
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
 	calls.Register(c.server, callGate{jobs}, c.log)
-	pb.RegisterUploadsServer(c.server, &uploads{c: c})
-	pb.RegisterSubmissionsServer(c.server, &submissions{c: c})
-	pb.RegisterPendingServer(c.server, &pending{jobs: jobs})
+	c.submissions.Register(c.server)
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})

@@ -11,8 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
@@ -105,68 +103,6 @@ func (l *leader) warnSlow(jobs ...*pb.Job) {
 	}
 }
 
-// submit is Submit for an admitted request. input is its cluster.Call.Input, and tried is as in calls.Planned.
-func (s *jobs) submit(ctx context.Context, written *pb.SubmitRequest, input string, tried []string) (*pb.SubmitResponse, error) {
-	planned, err := s.expandMachines(ctx, written, tried)
-	if err != nil {
-		return nil, err
-	}
-	ctx, releaseCache := s.c.files.HoldShards(ctx)
-	defer releaseCache()
-	r := planned.request
-	checked, err := s.c.checker.Check(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	op := &checked.Submit
-	op.Notes = append(planned.notes, op.Notes...)
-	advice := append(s.c.intake.Unsearched(ctx, intake.Request{Job: r}), s.c.checker.IdleWarning(op)...)
-	estimate, err := s.estimateBenchmark(ctx, r, op)
-	if err != nil {
-		return nil, err
-	}
-	answer := &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice), Benchmark: estimate}
-	if r.ValidateOnly {
-		return answer, nil
-	}
-
-	op.Settings = pathscope.RedactAll(op.Settings)
-	s.c.describeCall(ctx, r, op)
-	op.Call.Input = input
-	id, retry, err := s.attach(ctx, r, op)
-	if err != nil {
-		return nil, err
-	}
-	if id != "" {
-		answer.Notes = slices.Concat(op.Notes, advice)
-		return s.accepted(ctx, op, id, !retry, answer)
-	}
-	if planned.borrowed && op.Resumes == nil { // that job has other data, or a client
-		return s.submit(ctx, written, input, append(tried, r.ScaleOverride))
-	}
-
-	if err := s.c.files.EnsureRoom(op); err != nil {
-		return nil, s.c.toStatus(err)
-	}
-	if err := s.c.files.ReplicateUpload(ctx, op.DataRoot); err != nil {
-		return nil, err
-	}
-	release, err := s.c.files.StoreShards(ctx, op)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	answer.Notes = slices.Concat(op.Notes, advice)
-	if op.Owner != "" {
-		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
-	}
-	id, err = s.c.files.Propose(ctx, op)
-	if err != nil {
-		return nil, s.c.toStatus(err)
-	}
-	return s.accepted(ctx, op, id, op.Resumes != nil && op.Resumes.Job == id, answer)
-}
-
 // audit records in the log of a job who changed it.
 func (s *jobs) audit(ctx context.Context, job, change string) {
 	user := auth.UserOf(ctx).Name
@@ -239,7 +175,7 @@ func (s *jobs) get(ctx context.Context, id string) (*pb.Job, error) {
 
 // Cancel ends a job.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
-	if u, err := s.endSubmission(ctx, r.JobId, cluster.Cancelled); err != nil {
+	if u, err := s.c.submissions.End(ctx, r.JobId, cluster.Cancelled); err != nil {
 		return nil, err
 	} else if u != nil {
 		return &pb.CancelResponse{Job: &pb.Job{Id: u.ID, Name: u.Name, Owner: u.Owner, State: pb.JobState_JOB_STATE_CANCELLED, SubmittedAt: convert.ToTime(u.SubmittedAt)}}, nil
@@ -295,7 +231,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 
 // Delete forgets a job or a search that has ended.
 func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteResponse, error) {
-	if u, err := s.endSubmission(ctx, r.JobId, ""); u != nil || err != nil {
+	if u, err := s.c.submissions.End(ctx, r.JobId, ""); u != nil || err != nil {
 		return &pb.DeleteResponse{}, err
 	}
 	if err := s.checkOwner(ctx, r.JobId); err != nil {

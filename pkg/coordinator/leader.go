@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/planning"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
 )
 
 const (
@@ -41,15 +42,15 @@ type leader struct {
 	// counted is when the loop last counted the time that passes.
 	counted time.Time
 
-	sessions *sessions.Table
-	streams  *sessions.Server
-	orders   *sessions.Dispatcher
-	progress *live.Tracker
-	surveyor *planning.Surveyor
-	searches *hpsearch.Driver
-	clients  calls.Clients
-	places   lastPlaces
-	requests requests
+	sessions    *sessions.Table
+	streams     *sessions.Server
+	orders      *sessions.Dispatcher
+	progress    *live.Tracker
+	surveyor    *planning.Surveyor
+	submissions *submissions.Manager
+	searches    *hpsearch.Driver
+	clients     calls.Clients
+	places      lastPlaces
 }
 
 // follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
@@ -81,7 +82,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l.running.Go(func() { l.models().Adopt(l.ctx) })
 				l.running.Go(func() { l.searches.Run(l.ctx) })
 				l.running.Go(func() { l.clients.Run(l.ctx) })
-				l.running.Go(l.superviseSubmissions)
+				l.running.Go(l.submissions.Supervise)
 				l.running.Go(l.sessions.RenewMemo)
 				l.running.Go(l.awaitUpgrade)
 				l.running.Go(l.loop)
@@ -157,7 +158,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l.openSessions()
 	l.surveyor = &planning.Surveyor{State: c.fsm.Clone, View: l.view, Dial: c.connTo, Log: c.log}
 	l.searches = newSearchDriver(l)
-	l.requests.byKey = map[requestKey]*request{}
+	l.submissions = c.submissions.NewManager(l.ctx)
 	l.clients.Config = l.callsConfig()
 	return l
 }

@@ -52,8 +52,8 @@ func (c *Coordinator) metrics() []metrics.Family {
 		{Name: "lockstep_job_wait_seconds", Help: "Longest present wait of a job, by cause: uploading, preparing, or what a queued or waiting job lacks.", Labels: []string{"cause"}, Read: c.jobWaits},
 		{Name: "lockstep_submissions_refused_total", Help: "Submissions that this coordinator has refused, by cause: invalid, or limit for quotas and room.", Labels: []string{"cause"},
 			Read: func(add func(float64, ...string)) {
-				add(float64(c.refused.invalid.Load()), "invalid")
-				add(float64(c.refused.overLimit.Load()), "limit")
+				add(float64(c.submissions.Invalid.Load()), "invalid")
+				add(float64(c.submissions.OverLimit.Load()), "limit")
 			}},
 		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or stopped or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p live.Sample) float64 { return float64(p.LastStep.GetGlobalStep()) }),

@@ -24,13 +24,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // prepareSlowly makes each preparation take ten seconds, and counts them.
 func (g *group) prepareSlowly() *atomic.Int32 {
 	var count atomic.Int32
-	g.eventually("upgrade of the log", func() bool { return g.nodes[g.leader()].c.fsm.Clone().Writes(submissionsVersion) })
+	g.eventually("upgrade of the log", func() bool { return g.nodes[g.leader()].c.fsm.Clone().Writes(submissions.LogVersion) })
 	for _, n := range g.nodes {
 		n.c.checker.Prepare = func(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 			count.Add(1)
@@ -211,7 +212,7 @@ func TestJobIsUploadingUntilItsFilesHaveArrived(t *testing.T) {
 func TestSubmissionsThatEndWithoutAClient(t *testing.T) {
 	withSlowPreparations(t, func(t *testing.T, g *group, p program) {
 		announce(t, g.dial(g.leader()), "vanishes")
-		time.Sleep(silentAfter - time.Second)
+		time.Sleep(submissions.SilentAfter - time.Second)
 		p.lists("flats-1 uploading")
 		time.Sleep(3 * time.Second)
 		p.lists("")
@@ -285,11 +286,11 @@ func TestPreparationWaitsOnlySoLongForLostFiles(t *testing.T) {
 		}
 
 		p := g.program(client.Config{})
-		time.Sleep(retryFor / 2)
+		time.Sleep(submissions.RetryFor / 2)
 		if pending, err := p.PendingJobs(t.Context()); len(pending) != 1 || !strings.HasPrefix(pending[0].Progress.GetDoing(), "waiting to try again: ") {
 			t.Errorf("listed are %v, %v", pending, err)
 		}
-		time.Sleep(retryFor)
+		time.Sleep(submissions.RetryFor)
 		p.lists("flats-1 failed")
 	})
 }
@@ -319,7 +320,7 @@ func TestUploadOutlastsItsLeaderUntilItIsCancelled(t *testing.T) {
 		p.lists("flats-1 uploading reading the data")
 
 		g.crash(g.leader())
-		time.Sleep(silentAfter + 10*time.Second)
+		time.Sleep(submissions.SilentAfter + 10*time.Second)
 		p.lists("flats-1 uploading reading the data")
 
 		p.cancel("flats-1")
@@ -431,7 +432,7 @@ func TestUploadKeepsItsRoom(t *testing.T) {
 			t.Errorf("beside the first, under a new leader: %v", err)
 		}
 
-		time.Sleep(silentAfter)
+		time.Sleep(submissions.SilentAfter)
 		woken := &pb.SubmitRequest{RequestId: "first", JobYaml: []byte(flatsJob), Overrides: []string{"name=first"}}
 		if _, err := pb.NewPendingClient(conn).Announce(t.Context(), &pb.AnnounceRequest{Job: woken}); err != nil {
 			t.Error(err)

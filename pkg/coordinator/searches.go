@@ -36,12 +36,12 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 		return nil, err
 	}
 
-	ctx, leave := l.requests.attend(ctx, callKey(ctx, r.Job.RequestId))
+	ctx, leave := l.submissions.Attend(ctx, r.Job.RequestId)
 	defer leave()
 	ctx, release := s.c.files.HoldShards(ctx)
 	defer release()
 	var baseline *intake.Checked
-	err = l.checkListed(ctx, r.Job, func(ctx context.Context) (err error) {
+	err = l.submissions.CheckListed(ctx, r.Job, func(ctx context.Context) (err error) {
 		baseline, err = s.c.checker.Check(ctx, r.Job)
 		return err
 	})

@@ -2,25 +2,17 @@ package coordinator
 
 import (
 	"context"
-	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/planning"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// admits returns an error if the limits of its user keep a job out, before its data are read.
-func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
-	user := auth.UserOf(ctx).Name
-	if r.ValidateOnly || c.fsm.Admits(user, r.RequestId, math.MaxInt) == nil || calls.MayAttach(c.fsm.Clone(), user, r.AttachKey) {
-		return nil
-	}
-	head, _ := c.intake.Read(ctx, intake.Request{Job: r}) // receive reports an error
-	return c.fsm.Admits(user, r.RequestId, head.MinWorkers)
+// Submit checks a job and its data, and queues it. The stages are in internal/submissions/submit.go.
+func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	return s.c.submissions.Submit(ctx, r)
 }
 
 // newChecker connects package jobcheck to this node.
@@ -44,4 +36,28 @@ func (c *Coordinator) newChecker() *jobcheck.Checker {
 type knownWorkers struct {
 	*sessions.Table
 	*planning.Surveyor
+}
+
+// newSubmissions connects package submissions to this node.
+func (c *Coordinator) newSubmissions(jobs *jobs) *submissions.Service {
+	return &submissions.Service{Config: submissions.Config{
+		State: c.fsm, Propose: c.propose, Files: c.files, Intake: c.intake, Checker: c.checker, Log: c.log,
+		Now: c.conf.Faults.Now, Status: c.toStatus, KeepFor: c.conf.KeepFor, Temporary: c.conf.BaseInPlace,
+		HasPeers: func() bool { return len(c.raft.Voters()) > 1 },
+		Leading: func() *submissions.Manager {
+			if l := c.leading.Load(); l != nil {
+				return l.submissions
+			}
+			return nil
+		},
+		VerifyLeading: func() (*submissions.Manager, error) {
+			l, err := jobs.leader()
+			if err != nil {
+				return nil, err
+			}
+			return l.submissions, nil
+		},
+		Survey: jobs.survey, EstimateBenchmark: jobs.estimateBenchmark, Attach: jobs.attach,
+		CheckOwner: jobs.checkOwner, Audit: jobs.audit, Wake: jobs.wake,
+	}}
 }

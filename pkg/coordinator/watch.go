@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/pacing"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -123,7 +124,7 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 		return err
 	}
 	if u := s.c.fsm.SubmissionByID(r.JobId); u != nil && (!r.Follow || u.Phase.Ended()) {
-		return stream.Send(submissionLog(stream.Context(), u))
+		return stream.Send(submissions.Events(stream.Context(), u))
 	}
 	if err := l.awaitJob(stream.Context(), r.JobId); err != nil {
 		return err
@@ -155,4 +156,20 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 func eventsAfter(j *cluster.Job, sent int64) []cluster.Event {
 	n := min(int64(len(j.Events)), max(0, j.Logged-sent))
 	return j.Events[int64(len(j.Events))-n:]
+}
+
+// awaitJob waits while the submission with an id may still become a job. If it ends without one, awaitJob returns the reason as a gRPC status.
+func (l *leader) awaitJob(ctx context.Context, id string) error {
+	for {
+		changed := l.c.fsm.Changed()
+		switch u := l.c.fsm.SubmissionByID(id); {
+		case u == nil:
+			return nil
+		case u.Phase.Ended():
+			return status.Errorf(codes.FailedPrecondition, "%s ended before it was queued: %s", id, submissions.VisibleError(ctx, u))
+		}
+		if err := l.awaitChange(ctx, changed); err != nil {
+			return err
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package submissions
 
 import (
 	"cmp"
@@ -58,11 +58,11 @@ func coversFiles(digests map[string]string, head intake.Head) bool {
 }
 
 // attachByInput attaches a repeated call to its job without a look at the data. It returns no answer if the call needs a check.
-func (s *jobs) attachByInput(ctx context.Context, l *leader, r *pb.SubmitRequest, u *cluster.Submission) (*pb.SubmitResponse, error) {
-	if err := l.awaitOrphans(ctx, u); err != nil {
-		return nil, s.c.toStatus(err)
+func (s *Service) attachByInput(ctx context.Context, m *Manager, r *pb.SubmitRequest, u *cluster.Submission) (*pb.SubmitResponse, error) {
+	if err := m.awaitOrphans(ctx, u); err != nil {
+		return nil, s.Status(err)
 	}
-	j := calls.ByInput(s.c.fsm.Clone(), u.Owner, u.AttachKey, u.Input)
+	j := calls.ByInput(s.State.Clone(), u.Owner, u.AttachKey, u.Input)
 	if j == nil {
 		return nil, nil
 	}
@@ -70,43 +70,43 @@ func (s *jobs) attachByInput(ctx context.Context, l *leader, r *pb.SubmitRequest
 	op := &cluster.Submit{Name: j.Name, Spec: j.Spec, Texts: j.Texts, Data: j.Data, Cost: j.Cost, Fed: j.Fed, // as much as attaching needs
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest,
 		Lanes: j.Lanes, MinWorkers: j.MinWorkers, MaxWorkers: j.MaxWorkers, PreferWorkers: j.PreferWorkers}
-	s.c.describeCall(ctx, r, op)
+	s.describeCall(ctx, r, op)
 	op.Call.Input = u.Input
 	op.Call.Digest, op.Call.Scale = j.Call.Digest, j.Call.Scale // of "machines: all"
-	id, retry, err := s.attach(ctx, r, op)
+	id, retry, err := s.Attach(ctx, r, op)
 	if id == "" || err != nil {
 		return nil, err
 	}
 
-	if own := s.c.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
-		l.drop(own, nil)
+	if own := s.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
+		m.drop(own, nil)
 	}
 	return s.accepted(ctx, op, id, !retry, &pb.SubmitResponse{Notes: op.Notes})
 }
 
 // awaitOrphans waits for the earlier submissions of the same call that have lost their clients, so that u can attach to their jobs.
-func (l *leader) awaitOrphans(ctx context.Context, u *cluster.Submission) error {
+func (m *Manager) awaitOrphans(ctx context.Context, u *cluster.Submission) error {
 	isOrphan := func(other *cluster.Submission) bool {
 		isSameCall := u.AttachKey != "" && other.AttachKey == u.AttachKey && other.Owner == u.Owner && other.Digest == u.Digest
-		return isSameCall && other.RequestID != u.RequestID && other.Phase == cluster.Preparing && other.Detached && l.requests.get(keyOf(other)).calls == 0
+		return isSameCall && other.RequestID != u.RequestID && other.Phase == cluster.Preparing && other.Detached && m.requests.get(keyOf(other)).calls == 0
 	}
 
 	for {
-		all := l.c.fsm.Submissions()
+		all := m.State.Submissions()
 		i := slices.IndexFunc(all, isOrphan)
 		if i < 0 {
 			return nil
 		}
-		if own := l.c.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
-			_, _ = l.endSubmission(own, "", "it repeats the call of "+all[i].ID) // or after silentAfter
+		if own := m.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
+			_, _ = m.endSubmission(own, "", "it repeats the call of "+all[i].ID) // or after SilentAfter
 		}
 
-		now := l.requests.get(keyOf(all[i])).progress
+		now := m.requests.get(keyOf(all[i])).progress
 		progress.Report(ctx, "waiting for "+all[i].ID+" of the same call: "+cmp.Or(now.GetDoing(), "preparing"), now.GetDone(), now.GetTotal())
 		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
-		if l.ctx.Err() != nil {
+		if m.ctx.Err() != nil {
 			return replica.ErrNotLeading
 		}
 	}

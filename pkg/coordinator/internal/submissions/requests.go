@@ -1,4 +1,4 @@
-package coordinator
+package submissions
 
 import (
 	"cmp"
@@ -96,7 +96,7 @@ func (all *requests) forgetSilent() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	maps.DeleteFunc(all.byKey, func(_ requestKey, q *request) bool {
-		return q.silence() > longestSleep || q.silence() > 2*silentAfter && q.lostRoom == ""
+		return q.silence() > longestSleep || q.silence() > 2*SilentAfter && q.lostRoom == ""
 	})
 }
 
@@ -109,6 +109,22 @@ func (all *requests) wait() {
 }
 
 // submission returns the submission of a request, or nil.
-func (c *Coordinator) submission(key requestKey) *cluster.Submission {
-	return c.fsm.FindSubmission(func(u *cluster.Submission) bool { return keyOf(u) == key })
+func (s *Service) submission(key requestKey) *cluster.Submission {
+	return s.State.FindSubmission(func(u *cluster.Submission) bool { return keyOf(u) == key })
+}
+
+// progressServer implements the Submissions service. It runs on the leader.
+type progressServer struct {
+	pb.UnimplementedSubmissionsServer
+	*Service
+}
+
+// Progress returns how far the check of one of the caller's jobs has come.
+func (s *progressServer) Progress(ctx context.Context, r *pb.SubmissionProgressRequest) (*pb.SubmissionProgressResponse, error) {
+	if m := s.Leading(); m != nil {
+		if p := m.requests.get(callKey(ctx, r.RequestId)).progress; p != nil {
+			return p, nil
+		}
+	}
+	return &pb.SubmissionProgressResponse{}, nil
 }

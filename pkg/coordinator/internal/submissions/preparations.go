@@ -1,4 +1,4 @@
-package coordinator
+package submissions
 
 import (
 	"cmp"
@@ -27,16 +27,17 @@ import (
 // The leader prepares the submissions of the state (pkg/cluster/submissions.go), whether or not a call of Submit waits for them.
 //
 //	a submission that is      and has no client
-//	uploading                 is dropped after silentAfter; its client announces it again if it returns
+//	uploading                 is dropped after SilentAfter; its client announces it again if it returns
 //	preparing, detached       goes on, also under a new leader; if it is refused, it stays as failed
-//	preparing, not detached   is dropped when its call ends, or if that has not reached a new leader after silentAfter
+//	preparing, not detached   is dropped when its call ends, or if that has not reached a new leader after SilentAfter
 //
 // A refusal that a client receives leaves no trace in the state.
 
 const (
-	silentAfter = 30 * time.Second
-	// retryFor is how long a preparation without a client waits for other coordinators, or for files that only they have.
-	retryFor = 10 * time.Minute
+	// SilentAfter is how long a client may be silent before its submission is dropped.
+	SilentAfter = 30 * time.Second
+	// RetryFor is how long a preparation without a client waits for other coordinators, or for files that only they have.
+	RetryFor = 10 * time.Minute
 	// keepRefusedFor is how long failed and cancelled submissions stay listed, without --keep-for.
 	keepRefusedFor = 7 * 24 * time.Hour
 )
@@ -48,88 +49,88 @@ type preparation struct {
 	err    error
 }
 
-// superviseSubmissions continues the preparations that have no client, and drops what has expired, until the leadership ends.
-func (l *leader) superviseSubmissions() {
-	defer l.requests.wait()
-	for ctxtime.Sleep(l.ctx, time.Second) == nil {
-		for _, u := range l.c.fsm.Submissions() { // what fails is done again in the next round
+// Supervise continues the preparations that have no client, and drops what has expired, until the leadership ends.
+func (m *Manager) Supervise() {
+	defer m.requests.wait()
+	for ctxtime.Sleep(m.ctx, time.Second) == nil {
+		for _, u := range m.State.Submissions() { // what fails is done again in the next round
 			switch {
 			case u.Phase == cluster.Preparing && u.Detached:
-				l.prepare(keyOf(u))
-			case u.Phase.Ended() && l.c.conf.Faults.Now().Sub(u.Since) > cmp.Or(l.c.conf.KeepFor, keepRefusedFor):
-				_, _ = l.endSubmission(u, "", "")
-			case !u.Phase.Ended() && l.silence(u) >= silentAfter:
-				l.requests.change(keyOf(u), func(q *request) { q.lostRoom = u.Upload })
-				_, _ = l.endSubmission(u, "", "its client is gone")
+				m.prepare(keyOf(u))
+			case u.Phase.Ended() && m.Now().Sub(u.Since) > cmp.Or(m.KeepFor, keepRefusedFor):
+				_, _ = m.endSubmission(u, "", "")
+			case !u.Phase.Ended() && m.silence(u) >= SilentAfter:
+				m.requests.change(keyOf(u), func(q *request) { q.lostRoom = u.Upload })
+				_, _ = m.endSubmission(u, "", "its client is gone")
 			}
 		}
-		l.requests.forgetSilent()
+		m.requests.forgetSilent()
 	}
 }
 
 // silence returns for how long this leader has not heard of the client of a submission.
-func (l *leader) silence(u *cluster.Submission) (d time.Duration) {
-	l.requests.change(keyOf(u), func(q *request) { d = q.silence() })
+func (m *Manager) silence(u *cluster.Submission) (d time.Duration) {
+	m.requests.change(keyOf(u), func(q *request) { d = q.silence() })
 	return d
 }
 
 // prepareInCall lists a submission that is not detached while work runs. The errors of both are gRPC statuses.
-func (l *leader) prepareInCall(ctx context.Context, u *cluster.Submission, work func(context.Context) error) error {
+func (m *Manager) prepareInCall(ctx context.Context, u *cluster.Submission, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	l.requests.change(keyOf(u), func(q *request) { q.stop = stop })
+	m.requests.change(keyOf(u), func(q *request) { q.stop = stop })
 
-	_, err := l.put(ctx, u)
+	_, err := m.put(ctx, u)
 	if err == nil {
 		err = work(ctx)
 	}
 
-	switch now := l.c.submission(keyOf(u)); {
+	switch now := m.submission(keyOf(u)); {
 	case now != nil && now.Phase == cluster.Cancelled:
 		return cancelledError(now)
-	case now != nil && now.Phase == cluster.Preparing && now.Digest == u.Digest && l.requests.get(keyOf(u)).calls == 1 && status.Code(err) != codes.Unavailable:
-		l.drop(now, err)
+	case now != nil && now.Phase == cluster.Preparing && now.Digest == u.Digest && m.requests.get(keyOf(u)).calls == 1 && status.Code(err) != codes.Unavailable:
+		m.drop(now, err)
 	}
 	return err
 }
 
 // prepare returns the preparation of a detached submission, which it starts if necessary.
 // It returns nil if the state no longer has the submission in that phase, or if the leadership has ended.
-func (l *leader) prepare(key requestKey) (p *preparation) {
-	l.requests.change(key, func(q *request) {
-		if u := l.c.submission(key); q.preparation == nil && u != nil && u.Phase == cluster.Preparing && u.Detached && l.ctx.Err() == nil {
-			q.preparation, q.stop = l.startPreparation(u)
+func (m *Manager) prepare(key requestKey) (p *preparation) {
+	m.requests.change(key, func(q *request) {
+		if u := m.submission(key); q.preparation == nil && u != nil && u.Phase == cluster.Preparing && u.Detached && m.ctx.Err() == nil {
+			q.preparation, q.stop = m.startPreparation(u)
 		}
 		p = q.preparation
 	})
 	return p
 }
 
-func (l *leader) startPreparation(u *cluster.Submission) (*preparation, context.CancelFunc) {
-	ctx := auth.NewContext(l.ctx, auth.Caller{Role: secure.ParseRole(u.Role), Name: u.Owner})
-	ctx, stop := context.WithCancel(l.requests.track(ctx, keyOf(u)))
+func (m *Manager) startPreparation(u *cluster.Submission) (*preparation, context.CancelFunc) {
+	ctx := auth.NewContext(m.ctx, auth.Caller{Role: secure.ParseRole(u.Role), Name: u.Owner})
+	ctx, stop := context.WithCancel(m.requests.track(ctx, keyOf(u)))
 
 	p := &preparation{done: make(chan struct{})}
-	l.requests.preparing.Go(func() {
+	m.requests.preparing.Go(func() {
 		defer stop()
-		p.answer, p.err = l.checkPatiently(ctx, u)
-		l.finish(ctx, u, p)
+		p.answer, p.err = m.checkPatiently(ctx, u)
+		m.finish(ctx, u, p)
 	})
 	return p, stop
 }
 
-// checkPatiently is check with retries, for retryFor, while the submission has no client that would repeat it.
-func (l *leader) checkPatiently(ctx context.Context, u *cluster.Submission) (*pb.SubmitResponse, error) {
+// checkPatiently is check with retries, for RetryFor, while the submission has no client that would repeat it.
+func (m *Manager) checkPatiently(ctx context.Context, u *cluster.Submission) (*pb.SubmitResponse, error) {
 	var waited time.Duration
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
-		answer, err := l.check(ctx, u)
-		mayPass := status.Code(err) == codes.Unavailable || missesFiles(err) && u.Upload != "" && len(l.c.raft.Voters()) > 1
-		if !mayPass || ctx.Err() != nil || waited >= retryFor || l.requests.get(keyOf(u)).calls > 0 {
+		answer, err := m.check(ctx, u)
+		mayPass := status.Code(err) == codes.Unavailable || missesFiles(err) && u.Upload != "" && m.HasPeers()
+		if !mayPass || ctx.Err() != nil || waited >= RetryFor || m.requests.get(keyOf(u)).calls > 0 {
 			return answer, err
 		}
 
 		if waited == 0 {
-			l.log.Warn("cannot prepare a job for now", zap.String("job", u.ID), zap.String("reason", firstLineOf(err)))
+			m.Log.Warn("cannot prepare a job for now", zap.String("job", u.ID), zap.String("reason", firstLineOf(err)))
 		}
 		progress.Report(ctx, "waiting to try again: "+firstLineOf(err), 0, 0)
 		if ctxtime.Sleep(ctx, pause) != nil {
@@ -140,11 +141,11 @@ func (l *leader) checkPatiently(ctx context.Context, u *cluster.Submission) (*pb
 }
 
 // check checks and queues the job of a detached submission. Its error is a gRPC status.
-func (l *leader) check(ctx context.Context, u *cluster.Submission) (_ *pb.SubmitResponse, err error) {
+func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.SubmitResponse, err error) {
 	defer panics.Catch(&err) // it would end each leader in turn
 
 	r := &pb.SubmitRequest{}
-	text, err := l.c.files.Text(ctx, u.Request, u.StoredRequest)
+	text, err := m.Files.Text(ctx, u.Request, u.StoredRequest)
 	if err == nil {
 		err = proto.Unmarshal(text, r)
 	}
@@ -152,57 +153,57 @@ func (l *leader) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submit
 		return nil, status.Errorf(codes.Internal, "cannot read the request of %s: %v; submit it again", u.ID, err)
 	}
 
-	if u.Upload != "" && len(l.c.raft.Voters()) > 1 { // so that the next leader has the files
+	if u.Upload != "" && m.HasPeers() { // so that the next leader has the files
 		if r.Upload != nil {
-			_, _ = l.c.ownList(ctx, r) // only the last leader may have written it; FetchOwn reports an error
+			_, _ = m.ownList(ctx, r) // only the last leader may have written it; FetchOwn reports an error
 		}
-		if err := l.c.files.FetchOwn(ctx, u.Upload); err != nil {
+		if err := m.Files.FetchOwn(ctx, u.Upload); err != nil {
 			return nil, jobcheck.Refusal(err)
 		}
-		if err := l.c.files.ReplicateUpload(ctx, u.Upload); err != nil {
+		if err := m.Files.ReplicateUpload(ctx, u.Upload); err != nil {
 			return nil, err
 		}
 	}
-	return (&jobs{c: l.c}).submit(ctx, r, u.Input, nil)
+	return m.submit(ctx, r, u.Input, nil)
 }
 
 // finish records the outcome of a preparation, and hands it to those who wait. If a proposal fails, the next round finds the same.
-func (l *leader) finish(ctx context.Context, u *cluster.Submission, p *preparation) {
+func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparation) {
 	key := keyOf(u)
-	now, hasClient := l.c.submission(key), l.requests.get(key).calls > 0
+	now, hasClient := m.submission(key), m.requests.get(key).calls > 0
 	switch {
-	case p.err != nil && l.ctx.Err() != nil:
-		p.err = l.c.toStatus(replica.ErrNotLeading)
+	case p.err != nil && m.ctx.Err() != nil:
+		p.err = m.Status(replica.ErrNotLeading)
 	case now != nil && now.Phase == cluster.Cancelled:
 		p.answer, p.err = nil, cancelledError(now)
 	case p.err != nil && ctx.Err() != nil: // a retry that has just arrived begins anew
 		p.err = status.Error(codes.Unavailable, "the submission was withdrawn")
 	case now == nil: // it is queued
 	case p.err != nil && !hasClient:
-		l.c.refused.invalid.Add(1)
-		l.log.Info("job failed", zap.String("job", u.ID), zap.String("owner", u.Owner), zap.String("error", firstLineOf(p.err)))
-		_, _ = l.c.propose(ending(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
+		m.Invalid.Add(1)
+		m.Log.Info("job failed", zap.String("job", u.ID), zap.String("owner", u.Owner), zap.String("error", firstLineOf(p.err)))
+		_, _ = m.Propose(ending(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
 	case status.Code(p.err) == codes.Unavailable: // its client repeats the call, or else the next round does
 	case missesFiles(p.err): // its client sends them
 		again := *u
 		again.Phase, again.Request, again.StoredRequest = cluster.Uploading, nil, cluster.Blob{}
-		_, _ = l.c.propose(&cluster.PutSubmission{Submission: again, FilesLost: true})
+		_, _ = m.Propose(&cluster.PutSubmission{Submission: again, FilesLost: true})
 	default:
-		l.drop(u, p.err)
+		m.drop(u, p.err)
 	}
 
-	l.requests.change(key, func(q *request) { q.preparation, q.progress = nil, nil })
+	m.requests.change(key, func(q *request) { q.preparation, q.progress = nil, nil })
 	close(p.done)
 }
 
 // drop removes a submission whose client gets its outcome: an error, or the job of an earlier call, or the result of a check.
-func (l *leader) drop(u *cluster.Submission, outcome error) {
+func (m *Manager) drop(u *cluster.Submission, outcome error) {
 	why := "it needs no job of its own"
 	if outcome != nil {
 		why = firstLineOf(outcome)
 	}
-	if id, _ := l.c.propose(ending(u, "", "")); id != "" { // or after silentAfter
-		l.log.Info("job dropped", zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", why))
+	if id, _ := m.Propose(ending(u, "", "")); id != "" { // or after SilentAfter
+		m.Log.Info("job dropped", zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", why))
 	}
 }
 
@@ -223,14 +224,14 @@ func cancelledError(u *cluster.Submission) error {
 }
 
 // endSubmission ends a submission and its preparation. It reports whether the submission was still in its phase.
-func (l *leader) endSubmission(u *cluster.Submission, to cluster.Phase, why string) (ended bool, err error) {
-	id, err := l.c.propose(ending(u, to, why))
+func (m *Manager) endSubmission(u *cluster.Submission, to cluster.Phase, why string) (ended bool, err error) {
+	id, err := m.Propose(ending(u, to, why))
 	if id == "" || u.Phase.Ended() {
 		return id != "", err
 	}
 
-	l.log.Info("job "+string(cmp.Or(to, "dropped")), zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", fmt.Sprintf("%s while %s", why, u.Phase)))
-	if stop := l.requests.get(keyOf(u)).stop; stop != nil && u.Phase == cluster.Preparing {
+	m.Log.Info("job "+string(cmp.Or(to, "dropped")), zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", fmt.Sprintf("%s while %s", why, u.Phase)))
+	if stop := m.requests.get(keyOf(u)).stop; stop != nil && u.Phase == cluster.Preparing {
 		stop()
 	}
 	return true, nil

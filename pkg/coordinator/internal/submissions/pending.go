@@ -1,4 +1,4 @@
-package coordinator
+package submissions
 
 import (
 	"cmp"
@@ -19,37 +19,37 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// pending implements the Pending service. It runs on the leader.
-type pending struct {
+// pendingServer implements the Pending service. It runs on the leader.
+type pendingServer struct {
 	pb.UnimplementedPendingServer
-	jobs *jobs
+	*Service
 }
 
 // List returns the submissions, oldest first.
-func (s *pending) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb.ListPendingResponse, error) {
-	l, err := s.jobs.leader()
+func (s *pendingServer) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb.ListPendingResponse, error) {
+	m, err := s.VerifyLeading()
 	if err != nil {
 		return nil, err
 	}
 
 	answer := &pb.ListPendingResponse{}
-	for _, u := range l.c.fsm.Submissions() {
-		if u.Phase == cluster.Uploading && l.c.conf.Faults.Now().Sub(u.SubmittedAt) < time.Second && l.requests.get(keyOf(u)).progress == nil {
+	for _, u := range m.State.Submissions() {
+		if u.Phase == cluster.Uploading && m.Now().Sub(u.SubmittedAt) < time.Second && m.requests.get(keyOf(u)).progress == nil {
 			continue // it is listed with its first progress, unless it is complete by then
 		}
 
 		j := &pb.PendingJob{Id: u.ID, Name: u.Name, Owner: u.Owner, Priority: int32(u.Priority), Phase: string(u.Phase), SubmittedAt: convert.ToTime(u.SubmittedAt),
-			Settings: u.Settings, Error: visibleError(ctx, u)}
+			Settings: u.Settings, Error: VisibleError(ctx, u)}
 		if !u.Phase.Ended() {
-			j.Progress = l.requests.get(keyOf(u)).progress
+			j.Progress = m.requests.get(keyOf(u)).progress
 		}
 		answer.Jobs = append(answer.Jobs, j)
 	}
 	return answer, nil
 }
 
-// visibleError returns why a submission has ended, as far as the caller may know.
-func visibleError(ctx context.Context, u *cluster.Submission) string {
+// VisibleError returns why a submission has ended, as far as the caller may know.
+func VisibleError(ctx context.Context, u *cluster.Submission) string {
 	if u.Phase == cluster.Failed && !auth.UserOf(ctx).SeesRecordsOf(u.Owner) { // it may quote them
 		return "refused; its owner and administrators see why"
 	}
@@ -57,28 +57,28 @@ func visibleError(ctx context.Context, u *cluster.Submission) string {
 }
 
 // Announce admits a job before its files are sent, and notes that its client is there.
-func (s *pending) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.AnnounceResponse, err error) {
-	l, err := s.jobs.leader()
+func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.AnnounceResponse, err error) {
+	m, err := s.VerifyLeading()
 	if err != nil {
 		return nil, err
 	}
 	if r.Job == nil {
 		return nil, status.Error(codes.InvalidArgument, "an announcement needs a job")
 	}
-	defer func() { l.c.noteRefusal(ctx, r.Job, err) }()
+	defer func() { m.noteRefusal(ctx, r.Job, err) }()
 	if r.Job.RequestId == "" {
-		return l.lookUp(ctx, r.Job)
+		return m.lookUp(ctx, r.Job)
 	}
 
 	key, p := callKey(ctx, r.Job.RequestId), r.Progress
-	l.requests.change(key, func(q *request) {
+	m.requests.change(key, func(q *request) {
 		q.heard = time.Now()
 		if q.preparation == nil {
 			q.progress = &pb.SubmissionProgressResponse{Doing: convert.Truncate(p.GetDoing()), Done: p.GetDone(), Total: p.GetTotal()}
 		}
 	})
 
-	switch u := l.c.submission(key); {
+	switch u := m.submission(key); {
 	case u != nil && u.Phase == cluster.Cancelled:
 		return nil, cancelledError(u)
 	case u != nil && !u.Phase.Ended():
@@ -88,65 +88,65 @@ func (s *pending) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.An
 	}
 
 	var lostRoom string
-	l.requests.change(key, func(q *request) { lostRoom = q.lostRoom })
+	m.requests.change(key, func(q *request) { lostRoom = q.lostRoom })
 	if lostRoom != "" {
-		_, err := l.c.admitUpload(ctx, r.Job, lostRoom, true)
+		_, err := m.admitUpload(ctx, r.Job, lostRoom, true)
 		if err != nil && ctx.Err() != nil { // the next call tries again
 			return nil, err
 		}
 
-		l.requests.change(key, func(q *request) { q.lostRoom = "" })
+		m.requests.change(key, func(q *request) { q.lostRoom = "" })
 		if status.Code(err) == codes.ResourceExhausted { // other errors leave it listed without room
 			return nil, err
 		}
 	}
-	id, err := l.putUploading(ctx, r.Job, "")
+	id, err := m.putUploading(ctx, r.Job, "")
 	return &pb.AnnounceResponse{Listed: id != ""}, err
 }
 
 // lookUp answers an announcement that lists nothing.
-func (l *leader) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.AnnounceResponse, error) {
-	if err := l.c.checker.MayPrepare(); err != nil {
+func (m *Manager) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.AnnounceResponse, error) {
+	if err := m.Checker.MayPrepare(); err != nil {
 		return nil, jobcheck.Refusal(err)
 	}
 
-	if err := l.admits(ctx, r); err != nil {
+	if err := m.admits(ctx, r); err != nil {
 		return nil, err
 	}
-	return &pb.AnnounceResponse{HasResult: l.c.hasResult(ctx, r)}, nil
+	return &pb.AnnounceResponse{HasResult: m.hasResult(ctx, r)}, nil
 }
 
 // hasResult reports whether a request, whose files need not have arrived, repeats the call of a job that has succeeded.
-func (c *Coordinator) hasResult(ctx context.Context, r *pb.SubmitRequest) bool {
-	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(c.fsm.Clone(), auth.UserOf(ctx).Name, r.AttachKey) {
+func (s *Service) hasResult(ctx context.Context, r *pb.SubmitRequest) bool {
+	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(s.State.Clone(), auth.UserOf(ctx).Name, r.AttachKey) {
 		return false
 	}
-	u, _ := c.describeSubmission(ctx, r)
+	u, _ := s.describeSubmission(ctx, r)
 	if u == nil {
 		return false
 	}
-	j := calls.ByInput(c.fsm.Clone(), u.Owner, u.AttachKey, u.Input)
+	j := calls.ByInput(s.State.Clone(), u.Owner, u.AttachKey, u.Input)
 	return j != nil && j.Phase.Ended()
 }
 
 // Withdraw drops one of the caller's submissions, unless it has ended.
-func (s *pending) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.WithdrawResponse, error) {
-	l, err := s.jobs.leader()
+func (s *pendingServer) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.WithdrawResponse, error) {
+	m, err := s.VerifyLeading()
 	if err != nil {
 		return nil, err
 	}
 
 	key := callKey(ctx, r.RequestId)
-	for u := l.c.submission(key); u != nil && !u.Phase.Ended(); u = l.c.submission(key) {
+	for u := m.submission(key); u != nil && !u.Phase.Ended(); u = m.submission(key) {
 		if r.OnlyUpload && u.Phase == cluster.Preparing && u.Detached {
 			return &pb.WithdrawResponse{JobId: u.ID}, nil
 		}
-		if _, err := l.endSubmission(u, "", "its client has withdrawn it"); err != nil {
-			return nil, l.c.toStatus(err)
+		if _, err := m.endSubmission(u, "", "its client has withdrawn it"); err != nil {
+			return nil, m.Status(err)
 		}
 	}
 
-	for _, j := range l.c.fsm.Recent() {
+	for _, j := range m.State.Recent() {
 		if key.id != "" && j.RequestID == key.id && j.Owner == key.user {
 			return &pb.WithdrawResponse{JobId: j.ID}, nil
 		}
@@ -154,14 +154,14 @@ func (s *pending) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.With
 	return &pb.WithdrawResponse{}, nil
 }
 
-// endSubmission cancels or deletes the submission with an id for a user, and returns nil if there is none.
-func (s *jobs) endSubmission(ctx context.Context, id string, to cluster.Phase) (*cluster.Submission, error) {
+// End cancels or deletes the submission with an id for a user, and returns nil if there is none.
+func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluster.Submission, error) {
 	for {
-		l, u := s.c.leading.Load(), s.c.fsm.SubmissionByID(id)
-		if l == nil || u == nil {
+		m, u := s.Leading(), s.State.SubmissionByID(id)
+		if m == nil || u == nil {
 			return nil, nil
 		}
-		if err := s.checkOwner(ctx, id); err != nil {
+		if err := s.CheckOwner(ctx, id); err != nil {
 			return nil, err
 		}
 
@@ -174,32 +174,16 @@ func (s *jobs) endSubmission(ctx context.Context, id string, to cluster.Phase) (
 			return nil, status.Errorf(codes.FailedPrecondition, "%s is %s; cancel it first", id, u.Phase)
 		}
 
-		ended, err := l.endSubmission(u, to, "cancelled by "+cmp.Or(auth.UserOf(ctx).Name, "the user"))
+		ended, err := m.endSubmission(u, to, "cancelled by "+cmp.Or(auth.UserOf(ctx).Name, "the user"))
 		if ended || err != nil { // otherwise it has moved on
-			return u, s.c.toStatus(err)
+			return u, s.Status(err)
 		}
 	}
 }
 
-// awaitJob waits while the submission with an id may still become a job. If it ends without one, awaitJob returns the reason as a gRPC status.
-func (l *leader) awaitJob(ctx context.Context, id string) error {
-	for {
-		changed := l.c.fsm.Changed()
-		switch u := l.c.fsm.SubmissionByID(id); {
-		case u == nil:
-			return nil
-		case u.Phase.Ended():
-			return status.Errorf(codes.FailedPrecondition, "%s ended before it was queued: %s", id, visibleError(ctx, u))
-		}
-		if err := l.awaitChange(ctx, changed); err != nil {
-			return err
-		}
-	}
-}
-
-// submissionLog returns the log of a job that is not queued.
-func submissionLog(ctx context.Context, u *cluster.Submission) *pb.LogsResponse {
-	events := []cluster.Event{{At: u.Since, Message: strings.TrimSuffix(string(u.Phase)+": "+visibleError(ctx, u), ": ")}}
+// Events returns the log of a job that is not queued.
+func Events(ctx context.Context, u *cluster.Submission) *pb.LogsResponse {
+	events := []cluster.Event{{At: u.Since, Message: strings.TrimSuffix(string(u.Phase)+": "+VisibleError(ctx, u), ": ")}}
 	if u.Since.After(u.SubmittedAt) {
 		events = slices.Insert(events, 0, cluster.Event{At: u.SubmittedAt, Message: "submitted"})
 	}

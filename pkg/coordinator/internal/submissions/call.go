@@ -1,0 +1,54 @@
+package submissions
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// followsVersion is the log version that has cluster.Follows.
+const followsVersion = 7
+
+// describeCall adds to op what a request says about its client. During an upgrade, the client does without what
+// some coordinators cannot read.
+func (s *Service) describeCall(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) {
+	op.Owner, op.RequestID = auth.UserOf(ctx).Name, r.RequestId
+	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
+	op.Callbacks = calls.FromStepCallbacks(r.StepCallbacks, op.Cost.Steps)
+	op.Follows = cluster.Follows{Job: convert.Truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}
+	op.AttachKey = calls.Key(r.AttachKey)
+	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: convert.Truncate(r.ScaleOverride)}
+	_ = s.Checker.CanQueue(ctx, op) // raises the log version if it can
+	s.State.Read(func(s *cluster.State) { s.Trim(op) })
+
+	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
+		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3 // the two moments of Adam
+	}
+}
+
+// accepted completes the answer to a request that has got a job.
+func (s *Service) accepted(ctx context.Context, op *cluster.Submit, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
+	s.Wake()
+	j, err := s.State.Job(id)
+	if err != nil {
+		return nil, s.Status(err)
+	}
+	if attached {
+		s.Audit(ctx, id, "attached to")
+	}
+	if attached && !j.Phase.Ended() && (j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.PreferWorkers != op.PreferWorkers) {
+		answer.Notes = append(answer.Notes, fmt.Sprintf("warning: %s keeps its earlier numbers of workers, %d to %d, because %v; repeat the call after the upgrade",
+			id, j.MinWorkers, j.MaxWorkers, cluster.ErrLogVersion))
+	}
+
+	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
+	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
+	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
+	s.State.Read(func(state *cluster.State) { answer.KnowsFollows = state.Writes(followsVersion) })
+	return answer, nil
+}

@@ -1,0 +1,128 @@
+package submissions
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// LogVersion is the log version that has submissions.
+const LogVersion = 7
+
+// CheckListed lists the check of a request that leads to no job of its own, while work runs.
+func (m *Manager) CheckListed(ctx context.Context, r *pb.SubmitRequest, work func(context.Context) error) error {
+	r = proto.CloneOf(r)
+	r.ValidateOnly = true
+	if u, _ := m.describeSubmission(ctx, r); u != nil {
+		return m.prepareInCall(ctx, u, work)
+	}
+	return work(ctx)
+}
+
+// putUploading stores the submission of a request whose files are still to come, if the state can keep it. upload is the id of
+// their list, once its room is checked. The error is a gRPC status.
+func (m *Manager) putUploading(ctx context.Context, r *pb.SubmitRequest, upload string) (id string, err error) {
+	key := callKey(ctx, r.RequestId)
+	m.requests.change(key, func(q *request) { q.heard = time.Now() })
+	if own := m.submission(key); own != nil && own.Phase == cluster.Uploading && own.Upload == upload {
+		return own.ID, nil
+	}
+
+	u, _ := m.describeSubmission(ctx, withoutFiles(r))
+	if u == nil {
+		return "", nil
+	}
+	u.Phase, u.Upload = cluster.Uploading, upload
+	return m.put(ctx, u)
+}
+
+func withoutFiles(r *pb.SubmitRequest) *pb.SubmitRequest {
+	return &pb.SubmitRequest{RequestId: r.RequestId, JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, AttachKey: r.AttachKey, ValidateOnly: r.ValidateOnly}
+}
+
+// put stores a submission, if the limits of its owner allow it. It returns no id if the request has a job. The error is a gRPC status.
+func (m *Manager) put(ctx context.Context, u *cluster.Submission) (id string, err error) {
+	old := m.submission(keyOf(u))
+	if old == nil {
+		m.dropPredecessors(ctx, u)
+	}
+	if err := ctx.Err(); err != nil { // its client may have withdrawn it already
+		return "", m.Status(err)
+	}
+
+	op := &cluster.PutSubmission{Submission: *u}
+	op.Submission.MayAttach = m.isAtLimit(u) && calls.MayRepeat(m.State.Clone(), u)
+	id, err = m.Files.Propose(ctx, op)
+	if id != "" && (old == nil || old.Phase != u.Phase) {
+		m.Log.Info("job "+string(u.Phase), zap.String("job", id), zap.String("owner", u.Owner))
+	}
+	m.Files.AdmitSubmitted(ctx) // so that its end is noticed, however soon that is
+	return id, m.Status(err)
+}
+
+// describeSubmission returns what the state keeps of a request whose files have arrived. It returns nil if the request has a mistake
+// that the check reports at once, or if the state cannot keep it.
+func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submission, intake.Head) {
+	state := s.State.Clone()
+	if r.DataRoot == blobstore.Unsent || s.Temporary || !state.Writes(LogVersion) {
+		return nil, intake.Head{}
+	}
+
+	read := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides}
+	if r.Upload != nil && r.Upload.List == nil {
+		read.Upload = intake.Abridged(r.Upload)
+	}
+	head, err := s.Intake.Read(ctx, intake.Request{Job: read})
+	if err != nil {
+		return nil, head
+	}
+
+	who, texts := auth.UserOf(ctx), append([]string{string(r.JobYaml)}, r.Overrides...)
+	hasSecrets := !slices.Equal(pathscope.RedactAll(texts), texts) // which the log must not keep
+	u := &cluster.Submission{Phase: cluster.Preparing, Name: cmp.Or(head.Name, "job"), Owner: who.Name, Role: who.Role.String(), RequestID: r.RequestId,
+		Priority: head.Priority, MinWorkers: head.MinWorkers, Settings: settingsOf(r), CheckOnly: r.ValidateOnly}
+	if !r.ValidateOnly {
+		u.AttachKey, u.Detached = calls.Key(r.AttachKey), r.Detach && !hasSecrets
+	}
+
+	if r.Upload != nil {
+		if u.Upload, err = s.ownList(ctx, r); err != nil {
+			return nil, head
+		}
+	} else if blobstore.IsID(r.DataRoot) {
+		u.Upload = r.DataRoot
+	}
+
+	var version cluster.DataVersion
+	if name, number, err := pathscope.ParseData(head.Dataset); err == nil {
+		if version, err = state.DataVersion(name, number); err == nil { // the check reports an unknown one
+			u.Data = cluster.DataRef(name, version.Number)
+		}
+	}
+	identify(u, r, head, version.Root)
+	return u, head
+}
+
+// settingsOf returns the overrides of a request as its job will list them, but shortened.
+func settingsOf(r *pb.SubmitRequest) (settings []string) {
+	for _, s := range pathscope.RedactAll(r.Overrides) {
+		if s != defaults.DropField {
+			settings = append(settings, convert.Truncate(s))
+		}
+	}
+	return settings
+}

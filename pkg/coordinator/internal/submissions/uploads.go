@@ -1,0 +1,108 @@
+package submissions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"google.golang.org/grpc"
+
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// uploadsServer implements the Uploads service. It runs on the leader.
+type uploadsServer struct {
+	pb.UnimplementedUploadsServer
+	*Service
+}
+
+// CheckRoom reserves the room of an upload, or refuses one that would not fit.
+func (s *uploadsServer) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.CheckRoomResponse, err error) {
+	defer func() { s.noteRefusal(ctx, r, err) }()
+	id, err := s.ownList(ctx, r)
+	if err != nil {
+		return nil, jobcheck.Refusal(err)
+	}
+	return s.admitUpload(ctx, r, id, r.Detach)
+}
+
+// admitUpload is CheckRoom for the list with an id. If its client announces it, it gets a submission.
+func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id string, announced bool) (_ *pb.CheckRoomResponse, err error) {
+	m := s.Leading()
+	announced = announced && m != nil
+	if announced {
+		m.dropPredecessorsOf(ctx, r) // they may keep the room that it needs
+	}
+
+	answer := &pb.CheckRoomResponse{}
+	err = s.Files.AdmitUpload(ctx, id, func() error {
+		if err := s.Files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return s.Intake.ShardBytes(ctx, r, some, whole) }); err != nil {
+			return jobcheck.Refusal(err)
+		}
+
+		mayCount := r.Upload == nil && len(r.JobYaml) > 0 && r.TableBytes == 0 // other clients read no tables
+		answer.Ample = mayCount && s.Files.HasAmpleRoom(ctx, id)
+		if announced {
+			_, err = m.putUploading(ctx, r, id)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, s.Status(err)
+	}
+	return answer, nil
+}
+
+// ownList returns the id of the list of the caller's upload.
+func (s *Service) ownList(ctx context.Context, r *pb.SubmitRequest) (string, error) {
+	if r.Upload != nil {
+		return s.Files.PutList(ctx, cmp.Or(r.Upload.Root, "/"), r.Upload)
+	}
+	return r.DataRoot, s.Files.CheckOwnList(ctx, r.DataRoot)
+}
+
+// AdmitOnFollower is an interceptor for a follower that takes the files of an upload without a submission: only it sees them arrive.
+func (s *Service) AdmitOnFollower(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	answer, err := handler(ctx, req)
+	if r, ok := req.(*pb.SubmitRequest); ok && err == nil && info.FullMethod == pb.Uploads_CheckRoom_FullMethodName && s.Leading() == nil {
+		if id, err := s.ownList(ctx, r); err == nil && !(r.Detach && s.State.Clone().Writes(LogVersion)) {
+			s.Files.Blobs.Admit(id)
+		}
+	}
+	return answer, err
+}
+
+// Describe finds the splits of the caller's upload.
+func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
+	if r.Upload.GetRoot() != "" {
+		return nil, jobcheck.Refusal(errors.New("upload.root must be empty: give the paths as the job should name them"))
+	}
+	id, err := s.Files.PutList(ctx, "/", r.Upload)
+	if err == nil {
+		err = s.Files.FetchOwn(ctx, id)
+	}
+	if err != nil {
+		return nil, jobcheck.Refusal(err)
+	}
+	tree, err := s.Files.Blobs.Open(ctx, id)
+	if err != nil {
+		return nil, jobcheck.Refusal(filestore.Evicted(err))
+	}
+	defer tree.Close() // the next start removes what is left
+
+	r.Upload = nil // it may list millions of files
+	defer s.Files.Preparing()()
+	found, err := s.Intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), List: tree.List},
+		Cache: s.Checker.Cache, Threads: s.Checker.Threads})
+	if err != nil && s.Files.Blobs.VerifyList(ctx, id) {
+		return nil, jobcheck.Refusal(filestore.ErrDamaged)
+	}
+	if err != nil {
+		return nil, jobcheck.Refusal(errors.New(tree.Local(err.Error())))
+	}
+	return found, nil
+}
