@@ -164,7 +164,7 @@ func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submi
 			return nil, err
 		}
 	}
-	return m.submit(ctx, r, u.Input, nil)
+	return m.queue(ctx, r, u.Input, nil)
 }
 
 // finish records the outcome of a preparation, and hands it to those who wait. If a proposal fails, the next round finds the same.

@@ -58,11 +58,11 @@ func coversFiles(digests map[string]string, head intake.Head) bool {
 }
 
 // attachByInput attaches a repeated call to its job without a look at the data. It returns no answer if the call needs a check.
-func (s *Service) attachByInput(ctx context.Context, m *Manager, r *pb.SubmitRequest, u *cluster.Submission) (*pb.SubmitResponse, error) {
+func (m *Manager) attachByInput(ctx context.Context, r *pb.SubmitRequest, u *cluster.Submission) (*pb.SubmitResponse, error) {
 	if err := m.awaitOrphans(ctx, u); err != nil {
-		return nil, s.Status(err)
+		return nil, m.Status(err)
 	}
-	j := calls.ByInput(s.State.Clone(), u.Owner, u.AttachKey, u.Input)
+	j := calls.ByInput(m.State.Clone(), u.Owner, u.AttachKey, u.Input)
 	if j == nil {
 		return nil, nil
 	}
@@ -70,18 +70,18 @@ func (s *Service) attachByInput(ctx context.Context, m *Manager, r *pb.SubmitReq
 	op := &cluster.Submit{Name: j.Name, Spec: j.Spec, Texts: j.Texts, Data: j.Data, Cost: j.Cost, Fed: j.Fed, // as much as attaching needs
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest,
 		Lanes: j.Lanes, MinWorkers: j.MinWorkers, MaxWorkers: j.MaxWorkers, PreferWorkers: j.PreferWorkers}
-	s.describeCall(ctx, r, op)
+	m.describeCall(ctx, r, op)
 	op.Call.Input = u.Input
 	op.Call.Digest, op.Call.Scale = j.Call.Digest, j.Call.Scale // of "machines: all"
-	id, retry, err := s.Attach(ctx, r, op)
+	id, retry, err := m.Attach(ctx, r, op)
 	if id == "" || err != nil {
 		return nil, err
 	}
 
-	if own := s.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
+	if own := m.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
 		m.drop(own, nil)
 	}
-	return s.accepted(ctx, op, id, !retry, &pb.SubmitResponse{Notes: op.Notes})
+	return m.accepted(ctx, op, id, !retry, &pb.SubmitResponse{Notes: op.Notes})
 }
 
 // awaitOrphans waits for the earlier submissions of the same call that have lost their clients, so that u can attach to their jobs.

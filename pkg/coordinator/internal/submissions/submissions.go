@@ -1,4 +1,4 @@
-// Package submissions takes a job from a user's request to the queue. Start reading at [Service.Submit].
+// Package submissions takes a job from a user's request to the queue. Start reading at the function stages in submit.go.
 //
 // Uploading and preparing the data of a job can take hours. The job should be visible meanwhile, count against the limits of its
 // owner, and survive a change of the leader. The replicated state therefore has a submission for it (see cluster.Submission), which
