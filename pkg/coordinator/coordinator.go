@@ -34,6 +34,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/recorder"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
@@ -79,7 +80,7 @@ type Coordinator struct {
 	checker     *jobcheck.Checker
 	submissions *submissions.Service
 
-	records  *records
+	recorder *recorder.Recorder
 	identity *identity.Service
 	files    *filestore.Store
 
@@ -128,7 +129,6 @@ func open(conf Config) (_ *Coordinator, err error) {
 	c.intake = intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	c.ended, c.end = context.WithCancel(context.Background())
-	c.records = newRecords(c)
 	options, err := secure.DialOptions(conf.Security)
 	if err != nil {
 		return nil, err
@@ -163,6 +163,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if err := c.startRaft(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}
+	c.recorder = c.newRecorder()
 	c.checker = c.newChecker()
 	c.observe()
 	c.openServer()
@@ -216,6 +217,9 @@ func (c *Coordinator) connectToSelf(listener string) error {
 	})
 	return err
 }
+
+// dialSelf returns the connection to this node. Calls on it reach the leader, like those of any client.
+func (c *Coordinator) dialSelf() (*grpc.ClientConn, error) { return c.conns.get(c.conf.Advertise) }
 
 func (c *Coordinator) openServer() {
 	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
@@ -289,7 +293,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		tracking.Wait()
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.RunTimeouts, c.logHangs, c.reportHealth, c.records.run, c.files.Run} {
+	for _, loop := range []func(context.Context){c.raft.RunTimeouts, c.logHangs, c.reportHealth, c.recorder.Run, c.files.Run} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/recorder"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -131,4 +132,15 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 		private = append(private, secure.Files(c.conf.Authority, "ca").Key)
 	}
 	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: private}
+}
+
+// runsDir is the folder in the data directory for the measurements of jobs.
+const runsDir = "runs"
+
+// newRecorder connects package recorder to this node.
+func (c *Coordinator) newRecorder() *recorder.Recorder {
+	return recorder.New(recorder.Config{
+		Dir: filepath.Join(c.conf.DataDir, runsDir), KeepRuns: c.conf.KeepRuns, Temporary: c.conf.BaseInPlace,
+		State: c.fsm, Searches: c.searchState(), Text: c.files.Text, DialSelf: c.dialSelf, Log: c.log,
+	})
 }

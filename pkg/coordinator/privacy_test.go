@@ -119,7 +119,7 @@ func testRecordsAreForTheirOwner(t *testing.T) {
 	w := g.connect(&pb.Hello{WorkerId: "w1", Address: l.Addr().String()})
 	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{JobId: id, Generation: w.assignment().Generation, WeightsSha256: "f00"}}})
 	for node, n := range g.nodes {
-		g.eventually("record on "+node, func() bool { return n.c.records.store.Has(id) })
+		g.eventually("record on "+node, func() bool { return n.c.recorder.Store.Has(id) })
 		for user, sees := range map[string]bool{"eve": false, "ben": false, "sue": true, "ada": true} {
 			d, err := pb.NewHistoryClient(g.as(dir, user, node)).Describe(g.ctx(), &pb.DescribeRequest{JobId: id})
 			for _, text := range []string{string(d.GetExamination()), g.browse(dir, user, node, http.MethodGet, "/api/runs/"+id+"/model", "")} {

@@ -23,7 +23,7 @@ func testMeasurementsSurvive(t *testing.T) {
 	}
 	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{JobId: id, Generation: a.Generation, WeightsSha256: "f00"}}})
 	for _, n := range g.nodes {
-		g.eventually("record on "+n.c.conf.ID, func() bool { return n.c.records.store.Has(id) })
+		g.eventually("record on "+n.c.conf.ID, func() bool { return n.c.recorder.Store.Has(id) })
 	}
 	g.crash(g.leader())
 	stream, err := g.jobs(g.leader()).Watch(g.ctx(), &pb.WatchRequest{JobId: id})
@@ -54,12 +54,12 @@ func TestRecordingEndsWithItsJob(t *testing.T) { synctest.Test(t, testRecordingE
 func testRecordingEndsWithItsJob(t *testing.T) {
 	g := newGroup(t, 1)
 	id, c := g.submit(g.leader(), "a"), g.nodes[g.leader()].c
-	g.eventually("a recorder", func() bool { return c.records.recording(id) })
+	g.eventually("a recorder", func() bool { return c.recorder.Recording(id) })
 	cancelled, deleted := c.proposeAsync(&cluster.Cancel{Job: id}), c.proposeAsync(&cluster.Delete{Job: id})
 	for _, answer := range []func() (string, error){cancelled, deleted} {
 		if _, err := answer(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	g.eventually("the end of the recorder", func() bool { return !c.records.recording(id) })
+	g.eventually("the end of the recorder", func() bool { return !c.recorder.Recording(id) })
 }

@@ -74,7 +74,7 @@ func (l *leader) openSessions() {
 		Throttles: c.throttles, Tunnels: &c.tunnels.Exchange, HandshakesCongested: c.mux.Congested,
 	})
 	l.progress = live.NewTracker(live.Config{
-		State: c.fsm, Workers: l.sessions, Clients: &l.clients, Recorded: c.records.steps, StallTimeout: max(c.conf.StallTimeout, c.conf.WorkerTTL),
+		State: c.fsm, Workers: l.sessions, Clients: &l.clients, Recorded: c.recorder.Steps, StallTimeout: max(c.conf.StallTimeout, c.conf.WorkerTTL),
 	})
 	l.streams = &sessions.Server{
 		Table: l.sessions, Progress: l.progress, Propose: c.propose, NotLeader: c.notLeader,

@@ -25,7 +25,7 @@ import (
 // newWebUI returns the server of the web UI, which shows the runs that this node has recorded,
 // and of the metrics.
 func newWebUI(c *Coordinator) *http.Server {
-	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
+	server := web.Server(web.Handler(web.Config{Runs: c.recorder.Store, Index: c.recorder.Index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
 		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
 		Files: webBackend{c}, Uploads: webBackend{c}, DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress, Pending: webBackend{c}.pending, Announce: webBackend{c}.announce, Withdraw: webBackend{c}.withdraw}))
 	server.Handler = gate{c.identity, c.raft}.page(server.Handler)
