@@ -38,6 +38,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/sessions"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/submissions"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/watchdog"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -74,7 +75,7 @@ type Coordinator struct {
 	toWorkers *connPool // see connTo
 	tunnels   *tunnels
 	throttles sessions.Throttles
-	watchdog  watchdog
+	watchdog  watchdog.Watchdog
 
 	intake      *intake.Intake
 	checker     *jobcheck.Checker

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/watchdog"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,7 +29,7 @@ import (
 //	           and refuses calls, as if it were dead    calls in progress wait
 //
 // A fenced node forwards no calls, because it learns of no revocations. A loop that stands still counts as a disk
-// that hangs (watchdog.go).
+// that hangs (internal/watchdog).
 
 // diskCheckEvery is the time between two looks at whether this node can write.
 const diskCheckEvery = time.Second
@@ -41,8 +42,8 @@ func (c *Coordinator) logHangs(ctx context.Context) {
 	for hung := false; ctxtime.Sleep(ctx, diskCheckEvery) == nil; {
 		err := c.raft.Disk().Err()
 		switch {
-		case errors.Is(err, errStalled) && !hung:
-			c.log.Error("this coordinator takes no part in decisions", zap.Error(err), zap.String("goroutines", stackTraces()))
+		case errors.Is(err, watchdog.ErrStalled) && !hung:
+			c.log.Error("this coordinator takes no part in decisions", zap.Error(err), zap.String("goroutines", watchdog.StackTraces()))
 		case err != nil && !hung:
 			c.log.Error("this coordinator takes no part in decisions until its disk works again", zap.Error(err))
 		case err == nil && hung:
@@ -128,7 +129,7 @@ func stateless(method string) bool {
 }
 
 func cannotWrite(id string, cause error) string {
-	if errors.Is(cause, errStalled) {
+	if errors.Is(cause, watchdog.ErrStalled) {
 		return fmt.Sprintf("coordinator %s is not ready: %v", id, cause)
 	}
 	return fmt.Sprintf("coordinator %s cannot write its log: %v", id, cause)
@@ -138,5 +139,5 @@ func cannotWrite(id string, cause error) string {
 func (c *Coordinator) hungState(cause error) *pb.StateResponse {
 	return &pb.StateResponse{Id: c.conf.ID, ClusterId: c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
 		LogVersion: c.fsm.LogVersion(), NewestLogVersion: c.conf.newestLog, Applied: c.raft.AppliedIndex(), Addresses: c.raft.Members(), Members: slices.Sorted(maps.Keys(c.raft.Members())),
-		Failure: cause.Error(), Stalled: errors.Is(cause, errStalled)}
+		Failure: cause.Error(), Stalled: errors.Is(cause, watchdog.ErrStalled)}
 }

@@ -56,12 +56,12 @@ type leader struct {
 // follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
 // until ctx ends.
 func (c *Coordinator) follow(ctx context.Context) {
-	defer c.watchdog.election.end()
+	defer c.watchdog.Election.End()
 	defer c.stopLeading()
 	check := time.NewTicker(diskCheckEvery)
 	defer check.Stop()
 	for elected := false; ; {
-		c.watchdog.election.awaitRaft()
+		c.watchdog.Election.AwaitRaft()
 		select {
 		case <-ctx.Done():
 			return
@@ -184,12 +184,12 @@ func (l *leader) wake() {
 func (l *leader) loop() {
 	tick := time.NewTicker(planEvery)
 	defer tick.Stop()
-	defer l.c.watchdog.scheduling.end()
+	defer l.c.watchdog.Scheduling.End()
 
-	l.c.watchdog.scheduling.step()
+	l.c.watchdog.Scheduling.Step()
 	logJobs := l.jobLogger()
 	for {
-		l.c.watchdog.scheduling.step()
+		l.c.watchdog.Scheduling.Step()
 		select {
 		case <-l.ctx.Done():
 			return
@@ -238,9 +238,9 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	}
 	var lost error
 	for i, answer := range answers {
-		l.c.watchdog.scheduling.awaitRaft()
+		l.c.watchdog.Scheduling.AwaitRaft()
 		_, err := answer()
-		l.c.watchdog.scheduling.step()
+		l.c.watchdog.Scheduling.Step()
 
 		done(i, err)
 		if errors.Is(err, replica.ErrNotLeading) {

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/watchdog"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -45,7 +46,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 		LogVersion: a.c.fsm.LogVersion(), NewestLogVersion: a.c.conf.newestLog, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
-		out.Failure, out.Stalled = err.Error(), errors.Is(err, errStalled)
+		out.Failure, out.Stalled = err.Error(), errors.Is(err, watchdog.ErrStalled)
 	}
 	for _, s := range a.c.raft.GetConfiguration().Configuration().Servers {
 		out.Members = append(out.Members, string(s.ID))

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/watchdog"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -98,7 +99,7 @@ func (g gate) serves(cert *x509.Certificate) error {
 		return status.Error(codes.Unavailable, why)
 	}
 	if err := g.raft.WriteError(); err != nil && !g.raft.Alone() {
-		if errors.Is(err, errStalled) {
+		if errors.Is(err, watchdog.ErrStalled) {
 			return status.Errorf(codes.Unavailable, "the coordinator is not ready: %v", err)
 		}
 		return status.Errorf(codes.Unavailable, "this coordinator cannot write its log: call another, or repair its disk: %v", err)

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/watchdog"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -51,10 +51,10 @@ func TestStalledLeaderHandsOver(t *testing.T) {
 		g.submit(other, "a") // the loop logs that
 
 		time.Sleep(45 * time.Second)
-		if g.leader() == stalled || g.healthy(stalled) || !strings.HasPrefix(g.troubles(), errStalled.Error()) {
+		if g.leader() == stalled || g.healthy(stalled) || !strings.HasPrefix(g.troubles(), watchdog.ErrStalled.Error()) {
 			t.Fatalf("%s is stalled, %s leads, and nodes says %q", stalled, g.leader(), g.troubles())
 		}
-		g.refusesJobs(stalled, errStalled.Error())
+		g.refusesJobs(stalled, watchdog.ErrStalled.Error())
 		g.submit(other, "b")
 
 		blocked.Clear()
@@ -72,7 +72,7 @@ func TestStalledSingleCoordinatorIsNotReady(t *testing.T) {
 
 		time.Sleep(35 * time.Second)
 		_, err := g.jobs("c1").Nodes(g.ctx(), &pb.NodesRequest{})
-		if !strings.Contains(fmt.Sprint(err), errStalled.Error()) || g.healthy("c1") {
+		if !strings.Contains(fmt.Sprint(err), watchdog.ErrStalled.Error()) || g.healthy("c1") {
 			t.Errorf("nodes: %v; healthy: %t", err, g.healthy("c1"))
 		}
 		g.get("c1", id)
@@ -80,37 +80,4 @@ func TestStalledSingleCoordinatorIsNotReady(t *testing.T) {
 		blocked.Clear()
 		g.submit("c1", "b")
 	})
-}
-
-func TestWatchdogSparesSlowLeaders(t *testing.T) {
-	for name, c := range map[string]struct {
-		begin              func(*loopWatch)
-		checkEvery         time.Duration
-		stepEvery, applies int // in checks
-		alarms             int
-	}{
-		"not leading":           {(*loopWatch).end, time.Second, 1000, 1000, 0},
-		"busy":                  {(*loopWatch).step, time.Second, 29, 1000, 0},
-		"starved":               {(*loopWatch).step, 3 * time.Second, 100, 1000, 0},
-		"behind a long queue":   {(*loopWatch).awaitRaft, time.Second, 1000, 100, 0},
-		"always slow":           {(*loopWatch).step, time.Second, 100, 1000, 2},
-		"blocked, Raft goes on": {(*loopWatch).step, time.Second, 1000, 1, 1},
-		"Raft is blocked":       {(*loopWatch).awaitRaft, time.Second, 1000, 1000, 1},
-	} {
-		var w watchdog
-		now, changed := time.Unix(0, 0), replica.New()
-		for i := range 1001 {
-			if i%c.stepEvery == 0 {
-				c.begin(&w.scheduling)
-			}
-			if i%c.applies == 0 {
-				changed.Notify()
-			}
-			now = now.Add(c.checkEvery)
-			_ = w.check(now, changed.Changed()) // it counts its alarms
-		}
-		if w.alarms != c.alarms {
-			t.Errorf("%s: %d alarms, want %d", name, w.alarms, c.alarms)
-		}
-	}
 }
