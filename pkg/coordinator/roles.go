@@ -139,10 +139,7 @@ func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerI
 	return handler(srv, stream)
 }
 
-// callerKey is the key under which the context of a request to the web UI has its caller.
-type callerKey struct{}
-
-// certificateKey is that of the caller's certificate.
+// certificateKey is the key under which the context of a request to the web UI has the visitor's certificate.
 type certificateKey struct{}
 
 // page refuses what viewers ask for on the web UI, except to see something, and all that workers and
@@ -154,7 +151,7 @@ func (g gate) page(next http.Handler) http.Handler {
 			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
 			return
 		}
-		who, known := r.Context().Value(callerKey{}).(auth.Caller)
+		who, known := r.Context().Value(auth.VisitorKey{}).(auth.Caller)
 		if known && who.Role == secure.Worker {
 			http.Error(w, "your certificate is that of a worker: ask an administrator for a token for a user", http.StatusForbidden)
 			return

@@ -28,7 +28,7 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	g, certs := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ada": secure.Admin})
 	leader, dir := g.nodes[g.leader()].c, t.TempDir()
 	leader.checker.Prepare = leader.checker.Receive
-	page := webBackend{leader}
+	page := leader.webBackend()
 	send := func(name string, content []byte) string {
 		must(os.WriteFile(filepath.Join(dir, name), content, 0o600))
 		p, err := blobstore.Pack(t.Context(), dir, []string{filepath.Join(dir, name)}, func(int64, int64) {})
@@ -46,9 +46,9 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 		t.Helper()
 		old, err := leader.fsm.Job(id)
 		must(err)
-		root, err := page.dataRoot(id)
+		root, err := page.DataRoot(id)
 		must(err)
-		made, err := page.Submit(context.WithValue(g.ctx(), callerKey{}, who), &pb.SubmitRequest{JobYaml: old.Spec, DataRoot: root})
+		made, err := page.Submit(context.WithValue(g.ctx(), auth.VisitorKey{}, who), &pb.SubmitRequest{JobYaml: old.Spec, DataRoot: root})
 		if want != "" || err != nil {
 			if err == nil || want == "" || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s submits %s again: %v, want %q", who.Name, id, err, want)
@@ -77,10 +77,10 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	again(sue, submit("sue", send("w.safetensors", weights.Bytes()), "start.weights=w.safetensors"), "")
 
 	gone := &pb.SubmitRequest{JobYaml: []byte(flatsJob), Overrides: []string{"data.name=null"}, DataRoot: flatsUpload(t, "1,2\n").ID}
-	if _, err := page.Submit(context.WithValue(g.ctx(), callerKey{}, sue), gone); err == nil || !strings.Contains(err.Error(), "no longer on the cluster") {
+	if _, err := page.Submit(context.WithValue(g.ctx(), auth.VisitorKey{}, sue), gone); err == nil || !strings.Contains(err.Error(), "no longer on the cluster") {
 		t.Errorf("an upload that is gone: %v", err)
 	}
-	if _, err := page.dataRoot("deleted-1"); err == nil || !strings.Contains(err.Error(), "choose the files on your machine") {
+	if _, err := page.DataRoot("deleted-1"); err == nil || !strings.Contains(err.Error(), "choose the files on your machine") {
 		t.Errorf("a job that is gone: %v", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/webbackend"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -34,8 +35,8 @@ func testUploadOnPage(t *testing.T) {
 		return fmt.Sprintf(`{"file": %q, "upload": %s}`, strings.Replace(flatsJob, "name: flats, ", "", 1), upload)
 	}
 	send := func(content string) error {
-		sue, sent := context.WithValue(g.ctx(), callerKey{}, auth.Caller{Role: secure.Submit, Name: "sue"}), false
-		return webBackend{g.nodes[node].c}.Send(sue, func() (*pb.FileChunk, error) {
+		sue, sent := context.WithValue(g.ctx(), auth.VisitorKey{}, auth.Caller{Role: secure.Submit, Name: "sue"}), false
+		return g.nodes[node].c.webBackend().Send(sue, func() (*pb.FileChunk, error) {
 			if sent {
 				return nil, io.EOF
 			}
@@ -47,7 +48,7 @@ func testUploadOnPage(t *testing.T) {
 	post("val", "/api/files/missing", listed, "role view")
 	post("val", "/api/files", "", "role view")
 	post("sue", "/api/files/missing", fmt.Sprintf(`[{"sha256": "%x", "size": %d}]`, hash, int64(1)<<50), "--sent-data")
-	post("sue", "/api/jobs", job("null"), chooseData)
+	post("sue", "/api/jobs", job("null"), webbackend.ChooseData)
 	post("sue", "/api/jobs", job("[]"), `"missing":["train.csv"]`)
 
 	post("sue", "/api/files/missing", listed, fmt.Sprintf(`{"%x":0}`, hash))

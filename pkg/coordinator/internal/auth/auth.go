@@ -115,3 +115,6 @@ func CheckWorkerName(ctx context.Context, id string) error {
 	}
 	return nil
 }
+
+// VisitorKey is the key under which the context of a request to the web UI has its Caller. In plain mode there is none.
+type VisitorKey struct{}

@@ -1,0 +1,250 @@
+// Package webbackend carries out what a visitor asks for on a coordinator's web UI, such as to submit or to cancel a job.
+//
+// Every coordinator serves the web UI, but only the leader can change anything. A [Backend] therefore calls its own coordinator
+// over gRPC, in the name of the visitor, and the call is forwarded to the leader like that of any other client. The Backend turns
+// gRPC statuses into the plain errors that the web UI shows.
+package webbackend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Backend implements the interfaces and functions of web.Config that act on the cluster.
+type Backend struct {
+	// DialSelf returns the connection to this coordinator.
+	DialSelf func() (*grpc.ClientConn, error)
+	// Job returns a job from this coordinator's copy of the replicated state.
+	Job func(id string) (*cluster.Job, error)
+}
+
+// connect returns a connection to this node, and the context in which to call it for the visitor of the web UI.
+func (b Backend) connect(ctx context.Context) (context.Context, *grpc.ClientConn, error) {
+	if who, ok := ctx.Value(auth.VisitorKey{}).(auth.Caller); ok {
+		ctx = who.OnBehalf(ctx)
+	}
+	conn, err := b.DialSelf()
+	return ctx, conn, err
+}
+
+// jobs is connect for the Jobs service.
+func (b Backend) jobs(ctx context.Context) (context.Context, pb.JobsClient, error) {
+	ctx, conn, err := b.connect(ctx)
+	return ctx, pb.NewJobsClient(conn), err
+}
+
+// plain removes what gRPC puts before the message.
+func plain(err error) error {
+	if s, ok := status.FromError(err); ok && err != nil {
+		return errors.New(s.Message())
+	}
+	return err
+}
+
+// Nodes implements web.Cluster.
+func (b Backend) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
+	ctx, jobs, err := b.jobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := jobs.Nodes(ctx, &pb.NodesRequest{})
+	return nodes, plain(err)
+}
+
+// Submit implements web.Cluster.
+func (b Backend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	ctx, jobs, err := b.jobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := jobs.Submit(ctx, r)
+	for _, detail := range status.Convert(err).Details() {
+		missing, ok := detail.(*pb.DataMissing)
+		switch {
+		case !ok:
+		case r.Upload != nil:
+			return nil, &web.MissingFiles{Message: plain(err).Error(), Paths: missing.Paths}
+		case blobstore.IsID(r.DataRoot):
+			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user sent them: " + ChooseData)
+		default:
+			return nil, fmt.Errorf("%w\n%s", plain(err), ChooseData)
+		}
+	}
+	return answer, plain(err)
+}
+
+// ChooseData is the remedy for a job whose files the cluster lacks.
+const ChooseData = "choose the files on your machine to upload them, or use a named dataset"
+
+// Missing implements web.Files.
+func (b Backend) Missing(ctx context.Context, files []*pb.FilePart) ([]*pb.FilePart, error) {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	missing, err := pb.NewFilesClient(conn).Missing(ctx, &pb.MissingRequest{Files: files})
+	return missing.GetFiles(), plain(err)
+}
+
+// Send implements web.Files.
+func (b Backend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) error {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return err
+	}
+	stream, err := pb.NewFilesClient(conn).Send(ctx)
+	if err != nil {
+		return plain(err)
+	}
+
+	for err == nil {
+		var chunk *pb.FileChunk
+		if chunk, err = next(); err == nil {
+			err = stream.Send(chunk)
+		}
+	}
+
+	_, refusal := stream.CloseAndRecv()
+	if errors.Is(err, io.EOF) { // the last chunk is sent, or the store has ended the stream
+		return plain(refusal)
+	}
+	return plain(err)
+}
+
+// CheckRoom implements web.Uploads. It leaves other objections than a lack of room to the calls that follow.
+func (b Backend) CheckRoom(ctx context.Context, r *pb.SubmitRequest) error {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := pb.NewUploadsClient(conn).CheckRoom(ctx, r); status.Code(err) == codes.ResourceExhausted {
+		return plain(err)
+	}
+	return nil
+}
+
+// Describe implements web.Uploads.
+func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := pb.NewUploadsClient(conn).Describe(ctx, r)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, errors.New("the leader runs an earlier release, which cannot describe uploads: write a job file, or use `lockstep submit`")
+	}
+	for _, detail := range status.Convert(err).Details() {
+		if _, missing := detail.(*pb.DataMissing); missing {
+			return nil, &web.MissingFiles{Message: plain(err).Error()}
+		}
+	}
+	return found, plain(err)
+}
+
+// DataRoot implements web.Config.DataRoot.
+func (b Backend) DataRoot(job string) (string, error) {
+	j, err := b.Job(job)
+	if err != nil || j.Abridged() {
+		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: %s", job, ChooseData)
+	}
+	return j.DataRoot, nil
+}
+
+// Progress implements web.Config.Progress.
+func (b Backend) Progress(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error) {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := pb.NewSubmissionsClient(conn).Progress(ctx, &pb.SubmissionProgressRequest{RequestId: requestID})
+	return p, plain(err)
+}
+
+// Pending implements web.Config.Pending.
+func (b Backend) Pending(ctx context.Context) []*pb.PendingJob {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return nil
+	}
+	answer, _ := pb.NewPendingClient(conn).List(ctx, &pb.ListPendingRequest{}) // the page shows what the list of nodes reports
+	return answer.GetJobs()
+}
+
+// Announce implements web.Config.Announce.
+func (b Backend) Announce(ctx context.Context, r *pb.AnnounceRequest) error {
+	ctx, conn, err := b.connect(ctx)
+	if err == nil {
+		_, err = pb.NewPendingClient(conn).Announce(ctx, r)
+	}
+	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.ResourceExhausted {
+		return plain(err)
+	}
+	return nil // only the listing suffers
+}
+
+// Withdraw implements web.Config.Withdraw.
+func (b Backend) Withdraw(ctx context.Context, requestID string) error {
+	ctx, conn, err := b.connect(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = pb.NewPendingClient(conn).Withdraw(ctx, &pb.WithdrawRequest{RequestId: requestID})
+	return plain(err)
+}
+
+// Steer implements web.Cluster.
+func (b Backend) Steer(ctx context.Context, job string, resume bool) error {
+	ctx, jobs, err := b.jobs(ctx)
+	if err != nil {
+		return err
+	}
+	if resume {
+		_, err = jobs.Resume(ctx, &pb.ResumeRequest{JobId: job})
+	} else {
+		_, err = jobs.Cancel(ctx, &pb.CancelRequest{JobId: job})
+	}
+	return plain(err)
+}
+
+// Model sends the model of a job, as web.Config wants it.
+func (b Backend) Model(ctx context.Context, job string, begin func(size int64) io.Writer) error {
+	ctx, jobs, err := b.jobs(ctx)
+	if err != nil {
+		return err
+	}
+	stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: job})
+	if err != nil {
+		return plain(err)
+	}
+	var to io.Writer
+	for {
+		part, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return plain(err)
+		}
+		if len(part.GetData()) == 0 {
+			continue
+		}
+		if to == nil {
+			to = begin(part.GetTotalBytes())
+		}
+		if _, err := to.Write(part.GetData()); err != nil {
+			return err // the browser has gone
+		}
+	}
+}
