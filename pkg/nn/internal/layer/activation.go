@@ -11,8 +11,8 @@ type Activation struct {
 	Act tensor.Act
 	// slope is the slope of leaky_relu below 0, or the alpha of elu.
 	slope float32
-	// Fuses allows the activation to be merged into the layer before it: its derivative
-	// follows from y alone, and its slope is the default.
+	// Fuses allows the planner to fuse the activation into the preceding layer. That is possible if the derivative can
+	// be computed from the output y alone and the slope has its default value.
 	Fuses bool
 }
 
@@ -78,8 +78,8 @@ func (a Activation) Backward(p *Pass) {
 	}
 }
 
-// backwardInPlace turns the gradient with respect to the output of a fused activation
-// into that with respect to its input. It needs only y, because x is not kept.
+// backwardInPlace backpropagates through a fused activation. It overwrites dy, the gradient of the activation's output,
+// with the gradient of its input. It reads only the output y, because a fused activation does not keep its input.
 func (a Activation) backwardInPlace(p *Pass, dy []float32) {
 	if a.Act != tensor.ActNone {
 		p.Engine().ActBackward(dy, dy, p.Y(), p.Y(), a.Act)

@@ -1,28 +1,30 @@
 package layer
 
-// adapter runs a layer on a rearranged copy of its input, so that the layer needs to know one
-// arrangement only:
+// adapter wraps a layer and runs it on a rearranged copy of its input, so that the layer has to support only one memory
+// layout:
 //
 //	X --x.move--> inner X --Forward--> inner Y --y.move--> Y
 type adapter struct {
 	inner Layer
-	x, y  staging // y.move is nil if the layer writes Y itself
-	// show tells the layer where the records are in the copy. It may be nil.
+	// x and y describe the copies of the input and the output. y.move is nil if the inner layer writes directly to Y.
+	x, y staging
+	// show updates the pass so that its row counts and offsets describe the rearranged copy. It may be nil.
 	show func(p *Pass)
 }
 
-// staging is the copy of an input or output, and that of its gradient.
+// staging describes the buffers for an adapter's rearranged copy of an input or output, and for the gradient of that
+// copy.
 type staging struct {
 	size int // in elements per record
-	// move computes one of inner and outer from the other: in the direction of the forward pass, or
-	// the gradient in the opposite one.
+	// move converts between inner, the rearranged copy, and outer, the tensor that the rest of the network sees. It
+	// moves values in the direction of the forward pass. If back is set, it moves gradients in the opposite direction.
 	move func(p *Pass, inner, outer []float32, back bool)
 
-	keep    int // the buffer of Fitted.Keep, or -1 if Backward does not read the copy
-	scratch int // the offset in Fitted.Scratch
+	keep    int // keep is the index of the copy in Fitted.Keep, or -1 if Backward does not read the copy.
+	scratch int // scratch is the offset of the copy's gradient in Pass.Scratch, in elements per record.
 }
 
-// wrap returns f with its layer inside of the adapter, whose buffers follow those of the layer.
+// wrap returns f with its layer wrapped in the adapter. The adapter's buffers are appended to the layer's own buffers.
 func (a adapter) wrap(f Fitted) Fitted {
 	saved := SavesAll
 	if l, ok := f.Layer.(Saver); ok {
@@ -42,7 +44,8 @@ func (s *staging) reserve(f *Fitted, saved bool) {
 	}
 }
 
-// buffers returns the memory of the copy and of its gradient.
+// buffers returns the memory for the rearranged copy and for its gradient. If Backward does not read the copy, both
+// share the same scratch memory.
 func (s staging) buffers(p *Pass) (value, gradient []float32) {
 	gradient = p.Scratch()[p.Rows()*s.scratch:][:p.Rows()*s.size]
 	if s.keep < 0 {
@@ -78,7 +81,8 @@ func (a adapter) Backward(p *Pass) {
 	}
 }
 
-// run calls a method of the layer while the pass shows the copies.
+// run calls a method of the inner layer. For the duration of the call, it replaces the input, the output and their
+// gradients in the pass with x, dx, y and dy.
 func (a adapter) run(p *Pass, method func(Layer, *Pass), x, dx, y, dy []float32) {
 	outer, node := p.v, p.v.Node
 	outerX, outerDX := node.X[0], node.DX[0]
@@ -106,7 +110,8 @@ func (a adapter) Saves(trained bool) Saved {
 	return SavesNothing
 }
 
-// RelativeCost is that of the layer, or 1.
+// RelativeCost returns the inner layer's cost per multiply-add, relative to a dense layer. It returns 1 if the inner
+// layer does not report a cost.
 func (a adapter) RelativeCost() float64 {
 	if l, ok := a.inner.(interface{ RelativeCost() float64 }); ok {
 		return l.RelativeCost()

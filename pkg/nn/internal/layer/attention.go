@@ -9,7 +9,8 @@ import (
 //
 //	x, y  (B, T, D)      qkv  (B, T, 3D)
 //
-// in_proj makes q, k and v from x, sdpa computes the heads, and out_proj mixes the heads.
+// The input projection in_proj computes q, k and v from x. [SDPA] then applies attention in each head, and the output
+// projection out_proj combines the heads.
 type Attention struct {
 	steps, dim, heads int
 	causal            bool
@@ -46,13 +47,13 @@ func fitAttention(s *Site) Fitted {
 			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}, bf16: true, rows: l.steps, matrices: 1},
 			{Name: "out_proj.bias", Shape: []int{l.dim}, Init: zeros},
 		},
-		Keep:    []int{3 * n, n}, // qkv, heads side by side
-		Scratch: 3*n + n,         // their gradients
+		Keep:    []int{3 * n, n}, // Keep holds qkv and the concatenated outputs of the heads.
+		Scratch: 3*n + n,         // Scratch holds the gradients of the two Keep buffers.
 		MACs:    4*n*l.dim + 2*l.steps*n,
 	}
 }
 
-// Inner returns the attention between the projections.
+// Inner returns the scaled dot-product attention that runs between the input and output projections.
 func (l Attention) Inner() SDPA {
 	return SDPA{heads: l.heads, kvHeads: l.heads, width: l.dim / l.heads, Steps: l.steps, keys: l.steps, Causal: l.causal, fused: true, keep: 1}
 }
@@ -60,10 +61,11 @@ func (l Attention) Inner() SDPA {
 // Forward implements Layer.
 func (l Attention) Forward(p *Pass) { l.forward(p, nil) }
 
-// skipped is the flag of a position that no other attends to.
+// skipped is the flag that marks a position as padding. No other position attends to a skipped position.
 const skipped = 1
 
-// forward takes a flag for each position, or none.
+// forward computes the forward pass. flags has one entry per position, and marks padding with the value skipped. It is
+// nil if there is no padding.
 func (l Attention) forward(p *Pass, flags []int32) {
 	d, positions := l.dim, p.positions()
 	qkv, heads := p.Keep(0), p.Keep(1)

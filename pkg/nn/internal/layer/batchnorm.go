@@ -8,23 +8,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// batchNorm makes every channel of the batch have mean 0 and variance 1, then scales and
-// shifts it:
+// batchNorm normalizes every channel to mean 0 and variance 1 over the batch, and then scales and shifts it:
 //
 //	x, y, dx, dy  (B, C, plane)      weight, bias, running_…  (C)
 //
-// The statistics cover the whole batch, on all workers: see batchnorm_batch.go. With perLane they
-// are those of the lane's records, and nothing is exchanged within the step.
+// By default the statistics cover the global batch, which requires an all-reduce among the workers inside the layer
+// (see batchnorm_batch.go). With perLane, each lane (a fixed slice of the global batch) is normalized by its own
+// statistics, and the layer needs no all-reduce.
 //
-// The running statistics, used outside training, follow those of the whole batch either way.
+// In both modes, the running statistics for inference track the statistics of the global batch.
 type batchNorm struct {
 	channels, plane int
 	epsilon         float32
 	momentum        float64
 	perLane         bool
-	last            bool // channels-last
+	last            bool // last means that the tensors are in channels-last layout.
 	act             Activation
-	plusInput       bool // input 1 is added before the activation
+	// plusInput means that the layer adds its second input, such as a residual connection, before the activation.
+	plusInput bool
 }
 
 func batchNormKind() LayerKind {
@@ -62,23 +63,25 @@ func fitBatchNorm(s *Site) Fitted {
 	l := batchNorm{channels: in[0], plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),
 		perLane: over == "lane" || s.at.InTurns || s.at.Local}
 	f := Fitted{Layer: l, Out: in,
-		Params:    s.normParams(l.channels),
-		Buffers:   []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
-		KeepLanes: []int{l.channels, l.channels, 1}, // mean, variance, elements behind them
+		Params:  s.normParams(l.channels),
+		Buffers: []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
+		// Each lane keeps its means, its variances, and the number of elements that they were computed from.
+		KeepLanes: []int{l.channels, l.channels, 1},
 		Work:      6 * l.channels,
 	}
 	f.Random = f.Params == nil && s.Float(LRFactor) > 0
 	if l.perLane {
 		f.Words = l.words()
 	} else {
-		f.KeepLanes = append(f.KeepLanes, 2*l.channels) // see terms
+		// This buffer holds each lane's two values per channel for the all-reduce. See batchNorm.terms.
+		f.KeepLanes = append(f.KeepLanes, 2*l.channels)
 		f.shared, f.summed, f.pooled = l.words(), 2*l.channels, l.words()
 	}
 	return f
 }
 
-// words returns the number of words that describe a lane: the mean and the variance of every
-// channel, then the number of elements behind them.
+// words returns the number of int32 words that encode the statistics of one lane. They hold the mean of every channel,
+// the variance of every channel, and the number of elements per channel.
 func (l batchNorm) words() int { return 2*l.channels + 1 }
 
 func (l batchNorm) Fuse(a Activation) Layer { l.act = a; return l }
@@ -95,19 +98,21 @@ func (l batchNorm) Plus(a Activation) Layer {
 	return l
 }
 
-// Passes reports that the gradient with respect to the added input equals that before the
-// activation. Without one, dx replaces dy, which saves a pass over memory.
+// Passes implements [Passer]. The gradient of the added second input equals the gradient before the activation, so it
+// can stay in DY. If there is no added input, the layer overwrites dy with dx, which saves a pass over memory.
 func (l batchNorm) Passes(input int) bool { return input == 1 || !l.plusInput }
 func (l batchNorm) KeepsDY() bool         { return l.act.Act == tensor.ActNone }
 
-// norm returns the normalization of records from to to, exclusive, with the statistics
-// kept for local lane i.
+// norm returns the kernel arguments that normalize the records in [from, to) with the statistics stored for local lane
+// i.
 func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	n := tensor.ChannelNorm{Channels: l.shape(to - from), Epsilon: l.epsilon, Act: l.act.Act,
 		Weight: l.weight(p), Bias: p.normBias(l.work(p, 5)),
 		Mean: p.KeepLane(0, i), Variance: p.KeepLane(1, i), X: l.rows(p.X(0), from, to)}
 	switch {
-	case l.plusInput && p.X(1) == nil: // in Backward only the presence of the input matters
+	// The added input is not saved for Backward. The backward kernels only check that Plus is set, so Y can stand in
+	// for it.
+	case l.plusInput && p.X(1) == nil:
 		n.Plus = l.rows(p.Y(), from, to)
 	case l.plusInput:
 		n.Plus = l.rows(p.X(1), from, to)
@@ -115,7 +120,7 @@ func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	return n
 }
 
-// work returns vector i of 6 in Pass.Work, with an element per channel.
+// work returns the i-th of six temporary vectors in Pass.Work. Each vector has one element per channel.
 func (l batchNorm) work(p *Pass, i int) []float32 { return p.Work()[i*l.channels:][:l.channels] }
 
 func (l batchNorm) weight(p *Pass) []float32 { return p.normWeight(l.work(p, 4)) }
@@ -141,7 +146,8 @@ func (l batchNorm) Forward(p *Pass) {
 	}
 }
 
-// describe writes the words of a lane.
+// describe encodes the means, the variances and the element count of one lane as int32 words, so that they can be sent
+// to the other workers.
 func (l batchNorm) describe(words []int32, mean, variance []float32, records int) {
 	for c, v := range variance {
 		words[c], words[l.channels+c] = int32(math.Float32bits(mean[c])), int32(math.Float32bits(v))
@@ -149,8 +155,8 @@ func (l batchNorm) describe(words []int32, mean, variance []float32, records int
 	words[2*l.channels] = int32(records * l.plane)
 }
 
-// poolMoments returns the mean and variance of channel c over all lanes, and the number
-// of elements.
+// poolMoments combines the statistics of all lanes for channel c. It returns the mean, the variance and the number of
+// elements of the global batch.
 func poolMoments[L interface {
 	Lanes() int
 	Words(lane int) []int32
@@ -170,10 +176,11 @@ func poolMoments[L interface {
 	return mean, variance / max(count, 1), count
 }
 
-// Word32 returns the float that a word holds.
+// Word32 interprets the bits of w as a float32 and returns its value.
 func Word32(w int32) float64 { return float64(math.Float32frombits(uint32(w))) }
 
-// apply normalizes by the running statistics, which it folds into the weight and the bias.
+// apply normalizes with the running statistics, as in inference. It folds those statistics into the weight and the
+// bias.
 func (l batchNorm) apply(p *Pass) {
 	n := l.norm(p, 0, 0, p.Rows())
 	weight, bias, mean, variance := n.Weight, n.Bias, p.Buffer(0), p.Buffer(1)
@@ -230,7 +237,8 @@ func (l batchNorm) backwardLanes(p *Pass) {
 	}
 }
 
-// backwardApplied computes the gradient when the statistics are fixed.
+// backwardApplied computes the input gradient of a layer that normalized with its running statistics, which are
+// constants.
 func (l batchNorm) backwardApplied(p *Pass) {
 	l.act.backwardInPlace(p, p.DY())
 	if l.plusInput {
@@ -248,8 +256,9 @@ func (l batchNorm) backwardApplied(p *Pass) {
 	p.Engine().ChannelAffine(dx, p.DY(), scale, zeros, l.shape(p.Rows()))
 }
 
-// Commit moves the running statistics towards the mean and the unbiased variance of the
-// batch. A single element, as in a last batch of one record, has no variance and leaves them alone.
+// Commit moves the running statistics towards the mean and the unbiased variance of the batch. The variance of a single
+// element is undefined, so a batch with only one element per channel leaves the running statistics unchanged. That can
+// happen if the last batch has one record.
 func (l batchNorm) Commit(c *CommitPass) {
 	mean, variance, momentum := c.Buffer(0), c.Buffer(1), c.momentum(l.momentum)
 	for ch := range mean {
@@ -263,7 +272,8 @@ func (l batchNorm) Commit(c *CommitPass) {
 	}
 }
 
-// committed returns the mean and variance of a channel in the batch of a step, and the number of elements.
+// committed returns the mean, the variance and the number of elements of a channel in the global batch of the step that
+// is being committed.
 func (l batchNorm) committed(c *CommitPass, channel int) (mean, variance, count float64) {
 	if l.perLane {
 		return poolMoments(c, l.channels, channel)
@@ -271,7 +281,7 @@ func (l batchNorm) committed(c *CommitPass, channel int) (mean, variance, count 
 	return c.v.Pooled[channel], c.v.Pooled[l.channels+channel], c.v.Pooled[2*l.channels]
 }
 
-// rows returns records from to to, exclusive, of x, or nil if x is nil.
+// rows returns the records in [from, to) of x, or nil if x is nil.
 func (l batchNorm) rows(x []float32, from, to int) []float32 {
 	if x == nil {
 		return nil

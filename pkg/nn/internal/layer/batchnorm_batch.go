@@ -2,30 +2,40 @@ package layer
 
 import "math"
 
-// This file has the passes of a batchNorm whose statistics cover the lanes of all ranks.
+// This file implements batch normalization with statistics of the global batch, which is spread over all workers.
 //
-// In either pass a lane computes two terms per channel, and the ranks need their sums. They add them in
-// fixed point, in one exchange whose size does not depend on the lanes. If that was less precise than float32,
-// because the terms are huge, tiny or not finite, all ranks see it in the sums. Then they gather the terms of
-// every lane in a second exchange, and merge them in the order of the lanes. With up to three lanes that is
-// shorter, and the only exchange. Either way the result is a function of the lanes' terms alone: it depends
-// neither on who computes which lane nor on earlier steps.
+// In both the forward and the backward pass, each lane (a fixed slice of the global batch) computes two values per
+// channel, called its terms. Every worker needs the sums of the terms over all lanes. There are two ways to get them:
+//
+//   - The workers add the terms in fixed point, in one all-reduce whose size hardly depends on the number of lanes.
+//   - The workers gather the terms of every lane and combine them in lane order.
+//
+// The workers try the fixed-point sum first. It is less precise than float32 if the terms are huge, tiny or not finite.
+// All workers can see that from the sums, and they then fall back to gathering. With up to three lanes, gathering sends
+// fewer words, so the fixed-point sum is skipped.
+//
+// Either way, the result is a function of the lanes' terms alone. It depends neither on which worker computes which
+// lane nor on earlier steps.
 
 const (
-	// momentLimit bounds a lane's records times its mean square, and gradientLimit its gradients of the
-	// weight and the bias. They only decide which exchange suffices.
+	// momentLimit and gradientLimit set the range of the fixed-point sums. momentLimit bounds a lane's record count
+	// times its mean square, and gradientLimit bounds a lane's weight and bias gradients. A larger value is not an
+	// error: the workers then gather the values of all lanes instead.
 	momentLimit, gradientLimit = 0x1p30, 0x1p20
-	// sumTolerance is the relative error that the sums may have: a sixteenth of that of rounding to float32.
+	// sumTolerance is the largest acceptable relative error of a fixed-point sum. It is 1/16 of the rounding error of
+	// float32.
 	sumTolerance = 0x1p-28
 )
 
-// terms returns the terms of local lane i: its mean and variance, or its gradients of the weight and the bias.
+// terms returns the two per-channel vectors that local lane i contributes to the sums over the global batch. In the
+// forward pass they are the lane's mean and variance. In the backward pass they are its weight and bias gradients.
 func (l batchNorm) terms(p *Pass, i int) (first, second []float32) {
 	both := p.KeepLane(3, i)
 	return both[:l.channels], both[l.channels:]
 }
 
-// gather returns the terms of all lanes, as describe writes them.
+// gather sends the per-channel values of the local lanes (see terms) to all workers, and returns the values of all
+// lanes in the encoding of describe.
 func (l batchNorm) gather(p *Pass) sharedWords {
 	shared := p.sharedWords()
 	for i := range p.LaneCount() {
@@ -38,8 +48,8 @@ func (l batchNorm) gather(p *Pass) sharedWords {
 	return shared
 }
 
-// forwardBatch normalizes by the statistics of the whole batch, which it keeps in place
-// of those of the first lane.
+// forwardBatch normalizes with the statistics of the global batch. It saves those statistics for the backward pass in
+// the buffers of the first local lane.
 func (l batchNorm) forwardBatch(p *Pass) {
 	l.laneTerms(p, false)
 	mean, variance, count := p.v.Pooled[:l.channels], p.v.Pooled[l.channels:], &p.v.Pooled[2*l.channels]
@@ -57,7 +67,8 @@ func (l batchNorm) forwardBatch(p *Pass) {
 	p.Engine().ChannelNormApply(p.Y(), n)
 }
 
-// sumMoments adds up the means and the mean squares of all lanes, weighted by their records.
+// sumMoments all-reduces the means and the mean squares of all lanes in fixed point, each weighted by the lane's record
+// count. It returns false if the sums are unavailable or out of range.
 func (l batchNorm) sumMoments(p *Pass) (fixedSums, bool) {
 	sums, ok := p.fixedSums(momentLimit)
 	if !ok {
@@ -69,15 +80,17 @@ func (l batchNorm) sumMoments(p *Pass) (fixedSums, bool) {
 	return sums, sums.valid()
 }
 
-// readMoments sets pooled to the means, the variances and the number of elements. It reports whether they are
-// precise enough: every variance plus epsilon, and the largest variance even without.
+// readMoments computes the means, the variances and the element count from the fixed-point sums, and stores them in
+// pooled. It reports whether the result is precise enough. The error must be small relative to every variance plus
+// epsilon, and also relative to the largest variance without epsilon.
 func (l batchNorm) readMoments(sums *fixedSums, lanes int, pooled []float64) bool {
 	records := max(sums.records(), 1)
 	rounding, largest := float64(sums.rounding()*min(float64(lanes)/records, 1)), 0.0
 	for c := range l.channels {
 		mean, square := sums.sum(c)/records, sums.sum(l.channels+c)/records
 		variance := max(square-float64(mean*mean), 0)
-		// The difference magnifies the errors of the fixed point and of float64.
+		// Subtracting the squared mean from the mean square amplifies the rounding errors of both fixed point and
+		// float64.
 		err := float64(rounding*(1+float64(2*math.Abs(mean)))) + float64(0x1p-50*square)
 		if err > sumTolerance*(variance+float64(l.epsilon)) {
 			return false
@@ -88,11 +101,12 @@ func (l batchNorm) readMoments(sums *fixedSums, lanes int, pooled []float64) boo
 	return rounding <= sumTolerance*largest
 }
 
-// backwardBatch adds up the parameter gradients of all lanes, because the gradient with
-// respect to x depends on them.
+// backwardBatch is the backward pass for statistics of the global batch. The input gradient depends on the weight and
+// bias gradients of the whole batch, so the workers sum those over all lanes first.
 func (l batchNorm) backwardBatch(p *Pass) {
 	l.laneTerms(p, true)
-	for i := p.LaneCount() - 1; i >= 0; i-- { // in fast arithmetic this order decides the bits
+	// Keep this order: if gradients are summed as floats (fast arithmetic), the order of the lanes affects the result.
+	for i := p.LaneCount() - 1; i >= 0; i-- {
 		if from, to := p.Lane(i); from < to {
 			dw, db := l.terms(p, i)
 			p.Engine().AddLane(p.normGrad(0), i, dw)
@@ -102,7 +116,9 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	if p.DX(0) == nil {
 		return
 	}
-	both := p.Work()[:2*l.channels] // postponed work may overwrite it during an exchange
+	// Other layers share this buffer, and their postponed weight gradients may overwrite it during an all-reduce. Fill
+	// it only afterwards.
+	both := p.Work()[:2*l.channels]
 	if !l.sumGradients(p, both) {
 		shared := l.gather(p)
 		for j := range both {
@@ -114,8 +130,8 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	p.Engine().ChannelNormInput(p.DX(0), both[:l.channels], both[l.channels:], p.DY(), p.Y(), n)
 }
 
-// sumGradients sets both to the sums of the terms of all lanes. It reports whether they are precise enough,
-// relative to the largest.
+// sumGradients all-reduces the weight and bias gradients of all lanes in fixed point, and stores the sums in both. It
+// reports whether the rounding error is small enough relative to the largest sum.
 func (l batchNorm) sumGradients(p *Pass, both []float32) bool {
 	sums, ok := p.fixedSums(gradientLimit)
 	if !ok {
@@ -131,7 +147,7 @@ func (l batchNorm) sumGradients(p *Pass, both []float32) bool {
 	return sums.valid() && float64(p.v.Room.Lanes)*sums.rounding() <= sumTolerance*largest
 }
 
-// laneSum adds up word i of all lanes.
+// laneSum returns the sum over all lanes of the float32 that is stored in word i, in lane order.
 func laneSum(s sharedWords, i int) (sum float64) {
 	for lane := range s.Lanes() {
 		sum += Word32(s.Words(lane)[i])

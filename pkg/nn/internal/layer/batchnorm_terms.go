@@ -2,27 +2,33 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// laneTermsBatch computes the terms of the local lanes of a batchNorm as tensor.Tasks, one for each lane.
+// laneTermsBatch computes each local lane's contribution to batch normalization: its moments in the forward pass, or
+// its parameter gradients in the backward pass. It implements tensor.Tasks with one task per lane.
 type laneTermsBatch struct {
 	batchNorm
 	p    *Pass
-	all  tensor.ChannelNorm // of all records
-	back bool               // the terms are gradients, not moments
+	all  tensor.ChannelNorm // all holds the kernel arguments for all local records.
+	back bool               // back selects the backward pass, which computes gradients instead of moments.
 }
 
 const (
-	// normWork is the number of multiply-adds that take as long as the terms take for an element.
+	// normWork is the cost of processing one element, expressed in multiply-adds. It is used to decide whether to use
+	// threads.
 	normWork = 16
-	// Threads divide a channels-last image so badly that they rather take whole lanes if there are this many.
+	// minWholeLanes is the number of lanes from which each thread takes whole lanes of channels-last images, even if
+	// some threads stay idle. Splitting one such image among threads is very inefficient.
 	minWholeLanes = 8
 )
 
-// laneTerms computes the terms of all local lanes. Threads take whole lanes if that keeps most of them busy.
+// laneTerms computes the moments of every local lane or, if back is set, its parameter gradients. Each thread takes
+// whole lanes if that keeps most threads busy. Otherwise the lanes run one after another, each on all threads.
 func (l batchNorm) laneTerms(p *Pass, back bool) {
 	b, eng, lanes := &p.v.Room.laneTerms, p.Engine(), p.LaneCount()
 	*b = laneTermsBatch{l, p, l.norm(p, 0, 0, p.Rows()), back}
 	whole := 4*lanes >= 3*((lanes+eng.Threads()-1)/eng.Threads())*eng.Threads()
-	if l.last { // an image for each thread is best, since it stays in the cache for the second pass
+	// In channels-last layout it is fastest to give each thread whole images, because an image then stays in the cache
+	// for the second pass.
+	if l.last {
 		whole = p.Rows() < lanes*eng.Threads() && (whole || lanes >= minWholeLanes)
 	}
 	if whole {
@@ -34,7 +40,7 @@ func (l batchNorm) laneTerms(p *Pass, back bool) {
 	}
 }
 
-// Traffic returns the bytes of the pass: see tensor.Engine.Traffic.
+// Traffic returns the number of bytes that the pass reads, for the estimate in tensor.Engine.Traffic.
 func (b *laneTermsBatch) Traffic() int {
 	if b.back {
 		return 8 * len(b.all.X)
@@ -42,7 +48,8 @@ func (b *laneTermsBatch) Traffic() int {
 	return 4 * len(b.all.X)
 }
 
-// Run implements tensor.Tasks. The last lane comes first, because it is in the cache.
+// Run implements tensor.Tasks. The lanes are processed in reverse order, because the last lane is still in the CPU
+// cache.
 func (b *laneTermsBatch) Run(eng *tensor.Engine, task int) {
 	p, n, lane := b.p, b.all, b.p.LaneCount()-1-task
 	from, to := p.Lane(lane)
@@ -57,15 +64,17 @@ func (b *laneTermsBatch) Run(eng *tensor.Engine, task int) {
 	}
 }
 
-// termsBatch adds the terms of the local lanes to sums, as tensor.Tasks. A task has termsChannels channels.
+// termsBatch adds the per-channel values of the local lanes to the fixed-point sums that the workers all-reduce. It
+// implements tensor.Tasks, and each task handles termsChannels channels.
 type termsBatch struct {
 	batchNorm
 	p       *Pass
 	sums    fixedSums
-	moments bool // the terms are means and variances
+	moments bool // moments means that the values are means and variances, not gradients.
 }
 
-// termsWork is the number of multiply-adds that take as long as adding the terms of a channel.
+// termsChannels is the number of channels per task. termsWork is the cost of adding one channel of one lane, expressed
+// in multiply-adds.
 const termsChannels, termsWork = 16, 1 << 11
 
 func (l batchNorm) addTerms(p *Pass, sums fixedSums, moments bool) {

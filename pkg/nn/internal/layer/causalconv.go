@@ -5,11 +5,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// causalConv filters each feature of a sequence by itself, over the last K positions:
+// causalConv is a depthwise causal convolution. It filters each feature of a sequence separately, over the last K
+// positions:
 //
 //	x, y  (L, C)      weight  (C, 1, K)      y[t] = Σ weight[K-1-d] * x[t-d], for d ascending
 //
-// Positions before the first are left out. convFeatures features are a task for one thread.
+// The sum omits positions before the start of the sequence. Each thread works on convFeatures features at a time.
 type causalConv struct{ features, kernel int }
 
 const convFeatures = 512
@@ -37,7 +38,8 @@ func causalConvKind() LayerKind {
 func (causalConv) KeepsDY() bool   { return true }
 func (causalConv) Continues() bool { return true }
 
-// CacheSize implements Incremental. Row t mod K of the cache is the input at position t.
+// CacheSize implements [Incremental]. The cache is a ring buffer of the last K inputs: row t mod K holds the input at
+// position t.
 func (l causalConv) CacheSize() int { return l.kernel * l.features }
 
 func (l causalConv) Forward(p *Pass) { l.run(causalConvBatch{p: p, to: p.Rows()}) }
@@ -54,7 +56,8 @@ func (l causalConv) Backward(p *Pass) {
 	}
 }
 
-// causalConvBatch is a pass over some records as tensor.Tasks.
+// causalConvBatch runs the forward or backward pass for the records in [from, to). It implements tensor.Tasks with one
+// task per group of features.
 type causalConvBatch struct {
 	causalConv
 	p        *Pass
@@ -67,7 +70,8 @@ func (l causalConv) run(b causalConvBatch) {
 	tasks := &b.p.v.Room.causalConv
 	b.causalConv = l
 	*tasks = b
-	b.p.Engine().Parallel(tasks, (l.features+convFeatures-1)/convFeatures, 16*l.kernel*len(b.p.X(0))) // bound by memory
+	// The factor 16 raises the cost estimate because this convolution is memory-bound.
+	b.p.Engine().Parallel(tasks, (l.features+convFeatures-1)/convFeatures, 16*l.kernel*len(b.p.X(0)))
 }
 
 // Run implements tensor.Tasks.
@@ -97,7 +101,7 @@ func (b *causalConvBatch) Run(eng *tensor.Engine, i int) {
 	}
 }
 
-// causalFilters computes n features of one record.
+// causalFilters applies the causal convolution to a group of n features, one record at a time.
 type causalFilters struct {
 	eng               *tensor.Engine
 	stride, n, kernel int
@@ -107,7 +111,8 @@ type causalFilters struct {
 
 func (f *causalFilters) row(x []float32, t int) []float32 { return x[t*f.stride:][:f.n] }
 
-// tap returns the part of w or dw for the position d before the current one.
+// tap returns the row of w that multiplies the input d positions before the current position. w may also be the weight
+// gradient.
 func (f *causalFilters) tap(w []float32, d int) []float32 { return w[(f.kernel-1-d)*f.n:][:f.n] }
 
 func (f *causalFilters) addProduct(sum, a, b []float32) {

@@ -21,8 +21,8 @@ func (rnnCell) backward(eng *tensor.Engine, s cellStep) {
 	}
 }
 
-// lstmCell has the gates i, f, g, o of H numbers each in a. Its states are the memory c
-// and tanh(c):
+// lstmCell computes one LSTM step. cellStep.a holds the pre-activations of the gates i, f, g and o, with H numbers
+// each. The cell keeps two state vectors, the memory c and tanh(c). With c' as the memory of the previous step:
 //
 //	c = sigmoid(f)*c' + sigmoid(i)*tanh(g)      h = sigmoid(o)*tanh(c)
 type lstmCell struct{}
@@ -37,8 +37,8 @@ func (lstmCell) backward(eng *tensor.Engine, s cellStep) {
 	eng.LSTMBackward(s.rows, s.hidden, s.a, s.dh, s.dstate, s.stateBefore, s.state.From(s.hidden))
 }
 
-// gruCell has the gates r, z, n of H numbers each in a, computed from x, and in b,
-// computed from the previous state h':
+// gruCell computes one GRU step. The gates r, z and n have H numbers each, and each gate has two pre-activations: a is
+// computed from the input x, and b from the previous state h'.
 //
 //	r = sigmoid(ar + br)    z = sigmoid(az + bz)    n = tanh(an + r*bn)
 //	h = n + z*(h' - n)

@@ -1,37 +1,40 @@
 package layer
 
-// CommitPass is a Committer's view of a step.
+// CommitPass gives a [Committer] access to its buffers and to the statistics that all lanes reported in a completed
+// step.
 type CommitPass struct{ v *CommitView }
 
-// CommitView is what a CommitPass shows.
+// CommitView holds the data behind a [CommitPass]. The trainer fills it in before each call of Commit.
 type CommitView struct {
-	Records []int   // per lane
-	Words   []int32 // as in view
+	Records []int // Records is the number of records in each lane.
+	// Words holds the statistics of all lanes, starting at this layer's words in lane 0. Stride is the distance between
+	// lanes.
+	Words   []int32
 	Stride  int
-	Size    int       // of the layer's words
-	Pooled  []float64 // as in view
+	Size    int       // Size is the number of words that the layer has in each lane.
+	Pooled  []float64 // Pooled holds the statistics of the global batch that the layer stored in View.Pooled.
 	Buffers [][]float32
-	Own     []int // the layer's indices of buffers
-	// MaxMomentum limits the weight of this step in running statistics; 0 does not.
+	Own     []int // Own lists the indices of the layer's own buffers in Buffers.
+	// MaxMomentum caps the weight that this step gets in running statistics. 0 means no cap.
 	MaxMomentum float64
 }
 
-// NewCommitPass returns a pass that shows v.
+// NewCommitPass returns a CommitPass that is backed by v.
 func NewCommitPass(v *CommitView) *CommitPass { return &CommitPass{v} }
 
-// Lanes returns the number of lanes, local and remote.
+// Lanes returns the number of lanes (slices of the global batch) in the job, including those of other workers.
 func (c *CommitPass) Lanes() int { return len(c.v.Records) }
 
 // Records returns the number of records in a lane.
 func (c *CommitPass) Records(lane int) int { return c.v.Records[lane] }
 
-// Words returns the words that the layer left in the stats of a lane.
+// Words returns the statistics that the layer wrote to [Pass.Words] for a lane, possibly on another worker.
 func (c *CommitPass) Words(lane int) []int32 { return c.v.Words[lane*c.v.Stride:][:c.v.Size] }
 
 // Buffer returns buffer i of Fitted.Buffers.
 func (c *CommitPass) Buffer(i int) []float32 { return c.v.Buffers[c.v.Own[i]] }
 
-// momentum returns the weight of this step in running statistics, given the layer's own setting.
+// momentum returns the weight of this step in running statistics: the layer's own setting, capped at MaxMomentum.
 func (c *CommitPass) momentum(own float64) float64 {
 	if c.v.MaxMomentum > 0 {
 		return min(own, c.v.MaxMomentum)

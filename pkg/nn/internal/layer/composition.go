@@ -8,16 +8,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// composition is a layer that is made of primitive operations, which give it its backward pass and
-// its ONNX export. Pass.Scratch holds the gradients of its parameters for each record.
+// composition is a layer that is built from primitive operations. Its backward pass and its ONNX export are derived
+// from those operations. In the backward pass, Pass.Scratch holds the parameter gradients of each record.
 type composition struct {
 	program  *autodiff.Program
 	saved    Saved
-	detached bool // no input gets a gradient
-	last     bool // channels-last
+	detached bool // detached means that no gradient flows to any input.
+	last     bool // last means that the tensors are in channels-last layout.
 }
 
-// operands returns the inputs of the layer in a new graph.
+// operands starts a new autodiff graph and returns one graph value for each input of the layer.
 func (s *Site) operands() []autodiff.Value {
 	g, in := autodiff.NewGraph(), make([]autodiff.Value, len(s.In))
 	for i, v := range s.In {
@@ -26,10 +26,11 @@ func (s *Site) operands() []autodiff.Value {
 	return in
 }
 
-// operand is operands for a layer with one input.
+// operand starts a new autodiff graph and returns the graph value of the layer's first input.
 func (s *Site) operand() autodiff.Value { return s.operands()[0] }
 
-// compose returns the layer that computes y. params are in the order in which the graph declares them.
+// compose compiles the autodiff graph that computes y into a layer. params must be in the order in which the graph
+// declared its parameters.
 func (s *Site) compose(y autodiff.Value, params ...Param) Fitted {
 	l := composition{program: y.Compile(), detached: true}
 	for i := range s.In {
@@ -60,7 +61,8 @@ func (l composition) ChannelsLast() Layer {
 	return l
 }
 
-// bind returns the frame of the pass, without gradients.
+// bind returns an autodiff frame that refers to the inputs, the parameters and the output of the pass. It does not set
+// the gradients.
 func (l composition) bind(p *Pass) *autodiff.Frame {
 	f := p.v.NewFrame()
 	f.Rows, f.Y, f.Last = p.Rows(), p.Y(), l.last
@@ -100,20 +102,24 @@ func (l composition) Backward(p *Pass) {
 func (l composition) Saves(bool) Saved { return l.saved }
 func (composition) KeepsDY() bool      { return true }
 
-// Adds is true if there is nothing to add.
+// Adds implements [Adder]. A composition cannot accumulate into DX, so it qualifies only if it passes no gradient to
+// its inputs.
 func (l composition) Adds() bool { return l.detached }
 
-// Recomputes is true for a single cheap operation whose inputs are saved anyway.
+// Recomputes implements [Recomputer]. The output is recomputed only if the layer is a single cheap operation whose
+// input is saved for Backward anyway.
 func (l composition) Recomputes(bool) bool {
 	return l.saved&SavesX != 0 && l.saved&SavesY == 0 && l.program.Work() == 0 && l.program.MACs() == 0
 }
 
 func (l composition) Recompute(p *Pass) { l.Forward(p) }
 
-// maxBroadcast bounds the elements per record of an operation that makes more than it reads.
+// maxBroadcast is the largest number of elements per record that an operation may produce if its output can be larger
+// than its inputs, as in broadcasting.
 const maxBroadcast = 1 << 30
 
-// broadcasts checks that operands can be combined element by element.
+// broadcasts reports whether the operands can be broadcast to a common shape of acceptable size. If not, it records an
+// error.
 func (s *Site) broadcasts(kind string, x ...autodiff.Value) bool {
 	shape, ok := autodiff.Broadcast(x...)
 	if !ok {
@@ -131,7 +137,8 @@ func shapesString(x []autodiff.Value) string {
 	return text
 }
 
-// along checks that the layer has one input of numbers with the axis that its field names.
+// along prepares a layer that works along one axis. It checks that the layer has a single numeric input, and that the
+// input has the axis given in the layer's "axis" field. It returns the input and that axis.
 func (s *Site) along(kind string) (x autodiff.Value, axis int, ok bool) {
 	in, ok := s.one(kind)
 	if axis = s.axis(kind, len(in)); ok && (axis < 0 || axis >= len(in)) {
@@ -141,12 +148,12 @@ func (s *Site) along(kind string) (x autodiff.Value, axis int, ok bool) {
 	return s.operand(), axis, ok
 }
 
-// axisField returns the field that along reads.
+// axisField returns the schema of the "axis" field, which Site.along reads.
 func axisField(def int, purpose string) schema.Field {
 	return schema.Integer("axis", def, "axis of a record "+purpose+"; -1 is the last").AtLeast(-1).AtMost(7)
 }
 
-// onAxis returns the shape of a rank in which only one axis is longer than 1.
+// onAxis returns a shape with rank axes. The given axis has the given length, and all other axes have length 1.
 func onAxis(rank, axis, length int) []int {
 	shape := slices.Repeat([]int{1}, rank)
 	shape[axis] = length

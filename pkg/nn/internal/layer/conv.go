@@ -11,7 +11,7 @@ import (
 //	x, dx  (B, InC, H, W)       w, dw  (OutC, InC/Groups, KH, KW)
 //	y, dy  (B, OutC, OH, OW)    b, db  (OutC)
 type Conv struct {
-	c    tensor.Conv // each pass sets N
+	c    tensor.Conv // c is the geometry of the convolution. Each pass sets the batch size N.
 	bias bool
 	act  Activation
 }
@@ -55,7 +55,8 @@ func fitConv2d(s *Site) Fitted {
 	return f
 }
 
-// same chooses the padding that keeps the size.
+// same sets the padding of c so that the output has the height and width of the input at stride 1. It fails for a
+// kernel of even size.
 func (s *Site) same(c *tensor.Conv) bool {
 	if c.KH%2 == 0 || c.KW%2 == 0 {
 		s.Fail("same", "needs a kernel of odd size, not %d x %d", c.KH, c.KW)
@@ -65,7 +66,8 @@ func (s *Site) same(c *tensor.Conv) bool {
 	return true
 }
 
-// fitConv checks the groups and the size of the filter.
+// fitConv checks that the groups divide the channels and that the kernel fits into the padded image. It then returns
+// the convolution layer with its parameters.
 func (s *Site) fitConv(c tensor.Conv) Fitted {
 	if c.InC%c.Groups != 0 || c.OutC%c.Groups != 0 {
 		s.Fail("groups", "is %d; it must divide the %d input channels and the %d filters", c.Groups, c.InC, c.OutC)
@@ -95,9 +97,11 @@ func (l Conv) Layouts(inLast, outLast bool) Layer { l.c.XLast, l.c.YLast = inLas
 // Prefers implements Converter.
 func (l Conv) Prefers() Preference {
 	switch c := l.c; {
-	case c.Groups >= 16 && c.InC == c.Groups && c.OutC == c.Groups && c.H > 1: // depthwise, with whole vectors of channels
+	// A depthwise convolution is fastest in channels-last layout if it has enough channels to fill SIMD vectors.
+	case c.Groups >= 16 && c.InC == c.Groups && c.OutC == c.Groups && c.H > 1:
 		return PrefersLast
-	case c.KH*c.KW == 1 && c.Groups == 1 && c.StrideH*c.StrideW == 1: // with a stride it computes on planes
+	// A 1x1 convolution works in either layout, unless it has a stride. The strided kernel needs channels-first data.
+	case c.KH*c.KW == 1 && c.Groups == 1 && c.StrideH*c.StrideW == 1:
 		return PrefersSame
 	}
 	return PrefersPlanes
@@ -161,9 +165,10 @@ func (l Conv) BackwardWeights(p *Pass) {
 // RelativeCost returns the cost of a multiply-add, compared with one of a dense layer.
 func (l Conv) RelativeCost() float64 {
 	switch c := l.c; {
-	case c.Groups > 1 && c.Groups == c.InC: // depthwise: bound by memory
+	case c.Groups > 1 && c.Groups == c.InC: // A depthwise convolution is memory-bound.
 		return 4
-	case c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 32 && c.InC*c.OutC >= 64*64 && c.W > 4: // Winograd's algorithm
+	// Large 3x3 convolutions use Winograd's algorithm, which needs fewer multiplications.
+	case c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 32 && c.InC*c.OutC >= 64*64 && c.W > 4:
 		return 0.5
 	}
 	return 1.2

@@ -13,9 +13,9 @@ import (
 //	x, dx  (B, InC, W)       w, dw  (OutC, InC/Groups, KW)
 //	y, dy  (B, OutC, OW)     b, db  (OutC)
 //
-// Sequences of variable length reach it as tiles.
+// Sequences of variable length are first rearranged into tiles of fixed width. See conv1d_tiles.go.
 type Conv1d struct {
-	c    tensor.Conv // of images of height 1; each pass sets N
+	c    tensor.Conv // c describes the operation as a 2-D convolution of images of height 1. Each pass sets the batch size N.
 	bias bool
 	act  Activation
 }
@@ -40,10 +40,10 @@ func conv1dKind() LayerKind {
 	}
 }
 
-// window says which positions an output of conv1d reads.
+// window is the geometry of a 1-D convolution. It determines which input positions each output reads.
 type window struct {
 	kernel, stride, dilation int
-	before, after            int // zeros around the sequence
+	before, after            int // before and after are the numbers of zeros that pad the start and the end of the sequence.
 }
 
 func (s *Site) window() window {
@@ -57,10 +57,11 @@ func (s *Site) window() window {
 	return w
 }
 
+// reach returns the number of input positions that the dilated kernel spans.
 func (w window) reach() int { return w.dilation*(w.kernel-1) + 1 }
 
-// length returns the number of outputs for n positions. A sequence that is shorter than the kernel
-// is filled with zeros and has one, unless it is empty.
+// length returns the output length for an input of n positions. A sequence that is shorter than the kernel is padded
+// with zeros and has one output. An empty sequence has no output.
 func (w window) length(n int) int {
 	if n == 0 {
 		return 0
@@ -68,7 +69,7 @@ func (w window) length(n int) int {
 	return max(n+w.before+w.after-w.reach(), 0)/w.stride + 1
 }
 
-// lengths applies length to each of some lengths.
+// lengths returns the output length for each of the given input lengths.
 func (w window) lengths(of []int) []int {
 	out := make([]int, len(of))
 	for i, n := range of {
@@ -77,7 +78,7 @@ func (w window) lengths(of []int) []int {
 	return out
 }
 
-// fitConv1d fits a convolution over images of height 1.
+// fitConv1d sets up a conv1d layer as a 2-D convolution of images of height 1.
 func fitConv1d(s *Site) Fitted {
 	in, ok := s.one("conv1d")
 	switch {
@@ -91,10 +92,12 @@ func fitConv1d(s *Site) Fitted {
 		return Fitted{}
 	}
 	w := s.window()
-	if s.variable() { // even the longest text may be shorter than the kernel
+	// Pad the maximum length if necessary, because even the longest sequence may be shorter than the kernel.
+	if s.variable() {
 		in = []int{in[1], max(in[0], w.reach()-w.before-w.after)}
 	}
-	ahead := w.before - w.after // the kernels pad both ends alike
+	// The kernels pad both ends equally, so the extra zeros of a causal convolution are prepended to the input instead.
+	ahead := w.before - w.after
 	c := tensor.Conv{N: 1, InC: in[0], H: 1, W: ahead + in[1], OutC: s.Int("filters"), Groups: s.Int("groups"),
 		KH: 1, KW: w.kernel, StrideH: 1, StrideW: w.stride, PadW: w.after, DilH: 1, DilW: w.dilation}
 	if !s.windowFits(w, in[1]) {
@@ -115,7 +118,8 @@ func fitConv1d(s *Site) Fitted {
 	return f
 }
 
-// windowFits checks a window against a sequence of n positions.
+// windowFits reports whether the convolution window is valid for a sequence of n positions. If not, it records an
+// error.
 func (s *Site) windowFits(w window, n int) bool {
 	text, in := s.at.Input, s.In[0]
 	switch {
@@ -132,7 +136,8 @@ func (s *Site) windowFits(w window, n int) bool {
 	return false
 }
 
-// delay puts zeros before every channel of n positions.
+// delay shifts a sequence of n positions to the right by prepending zeros to every channel. Causal convolutions use it
+// for their left padding.
 type delay struct{ zeros, n int }
 
 func (d delay) move(_ *Pass, inner, x []float32, back bool) {

@@ -2,33 +2,38 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// tileWidth is the number of outputs in a tile.
+// tileWidth is the number of output positions in each of the fixed-width tiles that sequences of variable length are
+// cut into.
 const tileWidth = 32
 
-// tiles arranges packed sequences for the kernels of convolutions, which need images of one width. A
-// column of a tile holds what one output reads (im2col), with zeros beyond the ends of its record:
+// tiles rearranges sequences of variable length for the convolution kernels, which require images of equal width. Each
+// column of a tile holds the inputs that one output position reads (im2col). Inputs beyond the ends of a record are
+// zeros.
 //
 //	x, dx  (positions, In)       tiles of x  (In, kernel, tileWidth)
 //	y, dy  (positions', Out)     tiles of y  (Out, tileWidth)
 //
-// The outputs of a lane follow each other without gaps, and every lane begins a tile. No element of y
-// or dx depends on the column in which its record begins.
+// Within a lane (a fixed slice of the batch), the outputs of the records follow each other without gaps. Every lane
+// starts a new tile. No element of y or dx depends on the column in which its record starts.
 type tiles struct {
 	window
 	in, out int
 }
 
-// piece is a run of outputs of one record in a tile.
+// piece is a range of consecutive outputs that belong to one record and lie in one tile.
 type piece struct {
-	start, n     int // the record in x
-	first, count int // the outputs
-	column       int // of the first of them
+	start, n     int // start and n are the first position and the length of the record in x.
+	first, count int // first and count select the range of the record's outputs.
+	column       int // column is the tile column of the first output.
 }
 
-// fitTiles turns f, the fitted convolution c, into one over packed sequences.
+// fitTiles adapts the convolution c to sequences of variable length by running it on tiles. f is the result of fitting
+// c to a fixed length.
 func fitTiles(w window, c tensor.Conv, bias bool, f Fitted) Fitted {
 	t, steps := tiles{w, c.InC, c.OutC}, f.Out[1]
-	rows := 1 // a tile is an image with a channel for each tap, but the depthwise kernels want a row for each
+	// A tile is normally an image of one row, with a channel for each kernel tap. The depthwise kernels need a row for
+	// each tap instead.
+	rows := 1
 	if c.Groups > 1 && c.Groups == c.InC {
 		rows = w.kernel
 	}
@@ -37,13 +42,14 @@ func fitTiles(w window, c tensor.Conv, bias bool, f Fitted) Fitted {
 	if w.stride > 1 || w.before+w.after != w.reach()-1 {
 		f.resize = w.lengths
 	}
-	columns := tileCount(steps) * tileWidth // if every record is a lane
+	// Every lane starts a new tile, so reserve space for the worst case, in which each lane has a single record.
+	columns := tileCount(steps) * tileWidth
 	return adapter{x: staging{size: columns * c.InC * w.kernel, move: t.moveX}, y: staging{size: columns * c.OutC, move: t.moveY}, show: t.show}.wrap(f)
 }
 
 func tileCount(outputs int) int { return (outputs + tileWidth - 1) / tileWidth }
 
-// outputs returns the number of outputs of a lane.
+// outputs returns the total number of output positions of the records in a lane.
 func (t tiles) outputs(p *Pass, lane int) (sum int) {
 	for r, end := p.Lane(lane); r < end; r++ {
 		_, n := p.span(r)
@@ -52,7 +58,8 @@ func (t tiles) outputs(p *Pass, lane int) (sum int) {
 	return sum
 }
 
-// show makes the tiles the rows of the pass.
+// show updates the row count and the lane boundaries of the pass, so that the inner convolution sees each tile as one
+// record.
 func (t tiles) show(p *Pass) {
 	bounds := append(p.v.Room.LaneRows[:0], 0)
 	for lane := range p.LaneCount() {
@@ -61,10 +68,11 @@ func (t tiles) show(p *Pass) {
 	p.v.Bounds, p.v.Rows = bounds, bounds[len(bounds)-1]
 }
 
-// moveX fills the tiles from x, or adds their gradients up in dx, in the order of the outputs.
+// moveX fills the tiles in inner from x. If back is set, x is the input gradient, and moveX accumulates the gradients
+// of the tiles into it in the order of the outputs.
 func (t tiles) moveX(p *Pass, inner, x []float32, back bool) {
 	eng, size := p.Engine(), t.kernel*tileWidth*t.in
-	taps := p.Work()[:size] // the transposed tile
+	taps := p.Work()[:size] // taps holds one tile in transposed form, (kernel, tileWidth, In).
 	if back {
 		clear(x)
 	}
@@ -93,10 +101,11 @@ func (t tiles) moveX(p *Pass, inner, x []float32, back bool) {
 	}
 }
 
-// movePiece moves the taps that lie inside the record between x and taps, (kernel, tileWidth, In).
+// movePiece copies the inputs that one piece of a tile reads from x to taps, which has the shape (kernel, tileWidth,
+// In). It skips inputs that lie outside the record. If back is set, it adds taps to x instead.
 func (t tiles) movePiece(eng *tensor.Engine, at piece, taps, x []float32, back bool) {
 	for k := t.kernel - 1; k >= 0; k-- {
-		shift := k*t.dilation - t.before // output i reads position i*stride + shift
+		shift := k*t.dilation - t.before // With kernel tap k, output i reads the input position i*stride + shift.
 		from := max(at.first, (t.stride-1-shift)/t.stride)
 		to := min(at.first+at.count, (at.n-shift+t.stride-1)/t.stride)
 		if from >= to {
@@ -112,7 +121,8 @@ func (t tiles) movePiece(eng *tensor.Engine, at piece, taps, x []float32, back b
 	}
 }
 
-// moveY copies the tiles to y, or dy to the tiles.
+// moveY copies the output tiles in inner to y. If back is set, y is the output gradient, and moveY copies it to the
+// tiles.
 func (t tiles) moveY(p *Pass, inner, y []float32, back bool) {
 	eng, size := p.Engine(), tileWidth*t.out
 	for lane := range p.LaneCount() {

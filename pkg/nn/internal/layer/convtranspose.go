@@ -6,9 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// convTranspose is the transposed convolution: its forward pass computes the gradient of
-// the convolution c with respect to the input, and its backward pass computes c. With the
-// sizes of c, whose input is y,
+// convTranspose is the transposed convolution. Its forward pass is the input gradient of the ordinary convolution c,
+// and its backward pass applies c. The roles of input and output are therefore swapped. In terms of the sizes of c, the
+// shapes are:
 //
 //	x, dx  (B, OutC, OH, OW)    w, dw  (OutC, InC/Groups, KH, KW)
 //	y, dy  (B, InC, H, W)       b, db  (InC)

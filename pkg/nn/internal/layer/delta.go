@@ -10,24 +10,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// DeltaRule is the linear attention of Gated DeltaNet (Yang, Kautz and Hatamizadeh, 2024). Each value head has a
-// state S (K, V), which starts at zero. With q and k scaled to length 1, every position computes
+// DeltaRule is the linear attention of Gated DeltaNet (Yang, Kautz and Hatamizadeh, 2024). Each value head has a state
+// S (K, V), which starts at zero. With q and k scaled to length 1, every position computes
 //
 //	α = exp(-exp(A_log) * softplus(a + dt_bias))      β = sigmoid(b)
 //	u = β (v - α k S)      S = α S + kᵀ u      y = q S / sqrt(K)
 //
 //	q, k, v  (L, 2*keyHeads*K + heads*V), side by side      a, b  (L, heads)      y  (L, heads*V)
 //
-// Consecutive value heads share a query and key head. Each such group of a record is a task for one thread,
-// deltaHead, which turns the recurrence into matrix products over chunks of positions. The layer keeps nothing
-// for the backward pass, which recomputes the states of one head at a time. Its cache does not grow with L.
+// Consecutive value heads form a group that shares one query head and one key head. One thread computes each group of
+// each record. It uses deltaHead, which turns the recurrence into matrix products over chunks of positions.
+//
+// The layer saves no intermediate results for the backward pass, which recomputes the states one head at a time. The
+// cache for incremental decoding does not grow with the sequence length L.
 type DeltaRule struct {
 	heads, keyHeads      int
 	keyWidth, valueWidth int
-	Steps                int // the maximum length
+	Steps                int // Steps is the maximum sequence length.
 }
 
-// The inputs and the parameters of DeltaRule.
+// These constants are the indices of DeltaRule's three inputs and of its two parameters.
 const (
 	deltaQKV, deltaA, deltaB = 0, 1, 2
 	deltaRate, deltaBias     = 0, 1
@@ -47,7 +49,7 @@ func deltaRuleKind() LayerKind {
 	}
 }
 
-// maxDeltaWidth bounds the width of a head, whose state grows with its square.
+// maxDeltaWidth is the largest allowed head width. The state of a head grows with the square of its width.
 const maxDeltaWidth = 1 << 10
 
 func fitDeltaRule(s *Site) Fitted {
@@ -72,15 +74,17 @@ func fitDeltaRule(s *Site) Fitted {
 		s.Fail("from", "the second and the third input must be %s, with a number for each position and head", shapes.String(gate))
 		return Fitted{}
 	}
-	params := []Param{{Name: "A_log", Shape: gate[1:], Init: Init{Kind: "zeros"}}, {Name: "dt_bias", Shape: gate[1:], Init: Init{Kind: "constant", Value: -3}}} // α is near 0.95
+	// These initial values make the decay α about 0.95.
+	params := []Param{{Name: "A_log", Shape: gate[1:], Init: Init{Kind: "zeros"}}, {Name: "dt_bias", Shape: gate[1:], Init: Init{Kind: "constant", Value: -3}}}
 	return Fitted{Layer: l, Out: []int{steps, l.heads * l.valueWidth}, Params: params, Sequence: KeepsLength,
-		Scratch: 2 * steps * l.heads, MACs: steps * l.macs()} // each position's terms of the parameters' gradients
+		// Scratch holds each position's contribution to the gradients of the two parameters.
+		Scratch: 2 * steps * l.heads, MACs: steps * l.macs()}
 }
 
 // stride returns the number of features of the first input.
 func (l DeltaRule) stride() int { return 2*l.keyHeads*l.keyWidth + l.heads*l.valueWidth }
 
-// macs returns the multiply-adds of a position.
+// macs returns the number of multiply-adds per position.
 func (l DeltaRule) macs() int {
 	return l.heads * (3*l.keyWidth*l.valueWidth + 2*deltaChunk*(l.keyWidth+l.valueWidth))
 }
@@ -101,13 +105,16 @@ func (l DeltaRule) Forward(p *Pass) { l.run(deltaBatch{p: p}) }
 func (l DeltaRule) Backward(p *Pass) {
 	n := p.positions() * l.heads
 	b := deltaBatch{p: p, back: true, dRate: p.Scratch()[:n], dBias: p.Scratch()[n:][:n]}
-	clear(p.DX(deltaQKV)) // the heads of a group add to it
+	// Start from zero, because the value heads of a group accumulate into the gradients of their shared queries and
+	// keys.
+	clear(p.DX(deltaQKV))
 	l.run(b)
 	p.Engine().ColSumLanes(p.Grad(deltaRate), b.dRate, l.heads, p.LanePositions())
 	p.Engine().ColSumLanes(p.Grad(deltaBias), b.dBias, l.heads, p.LanePositions())
 }
 
-// deltaBatch is a pass through the layer as tensor.Tasks. An executor has one for all its layers.
+// deltaBatch runs the forward or backward pass of a DeltaRule layer as tensor.Tasks. An executor reuses one deltaBatch
+// for all of its layers.
 type deltaBatch struct {
 	DeltaRule
 	p            *Pass
@@ -119,7 +126,8 @@ func (l DeltaRule) run(b deltaBatch) {
 	tasks := &b.p.v.Room.delta
 	b.DeltaRule = l
 	*tasks = b
-	b.p.Engine().Parallel(tasks, b.p.Rows()*l.keyHeads, max(b.p.positions(), 8)*l.macs()) // few positions wait for memory
+	// The cost estimate counts at least 8 positions, because a pass with fewer is memory-bound.
+	b.p.Engine().Parallel(tasks, b.p.Rows()*l.keyHeads, max(b.p.positions(), 8)*l.macs())
 }
 
 // Run implements tensor.Tasks.

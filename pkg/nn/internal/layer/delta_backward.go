@@ -2,17 +2,19 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// deltaGradients holds the gradients of a chunk, named after the fields of deltaHead.
+// deltaGradients holds the gradients for one chunk of positions. Each field is the gradient of the deltaHead field of
+// the same name.
 type deltaGradients struct {
-	s       []float32 // of the state after the chunk, and finally of that before it
+	s       []float32 // s starts as the gradient of the state after the chunk, and ends as the gradient of the state before it.
 	q, k    []float32 // (C, K)
-	e       []float32 // (C, V); at first that of u
+	e       []float32 // e has the shape (C, V). It initially holds the gradient of u.
 	a, b    []float32 // (C, C)
-	g, beta []float32 // g is at first that of log γ
+	g, beta []float32 // g initially holds the gradient of log γ.
 	ones    []float32 // (K)
 }
 
-// backward recomputes the state at the beginning of each chunk, and then takes the chunks from the last to the first.
+// backward computes the gradients of one head. It first recomputes the state at the start of each chunk, and then
+// backpropagates through the chunks from last to first.
 func (h *deltaHead) backward() {
 	const c = deltaChunk
 	var d deltaGradients
@@ -47,7 +49,7 @@ func (h *deltaHead) backward() {
 	}
 }
 
-// backValues loads the gradient of y to h.y, and computes those of e, v and β.
+// backValues loads the output gradient into h.y, and computes the gradients of e, v and β.
 func (h *deltaHead) backValues(d *deltaGradients) {
 	const c = deltaChunk
 	m, w := h.hi, h.valueWidth
@@ -70,7 +72,8 @@ func (h *deltaHead) backValues(d *deltaGradients) {
 	}
 }
 
-// backNextState starts the gradients of k and log γ with their terms from the next state.
+// backNextState initializes the gradients of k and log γ with the contributions that flow back from the state after the
+// chunk.
 func (h *deltaHead) backNextState(d *deltaGradients) {
 	m, w := h.hi, h.keyWidth
 	h.eng.Gemm(d.k, h.u, d.s, tensor.Gemm{M: m, N: w, K: h.valueWidth, TransB: true})
@@ -83,7 +86,7 @@ func (h *deltaHead) backNextState(d *deltaGradients) {
 	}
 }
 
-// backScores adds the terms from A and B.
+// backScores backpropagates through the score matrices A and B (see deltaHead) to the gradients of q, k and log γ.
 func (h *deltaHead) backScores(d *deltaGradients) {
 	const c = deltaChunk
 	m := h.hi
@@ -113,7 +116,8 @@ func (h *deltaHead) backScores(d *deltaGradients) {
 	h.eng.Gemm(d.k, d.b, h.q, g)
 }
 
-// backState adds the terms from q S and k S, and moves the gradient of the state to the beginning of the chunk.
+// backState backpropagates through the products q S and k S, where S is the state. It also updates d.s to be the
+// gradient of the state at the start of the chunk.
 func (h *deltaHead) backState(d *deltaGradients) {
 	m, w := h.hi, h.valueWidth
 	for t := range m {
@@ -131,7 +135,8 @@ func (h *deltaHead) backState(d *deltaGradients) {
 	h.eng.Gemm(d.s, h.k, d.e, g)
 }
 
-// backGates computes the gradients of the second and third input, and the terms of those of the parameters.
+// backGates computes the gradients of the two gate inputs, a and b. It also stores each position's contribution to the
+// gradients of the parameters A_log and dt_bias.
 func (h *deltaHead) backGates(d *deltaGradients) {
 	da, db, slope := h.p.DX(deltaA), h.p.DX(deltaB), h.z[:h.hi]
 	h.eng.ActForward(slope, slope, tensor.ActSigmoid)
@@ -149,7 +154,8 @@ func (h *deltaHead) backGates(d *deltaGradients) {
 	}
 }
 
-// backNorm adds the gradient of the queries or keys before their normalization to that of the first input.
+// backNorm backpropagates through the L2 normalization of the queries or keys, and adds the result to the gradient of
+// the layer's first input.
 func (h *deltaHead) backNorm(which int, dy, x, root, ones []float32) {
 	if dx := h.p.DX(deltaQKV); dx != nil {
 		h.eng.RowRootNormBackward(h.raw, dy, x, root, ones, h.norm(), false)

@@ -6,48 +6,57 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// deltaChunk is C, the number of positions between two updates of the state.
+// deltaChunk is the chunk size C of the delta rule. The recurrent state is updated once every C positions.
 const deltaChunk = 64
 
-// minDecay is the decay below which a position counts as forgotten. Smaller ones would soon be subnormal, which is slow.
+// minDecay is the threshold below which a cumulative decay is flushed to zero. Smaller values would soon become
+// subnormal floats, which are slow to compute with.
 const minDecay = 0x1p-40
 
-// deltaHead computes one value head of one record. In a chunk that begins with the state S, let γ[t] be the product
-// of α up to t, and D[t,j] that from j+1 to t. Then
+// deltaHead computes one value head of a [DeltaRule] layer for one record, in chunks of C positions. Let S be the state
+// at the start of a chunk, γ[t] the product of the decays α up to position t, and D[t,j] the product of α from j+1 to
+// t. Then
 //
 //	A = -(k kᵀ)∘D, below the diagonal      e[t] = v[t] - γ[t] k[t] S + A[t] u      u[t] = β[t] e[t]
 //	B =  (q kᵀ)∘D, up to the diagonal      y[t] = γ[t] q[t] S + B[t] u
 //	the next S = γ[C-1] S + (D[C-1]∘k)ᵀ u
 //
-// Chunks begin at multiples of C, and row t depends on no later one. So a text that is continued from a
-// cache, in parts of any length, gives the same bits. Matrices have a row for each position of the chunk.
+// Each of these matrices has one row per position of the chunk.
+//
+// Chunks start at multiples of C, and row t does not depend on later rows. Incremental decoding from a cache therefore
+// gives bit-identical results, however the text is split into parts.
 type deltaHead struct {
 	*deltaBatch
 	eng           *tensor.Engine
 	head, keyHead int
-	first, n      int // the positions of the record in the batch
-	at, lo, hi    int // rows lo to hi of the chunk are being computed; row lo is position at of the batch
+	first, n      int // first and n are the record's first position in the batch and its length.
+	// The rows in [lo, hi) of the current chunk are being computed. at is the position of row lo in the batch.
+	at, lo, hi int
 
-	// What later positions need; it is in the cache, if there is one. latest is γ and then D of the last row.
+	// These buffers hold what later positions depend on, so during incremental decoding they live in the cache. latest
+	// holds γ of the most recent row, followed by that row of D.
 	s, k, u, latest []float32
 
 	q, wk, raw               []float32 // (C, K); wk is D[C-1]∘k
 	kS, qS, e, y             []float32 // (C, V)
 	d, a, b                  []float32 // (C, C)
-	qRoot, kRoot             []float32 // 1/length
+	qRoot, kRoot             []float32 // qRoot and kRoot hold the inverse L2 norm of each query and key.
 	z, g, alpha, beta, gamma []float32 // z = a + dt_bias, g = log α
 	rate                     float32   // exp(A_log)
-	free                     []float32 // the rest of the engine's scratch memory
+	free                     []float32 // free is the part of the engine's scratch memory that has not been assigned yet.
 }
 
+// lines rounds n up to a multiple of 16 float32s, which is one cache line.
 func lines(n int) int { return (n + 15) / 16 * 16 }
 
-// memorySize returns the size of s, k, u and latest.
+// memorySize returns the number of elements that one head carries over to later positions: the buffers s, k, u and
+// latest of deltaHead.
 func (l DeltaRule) memorySize() int {
 	return lines(l.keyWidth*l.valueWidth) + deltaChunk*(l.keyWidth+l.valueWidth+2)
 }
 
-// Scratch returns the elements that a thread needs for a record of n positions. The backward pass keeps a state for each chunk.
+// Scratch returns the number of scratch elements that one thread needs for a record of n positions. The backward pass
+// needs more, because it stores the state of every chunk.
 func (l DeltaRule) Scratch(n int, back bool) int {
 	size := l.memorySize() + deltaChunk*(3*l.keyWidth+4*l.valueWidth+3*deltaChunk+7)
 	if back {
@@ -56,7 +65,7 @@ func (l DeltaRule) Scratch(n int, back bool) int {
 	return size
 }
 
-// take gives each buffer n elements of h.free.
+// take allocates n elements for each buffer from the scratch memory in h.free.
 func (h *deltaHead) take(n int, buffers ...*[]float32) {
 	for _, b := range buffers {
 		*b, h.free = h.free[:n], h.free[lines(n):]
@@ -85,15 +94,16 @@ func (h *deltaHead) allocate() {
 	h.rate = h.g[0]
 }
 
-// rowOf returns row t of a matrix with rows of a width.
+// rowOf returns row t of the row-major matrix x, which has width columns.
 func rowOf(x []float32, t, width int) []float32 { return x[t*width:][:width] }
 
-// dense returns a matrix without gaps between its rows.
+// dense returns the rows of the contiguous matrix x from row h.lo on, as a tensor.Strided.
 func (h *deltaHead) dense(x []float32, width int) tensor.Strided {
 	return tensor.Strided{X: x[h.lo*width:], Step: width}
 }
 
-// operand returns this head's q, k or v at the current rows of x, which is the first input or its gradient.
+// operand returns this head's queries, keys or values for the rows that are being computed. x is the layer's first
+// input or its gradient.
 func (h *deltaHead) operand(x []float32, which int) tensor.Strided {
 	column := (which*h.keyHeads + h.keyHead) * h.keyWidth
 	if which == operandV {
@@ -102,12 +112,12 @@ func (h *deltaHead) operand(x []float32, which int) tensor.Strided {
 	return tensor.Strided{X: x[h.at*h.stride()+column:], Step: h.stride()}
 }
 
-// output returns this head at the current rows of y, which is the output or its gradient.
+// output returns this head's part of y for the rows that are being computed. y is the layer's output or its gradient.
 func (h *deltaHead) output(y []float32) tensor.Strided {
 	return tensor.Strided{X: y[(h.at*h.heads+h.head)*h.valueWidth:], Step: h.heads * h.valueWidth}
 }
 
-// gate returns the index of row t in the second and third input.
+// gate returns the index of this head's element for chunk row t in the two gate inputs, a and b.
 func (h *deltaHead) gate(t int) int { return (h.at+t-h.lo)*h.heads + h.head }
 
 func (h *deltaHead) scale() float32 { return float32(1 / math.Sqrt(float64(h.keyWidth))) }
@@ -116,7 +126,8 @@ func (h *deltaHead) norm() tensor.RootNorm {
 	return tensor.RootNorm{Rows: h.hi - h.lo, Cols: h.keyWidth, Count: 1, Epsilon: 1e-6}
 }
 
-// seek chooses the rows from position i of the record to the end of its chunk.
+// seek selects the rows to compute next. They run from position i of the record to the end of its chunk, or to the end
+// of the record.
 func (h *deltaHead) seek(i int) {
 	h.at, h.lo = h.first+i, (h.p.past()+i)%deltaChunk
 	h.hi = min(deltaChunk, h.lo+h.n-i)
@@ -140,7 +151,7 @@ func (h *deltaHead) forward() {
 	}
 }
 
-// gates computes β, γ and D.
+// gates computes the update strength β and the cumulative decays γ and D for the current rows.
 func (h *deltaHead) gates() {
 	lo, hi := h.lo, h.hi
 	for t := lo; t < hi; t++ {
@@ -166,8 +177,9 @@ func (h *deltaHead) gates() {
 	}
 }
 
-// project loads the queries or keys to x, and computes x S and (x kᵀ)∘D. The second product always has C columns,
-// since their number could change the order of its sums.
+// project loads the normalized queries or keys into x. It then computes their product with the state, x S, and their
+// decayed scores, (x kᵀ)∘D. The score product always has C columns, even in a partial chunk, because a different column
+// count could change the order of summation.
 func (h *deltaHead) project(which int, x, root, xS, scores []float32) {
 	const c = deltaChunk
 	lo, m, w := h.lo, h.hi-h.lo, h.keyWidth
@@ -179,7 +191,8 @@ func (h *deltaHead) project(which int, x, root, xS, scores []float32) {
 	h.eng.Mul(scores, scores, h.d[lo*c:h.hi*c])
 }
 
-// write computes u, and what it takes.
+// write computes u, the values that the current rows write to the state. It first computes the gates, the keys and the
+// matrix A, on which u depends.
 func (h *deltaHead) write() {
 	w := h.valueWidth
 	h.gates()
@@ -196,23 +209,23 @@ func (h *deltaHead) write() {
 	}
 }
 
-// read computes q S and B.
+// read computes the query terms of the output: the product q S with the state, and the score matrix B.
 func (h *deltaHead) read() { h.project(operandQ, h.q, h.qRoot, h.qS, h.b) }
 
-// scaleRows multiplies each of the first h.hi rows by its factor.
+// scaleRows multiplies row t of x by factors[t], for the first h.hi rows.
 func (h *deltaHead) scaleRows(x, factors []float32, width int) {
 	for t := range h.hi {
 		h.eng.Scale(rowOf(x, t, width), factors[t])
 	}
 }
 
-// decayKeys computes wk.
+// decayKeys sets h.wk to the keys, each scaled by the decay from its position to the last computed row.
 func (h *deltaHead) decayKeys() {
 	copy(h.wk, h.k)
 	h.scaleRows(h.wk, h.latest[1:], h.keyWidth)
 }
 
-// advance moves the state to the end of the chunk.
+// advance updates the state h.s from the start of the chunk to its end.
 func (h *deltaHead) advance() {
 	h.decayKeys()
 	h.eng.Scale(h.s, h.latest[0])

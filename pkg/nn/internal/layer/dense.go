@@ -14,9 +14,9 @@ import (
 // where B is the number of records times the sizes of the axes before the last.
 type Dense struct {
 	In, Out int
-	Each    int // rows per record
+	Each    int // Each is the number of rows per record, such as the positions of a sequence.
 	Bias    bool
-	Softcap float32 // if not 0, act is Softcap * tanh(z / Softcap)
+	Softcap float32 // Softcap, if not 0, limits each output z to Softcap * tanh(z / Softcap).
 	act     Activation
 }
 
@@ -63,8 +63,8 @@ func fitDense(s *Site) Fitted {
 	return withLoRA(s, d, Fitted{Layer: d, Out: out, Params: params, MACs: d.Each * d.In * d.Out})
 }
 
-// inferUnits sets the field units to the size that the target asks of a layer with a number of
-// rows per record.
+// inferUnits infers the number of output units from the size of the target, for a layer whose job file omits "units".
+// rows is the number of rows per record. It stores the result in the layer's fields and returns it.
 func (s *Site) inferUnits(rows int) int {
 	n, byRow := s.at.OutputSize()
 	if rows *= max(s.positions, 1); !byRow && n%rows == 0 {
@@ -83,7 +83,7 @@ func (d Dense) Fuse(a Activation) Layer { d.act = a; return d }
 // KeepsDY implements Keeper.
 func (d Dense) KeepsDY() bool { return d.Linear() && d.Softcap == 0 }
 
-// Linear reports whether no activation is fused into the layer. It may have a Softcap.
+// Linear reports whether the layer has no fused activation. It ignores Softcap.
 func (d Dense) Linear() bool { return d.act.Act == tensor.ActNone }
 
 // Forward implements Layer.
@@ -95,7 +95,7 @@ func (d Dense) Forward(p *Pass) {
 	d.Project(p, p.Y(), p.X(0), p.Rows()*d.Each)
 }
 
-// Project applies the layer to rows of x.
+// Project applies the layer to the given number of rows of x, and writes the result to y.
 func (d Dense) Project(p *Pass, y, x []float32, rows int) {
 	g := tensor.Gemm{M: rows, N: d.Out, K: d.In, TransB: true, Act: d.act.Act}
 	if d.Bias {
@@ -109,7 +109,8 @@ func (d Dense) Project(p *Pass, y, x []float32, rows int) {
 	}
 }
 
-// SoftcapBackward turns dy, the gradient of the outputs y, into that of the outputs before the Softcap.
+// SoftcapBackward backpropagates through the soft cap. y holds the capped outputs. On entry dy is their gradient, and
+// on return it is the gradient of the outputs before capping.
 func (d Dense) SoftcapBackward(dy, y []float32) {
 	inverse := 1 / d.Softcap
 	for i := range dy {
@@ -139,7 +140,7 @@ func (d Dense) Backward(p *Pass) {
 	}
 }
 
-// ProjectBack computes the gradient of rows of the input from that of the output.
+// ProjectBack computes the input gradient dx from the output gradient dy, for the given number of rows.
 func (d Dense) ProjectBack(p *Pass, dx, dy []float32, rows int) {
 	p.gemm(dx, dy, 0, tensor.Gemm{M: rows, N: d.In, K: d.Out})
 }

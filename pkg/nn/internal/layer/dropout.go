@@ -6,13 +6,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// dropout sets elements to 0 with probability rate and divides the others by 1-rate, in
-// training only. The mask is a function of seed, layer, epoch, step, lane and the
-// record's place in the lane, so it does not depend on which worker computes it.
+// dropout zeroes elements with probability rate and divides the others by 1-rate. It is active only in training.
+//
+// The mask is a function of the seed, the layer, the epoch, the step, the lane (a fixed slice of the batch) and the
+// record's index in the lane. It therefore does not depend on which worker computes it.
 type dropout struct {
 	keep float32
 	size int // elements per record
-	each int // elements that are dropped together
+	each int // each is the number of elements that are dropped together: 1, or a whole channel in spatial dropout.
 }
 
 func dropoutKind() LayerKind {
@@ -57,8 +58,8 @@ func (d dropout) Forward(p *Pass) {
 	d.apply(p, p.Y(), p.X(0), p.Keep(0))
 }
 
-// dropoutBatch draws and applies the mask of a batch as tensor.Tasks. A task is a run of draws, one for each group of elements
-// that are dropped together.
+// dropoutBatch draws and applies the dropout mask of a batch as tensor.Tasks. There is one random draw for each group
+// of elements that are dropped together, and each task handles a contiguous range of draws.
 type dropoutBatch struct {
 	dropout
 	p            *Pass
@@ -66,10 +67,11 @@ type dropoutBatch struct {
 	draws, tasks int
 }
 
-// dropoutWork is the number of multiply-adds that take as long as a draw.
+// dropoutWork is the cost of one random draw, expressed in multiply-adds.
 const dropoutWork = 64
 
-// dropoutTile is the number of elements whose mask is applied while it is in L1.
+// dropoutTile is the number of mask elements that are drawn at a time. It is small enough that the mask is still in the
+// L1 cache when it is applied.
 const dropoutTile = 2048
 
 // apply fills the mask of a batch, and sets y to x times the mask.
@@ -80,7 +82,7 @@ func (d dropout) apply(p *Pass, y, x, mask []float32) {
 	p.Engine().Parallel(b, b.tasks, dropoutWork*b.draws+8*rows*d.size)
 }
 
-// Traffic returns the bytes of x, y and the mask: see tensor.Engine.Traffic.
+// Traffic returns the combined size in bytes of x, y and the mask, for the estimate in tensor.Engine.Traffic.
 func (b *dropoutBatch) Traffic() int { return 3 * 4 * b.draws * b.each }
 
 // Run implements tensor.Tasks.
@@ -97,7 +99,9 @@ func (b *dropoutBatch) Run(eng *tensor.Engine, task int) {
 		at := from * b.each
 		mask := b.mask[at:][:n*b.each]
 		eng.DropoutMask(mask[:n], b.keep, b.p.Stream(lane), uint64(from-first*each))
-		for j := n - 1; b.each > 1 && j >= 0; j-- { // spread the draws, the last first
+		// Repeat each draw for all elements of its group. Go backwards so that no draw is overwritten before it is
+		// read.
+		for j := n - 1; b.each > 1 && j >= 0; j-- {
 			eng.Fill(mask[j*b.each:][:b.each], mask[j])
 		}
 		eng.Mul(b.y[at:][:len(mask)], b.x[at:], mask)

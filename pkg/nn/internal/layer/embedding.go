@@ -14,11 +14,15 @@ import (
 //
 // If it reads a single column of x, y is (B, Dim).
 type Embedding struct {
-	dim, Each, size int // length of a vector, tokens read per record, elements of the table
-	Column, Columns int // the column to read, -1 for all, and their number
+	// dim is the length of a vector, Each the number of tokens looked up per record, and size the number of elements in
+	// the table.
+	dim, Each, size int
+	// Column is the index of the token to look up in each record, or -1 for all tokens. Columns is the number of tokens
+	// in a record.
+	Column, Columns int
 }
 
-// LargeTable is the number of elements from which on unused rows of a table are worth a warning.
+// LargeTable is the number of elements at which an embedding table is large enough to warn about its unused rows.
 const LargeTable = 1 << 22
 
 func embeddingKind() LayerKind {

@@ -6,9 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// The layers of this file make one network an ensemble of K members that share most weights (Y.
-// Gorishniy et al., "TabM: Advancing Tabular Deep Learning with Parameter-Efficient Ensembling",
-// ICLR 2025). The layers between them treat the members as positions of a sequence.
+// The layers in this file turn one network into an ensemble of K members that share most of their weights (Y. Gorishniy
+// et al., "TabM: Advancing Tabular Deep Learning with Parameter-Efficient Ensembling", ICLR 2025). The layers between
+// ensemble and ensemble_head treat the members like the positions of a sequence.
 
 func ensembleKind() LayerKind {
 	return LayerKind{
@@ -26,21 +26,24 @@ func ensembleKind() LayerKind {
 	}
 }
 
-// EnsembleHead gives each member a dense layer, and returns the mean of their outputs:
+// EnsembleHead applies a separate dense layer to each of the K members of an ensemble, and returns the mean of their
+// outputs:
 //
 //	x, dx  (B, K, In)      y, dy  (B, Out)      weight  (K, Out, In)      bias  (K, Out)
 //
-// If the loss reads it, training applies the loss to each member instead: see loss.go of package exec.
+// If the output feeds directly into the loss, OwnLosses is set, and training applies the loss to each member instead of
+// to the mean. See loss.go in package exec.
 type EnsembleHead struct {
 	Members, in, out int
 	OwnLosses        bool
 }
 
-// The Keep buffers of an ensembleHead.
+// These constants are the indices of an EnsembleHead's buffers in [Pass.Keep].
 const (
 	MemberOutputs   = iota // (K, B, Out)
-	MemberGradients        // the same
-	MemberLosses           // their sum, for at most Out rows of a loss per record
+	MemberGradients        // (K, B, Out)
+	// MemberLosses holds the sum of the members' losses for each row of the loss. A record has at most Out such rows.
+	MemberLosses
 )
 
 func ensembleHeadKind() LayerKind {
@@ -70,7 +73,7 @@ func fitEnsembleHead(s *Site) Fitted {
 		{Name: "weight", Shape: []int{l.Members, l.out, l.in}, Init: init}, {Name: "bias", Shape: []int{l.Members, l.out}, Init: init}}}
 }
 
-// Member returns the part of member k of a tensor whose first axis is the members.
+// Member returns ensemble member k's part of a tensor whose first axis runs over the members.
 func (l EnsembleHead) Member(all []float32, k int) []float32 {
 	n := len(all) / l.Members
 	return all[k*n:][:n]

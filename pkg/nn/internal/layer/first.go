@@ -2,11 +2,14 @@ package layer
 
 import "slices"
 
-// A classifier such as BERT or ViT reads only the first position of its last block. The dense layers of that block
-// therefore multiply only the first row of each record. Their other outputs are 0, like the gradients that reach them.
+// A classifier such as BERT or ViT reads only the first position of its last block. To save work, the dense layers of
+// that block multiply only the first row of each record. Their outputs at the other positions are 0, and so are the
+// gradients that reach those positions.
 
-// ReadsOnlyFirst reports whether a layer needs only the first position of an input (positions, features). firstOut
-// says the same of its output. The layer must stay finite on rows of zeros, and give unread rows a gradient of 0.
+// ReadsOnlyFirst reports whether a layer needs only the first position of the given input, which has the shape
+// (positions, features). firstOut means that only the first position of the layer's own output is used.
+//
+// A layer qualifies only if it produces finite values from rows of zeros and passes a zero gradient to the unused rows.
 func ReadsOnlyFirst(l Layer, input int, firstOut bool) bool {
 	switch l := l.(type) {
 	case sequencePool:
@@ -21,14 +24,14 @@ func ReadsOnlyFirst(l Layer, input int, firstOut bool) bool {
 	return false
 }
 
-// firstRows holds the first row of each record that has any.
+// firstRows is a compact copy of the first position of every non-empty record in a batch.
 type firstRows struct {
-	rows    []int     // of the batch
-	lanes   []int     // separates rows, as Batch.Rows does
+	rows    []int     // rows lists the batch row at which each non-empty record starts.
+	lanes   []int     // lanes holds the lane boundaries in rows: lane i has rows[lanes[i]:lanes[i+1]].
 	in, out []float32 // (rows, In) and (rows, Out)
 }
 
-// firstRows finds the rows of a pass, and makes room for them.
+// firstRows finds the first row of every non-empty record in the pass, and sizes the buffers for those rows.
 func (d Dense) firstRows(p *Pass) *firstRows {
 	f, bounds := &p.v.Room.first, p.v.Batch.Rows
 	f.rows = f.rows[:0]
@@ -61,7 +64,7 @@ func (f *firstRows) scatter(p *Pass, all, first []float32, width int) {
 	}
 }
 
-// forwardFirst is Forward for the first position of each record.
+// forwardFirst computes the output for the first position of each record, and sets the other positions to 0.
 func (d Dense) forwardFirst(p *Pass) {
 	f := d.firstRows(p)
 	f.gather(f.in, p.X(0), d.In)
@@ -74,7 +77,7 @@ func (d Dense) backwardFirst(p *Pass) {
 	f := d.firstRows(p)
 	f.gather(f.out, p.DY(), d.Out)
 
-	if x := p.X(0); x != nil { // a frozen layer does not save it
+	if x := p.X(0); x != nil { // x is nil in a frozen layer, which needs no weight gradient and so does not save its input.
 		f.gather(f.in, x, d.In)
 		p.gemmLanes(0, f.out, f.in, d.Out, d.In, f.lanes)
 	}

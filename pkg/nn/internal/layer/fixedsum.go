@@ -6,38 +6,43 @@ import (
 	"sync/atomic"
 )
 
-// fixedSums adds up numbers over the lanes of all ranks, in fixed point. A number is split into signed
-// digits, each in a word of its own with room for the sum over all lanes. So there are no carries, and the
-// ring adds them like any other integers, in any order.
+// fixedSums holds sums over the lanes of all workers in fixed point, so that the result does not depend on the order of
+// addition.
 //
-//	words   records | out of range | the digits of sum 0, highest first | those of sum 1 | …
+// Each number is split into signed digits. Every digit has an int32 word of its own, with enough headroom for the sum
+// over all lanes. No carries are needed, so an ordinary integer all-reduce can add the words. Their layout is:
+//
+//	record count | out-of-range flag | digits of sum 0, highest first | digits of sum 1 | …
 type fixedSums struct {
 	words  []int32
-	digits int     // of a sum
-	base   float64 // of the digits
-	limit  float64 // above the magnitude of every term
+	digits int     // digits is the number of digits per sum.
+	base   float64 // base is the radix of the digits, a power of two.
+	limit  float64 // limit is an exclusive upper bound on the magnitude of every added number.
 }
 
 const (
-	// fixedBits is the least width of a term, with its sign: three digits for up to 63 lanes, four for up to 4095.
+	// fixedBits is the minimum number of bits in a fixed-point number, including the sign. That takes three int32
+	// digits for up to 63 lanes, and four for up to 4095 lanes.
 	fixedBits = 78
-	// fixedHeader is the number of words before the digits.
+	// fixedHeader is the number of words that precede the digits: the record count and the out-of-range flag.
 	fixedHeader = 2
 )
 
-// fixedDigits returns the number and the width of the digits for a number of lanes.
+// fixedDigits returns the number of digits in a fixed-point number and the width of each digit in bits. The width
+// leaves enough headroom in an int32 to add one digit from every lane.
 func fixedDigits(lanes int) (digits, width int) {
 	width = 32 - bits.Len(uint(lanes))
 	return (fixedBits + width - 1) / width, width
 }
 
-// fixedSumWords returns the number of words of n sums.
+// fixedSumWords returns the number of int32 words that n fixed-point sums occupy, including the header.
 func fixedSumWords(n, lanes int) int {
 	digits, _ := fixedDigits(lanes)
 	return fixedHeader + n*digits
 }
 
-// newFixedSums returns n sums of 0 in memory, for terms below limit, a power of two. It returns false if they do not fit there.
+// newFixedSums returns n zeroed sums that are stored in memory. limit must be a power of two, and bounds the magnitude
+// of the numbers that can be added. It returns false if memory is too small.
 func newFixedSums(memory []int32, n, lanes int, limit float64) (fixedSums, bool) {
 	size := fixedSumWords(n, lanes)
 	if size > len(memory) {
@@ -48,20 +53,21 @@ func newFixedSums(memory []int32, n, lanes int, limit float64) (fixedSums, bool)
 	return fixedSums{words: memory[:size], digits: digits, base: math.Ldexp(1, width), limit: limit}, true
 }
 
-// fixedSums returns the layer's sums, in the memory of sharedWords. It returns false if there are so few
-// lanes that their words are shorter.
+// fixedSums returns zeroed fixed-point sums for the layer. They reuse the buffer of sharedWords. It returns false if
+// the job has so few lanes that gathering the values of every lane takes fewer words than the sums do.
 func (p *Pass) fixedSums(limit float64) (fixedSums, bool) {
 	f, lanes := p.v.Node.Fitted, p.v.Room.Lanes
 	return newFixedSums(p.v.Shared[:lanes*f.summed], f.summed, lanes, limit)
 }
 
-// count adds the records of some lanes.
+// count adds records to the record count, which is all-reduced together with the sums.
 func (s *fixedSums) count(records int) { s.words[0] += int32(records) }
 
-// records returns the sum of the counts.
+// records returns the record count. After the all-reduce, it covers all workers.
 func (s *fixedSums) records() float64 { return float64(s.words[0]) }
 
-// add adds the term of a lane to sum i. Only its last digit is rounded. Threads may add to different sums.
+// add adds x, the contribution of one lane, to sum i. Only the last digit of x is rounded. If x is out of range or not
+// finite, add marks all sums as invalid. Concurrent calls are safe if they use different values of i.
 func (s *fixedSums) add(i int, x float64) {
 	if !(math.Abs(x) < s.limit) {
 		atomic.StoreInt32(&s.words[1], 1)
@@ -77,10 +83,10 @@ func (s *fixedSums) add(i int, x float64) {
 	}
 }
 
-// valid reports whether all terms were finite and below the limit.
+// valid reports whether all numbers that were added were finite and below the limit.
 func (s *fixedSums) valid() bool { return s.words[1] == 0 }
 
-// sum returns sum i.
+// sum converts sum i from fixed point to a float64.
 func (s *fixedSums) sum(i int) (x float64) {
 	place := 2 * s.limit
 	for _, digit := range s.words[fixedHeader+i*s.digits:][:s.digits] {
@@ -90,5 +96,5 @@ func (s *fixedSums) sum(i int) (x float64) {
 	return x
 }
 
-// rounding returns the largest error that add makes in a term.
+// rounding returns the largest absolute error that the conversion of one number to fixed point can cause.
 func (s *fixedSums) rounding() float64 { return math.Ldexp(s.limit, -fixedBits) }

@@ -11,10 +11,11 @@ import (
 
 // Init chooses the initial values of a parameter.
 type Init struct {
-	// Kind is one of initNames, or "ones" or "constant".
+	// Kind is the name of the initializer. It is "ones", "constant", or one of the values that a job can give in a
+	// layer's init field, such as "he_normal".
 	Kind string
-	// FanIn is the number of inputs that each output sums over, FanOut the number of
-	// outputs that each input contributes to.
+	// FanIn is the number of inputs that each output sums over. FanOut is the number of outputs that each input
+	// contributes to.
 	FanIn, FanOut int
 	// Deviation is the standard deviation for "normal"; 0 means 0.02.
 	Deviation float64
@@ -25,7 +26,8 @@ type Init struct {
 // usualDeviation is the default of Init.Deviation.
 const usualDeviation = 0.02
 
-// deviationField returns the field of layers that hold tables of vectors.
+// deviationField returns the schema of the "deviation" field, which sets the standard deviation with which a table of
+// vectors is initialized.
 func deviationField(def float64) schema.Field {
 	return schema.Number("deviation", def, "standard deviation of the initial vectors, drawn from a normal distribution").Over(0)
 }
@@ -41,8 +43,8 @@ func initField(def string) schema.Field {
 	return schema.Word("init", def, initNames(), "initial weights; uniform_fan_in is uniform within 1/sqrt(inputs), also for the bias, which otherwise starts at 0; glorot is Xavier, he is Kaiming")
 }
 
-// biasInit returns the initialization of the bias that belongs to weights w: the same for
-// uniform_fan_in, otherwise zeros.
+// biasInit returns the initializer for a bias whose weights use the initializer w. With uniform_fan_in, the bias is
+// initialized like the weights. Otherwise it starts at zero.
 func biasInit(w Init) Init {
 	if w.Kind == "uniform_fan_in" {
 		return w
@@ -81,7 +83,7 @@ func FillInit(in Init, eng *tensor.Engine, w []float32, shape []int, s philox.St
 	}
 }
 
-// uniform draws from [-limit, limit).
+// uniform fills w with random numbers that are uniformly distributed in [-limit, limit).
 func uniform(eng *tensor.Engine, w []float32, limit float64, s philox.Stream) {
 	inPieces(eng, w, func(e *tensor.Engine, piece []float32, from uint64) {
 		e.Uniform(piece, float32(-limit), float32(limit), s, from)
@@ -92,10 +94,12 @@ func normal(eng *tensor.Engine, w []float32, deviation float64, s philox.Stream)
 	inPieces(eng, w, func(e *tensor.Engine, piece []float32, from uint64) { e.Normal(piece, 0, float32(deviation), s, from) })
 }
 
-// drawPiece is the number of elements that one thread draws at a time. It is even, because Normal draws pairs.
+// drawPiece is the number of random elements that one thread draws at a time. It must be even, because Engine.Normal
+// generates numbers in pairs.
 const drawPiece = 1 << 14
 
-// inPieces calls draw for the pieces of w on all threads. Element i depends only on the words at i of the stream.
+// inPieces splits w into pieces and calls draw for them in parallel. from is the offset of the piece in w. The random
+// stream is indexed by that offset, so the result does not depend on the number of threads.
 func inPieces(eng *tensor.Engine, w []float32, draw func(e *tensor.Engine, piece []float32, from uint64)) {
 	const workPerDraw = 64 // in multiply-adds
 	eng.Parallel(drawing{w, draw}, (len(w)+drawPiece-1)/drawPiece, workPerDraw*len(w))
@@ -111,9 +115,9 @@ func (d drawing) Run(e *tensor.Engine, i int) {
 	d.draw(e, d.w[i*drawPiece:min((i+1)*drawPiece, len(d.w))], uint64(i*drawPiece))
 }
 
-// orthogonal makes the rows of w (or its columns, if there are fewer) orthonormal, by the
-// Gram-Schmidt process on normal draws. Every product is rounded before it is added, so
-// all machines get the same bits.
+// orthogonal fills w with a random matrix whose rows are orthonormal, or whose columns are if there are fewer columns
+// than rows. It applies the Gram-Schmidt process to normal random numbers. Every product is rounded before it is added,
+// which rules out fused multiply-adds and makes the result bit-identical on all machines.
 func orthogonal(eng *tensor.Engine, w []float32, rows int, s philox.Stream) {
 	cols := len(w) / rows
 	n, m := min(rows, cols), max(rows, cols)
@@ -124,7 +128,7 @@ func orthogonal(eng *tensor.Engine, w []float32, rows int, s philox.Stream) {
 	}
 	for i := range n {
 		v := q[i*m:][:m]
-		for range 2 { // the second pass removes what rounding left
+		for range 2 { // Orthogonalize twice. The second pass removes the error that rounding left in the first.
 			for j := range i {
 				u := q[j*m:][:m]
 				d := dot64(u, v)

@@ -9,12 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// LayerKind describes one layer of the catalogue: what a job can say about it, and how it
-// is fitted into a network.
+// LayerKind describes one type of layer, such as dense or conv2d: the fields that a job file can set, and a function
+// that sets the layer up for given inputs.
 type LayerKind struct {
 	schema.Entry
-	// Fit checks that the layer fits at s, and returns what it needs there. It reports
-	// mistakes to s.Fail; the result is then ignored.
+	// Fit checks the layer's fields and inputs in s, and returns the layer together with its output shape and memory
+	// needs. It reports errors with s.Fail, in which case the result is ignored.
 	Fit func(s *Site) Fitted
 }
 
@@ -41,16 +41,20 @@ func Kinds() []LayerKind {
 	)
 }
 
-// SharedKinds is [Kinds] for lookups, because building the list takes longer than fitting a layer. It is read-only.
+// SharedKinds returns a cached result of [Kinds], which callers must not modify. Use it for lookups, because building
+// the list takes longer than setting up a layer.
 var SharedKinds = sync.OnceValue(Kinds)
 
-// LRFactor is a field of every layer that has parameters.
+// LRFactor is the name of the job file field that scales a layer's learning rate. Every layer with parameters has this
+// field.
 const LRFactor = "lr_factor"
 
-// TieField is a field of every layer that has parameters.
+// TieField is the name of the job file field that ties a layer's weights to those of an earlier layer. Every layer with
+// parameters has this field.
 const TieField = "tie"
 
-// TensorsField is a field of every layer that has parameters.
+// TensorsField is the name of the job file field that overrides the names of a layer's tensors. Every layer with
+// parameters has this field.
 const TensorsField = "tensors"
 
 // trained adds the fields that all layers with parameters have.
@@ -64,7 +68,8 @@ func trained(kinds ...LayerKind) []LayerKind {
 	return kinds
 }
 
-// Fit fits one of Kinds outside of a network.
+// Fit sets up the built-in layer n on its own, outside of a network. in describes the layer's inputs, and input
+// describes the input of the network, as in Place.Input.
 func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _ Fitted, errs schema.Errors) {
 	kind, ok := schema.Lookup(SharedKinds(), n, "layer", &errs)
 	if !ok {
@@ -78,11 +83,12 @@ func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _
 	return site.Args, f, errs
 }
 
-// maxOutput bounds the elements per record of every layer. No machine holds that many; the bound keeps
-// sizes from overflowing before the memory of the network is checked.
+// maxOutput is the largest number of elements per record that any layer may output. No machine has that much memory.
+// The limit only prevents integer overflow before the network's memory use is checked.
 const maxOutput = 1 << 48
 
-// fitAt fits a layer and tracks the padding through it.
+// fitAt sets up a layer of kind k at site s. It also checks the output size, and works out which positions of the
+// output are padding.
 func fitAt(s *Site, k LayerKind) Fitted {
 	before := len(*s.at.Errs)
 	f := k.Fit(s)
@@ -92,7 +98,7 @@ func fitAt(s *Site, k LayerKind) Fitted {
 	return f
 }
 
-// fits checks that a result has at most limit elements.
+// fits reports whether a tensor of the given shape has at most limit elements. If not, it records an error.
 func (s *Site) fits(kind string, shape []int, limit float64) bool {
 	n := 1.0
 	for _, d := range shape {

@@ -16,8 +16,8 @@ type LoRA struct {
 	base  Dense
 	rank  int
 	scale float32
-	a     int     // the index of A among the parameters; B follows
-	drop  dropout // of the adapter's input, unless its size is 0
+	a     int     // a is the parameter index of the matrix A. The matrix B has the index a+1.
+	drop  dropout // drop is the dropout on the adapter's input. Its size is 0 if there is no dropout.
 }
 
 func loraFields() []schema.Field {
@@ -28,7 +28,8 @@ func loraFields() []schema.Field {
 	}
 }
 
-// withLoRA adds the adapter that the fields ask for to a dense layer.
+// withLoRA adds a LoRA adapter to the dense layer d and freezes d's own parameters. It returns f unchanged if the field
+// lora_rank is 0.
 func withLoRA(s *Site, d Dense, f Fitted) Fitted {
 	l := LoRA{base: d, rank: s.Int("lora_rank"), a: len(f.Params)}
 	if l.rank == 0 {
@@ -55,8 +56,8 @@ func loraScale(a schema.Args) float32 {
 	return float32(a.Float("lora_alpha") / float64(a.Int("lora_rank")))
 }
 
-// MergeLoRA returns W + scale * B A, the weight of a plain dense layer that computes what one with
-// these fields and an adapter does. Its bits are the same on all machines.
+// MergeLoRA returns W + scale * B A, the weight of a plain dense layer that is equivalent to the layer with its LoRA
+// adapter. fields provides the rank and the scale. The result is bit-identical on all machines.
 func MergeLoRA(fields schema.Args, w, a, b []float32) []float32 {
 	rank, scale := fields.Int("lora_rank"), loraScale(fields)
 	in, merged := len(a)/rank, slices.Clone(w)
@@ -70,7 +71,8 @@ func MergeLoRA(fields schema.Args, w, a, b []float32) []float32 {
 	return merged
 }
 
-// input returns the input of the adapter. With dropout it also returns the mask, which is drawn again instead of kept. Both are scratch.
+// input returns the adapter's input. If dropout is active, it applies the dropout and also returns the mask, both in
+// scratch memory. The backward pass calls input again to regenerate the mask instead of storing it.
 func (l LoRA) input(p *Pass) (x, mask []float32) {
 	if l.drop.size == 0 || !p.Training() {
 		return p.X(0), nil
@@ -90,7 +92,8 @@ func (l LoRA) Forward(p *Pass) {
 	l.Recompute(p)
 }
 
-// Recomputes implements Recomputer. It is not cheap, so only the largest networks use it.
+// Recomputes implements [Recomputer]. Recomputing the output repeats the dense matrix product, so it is used only for
+// the largest networks.
 func (LoRA) Recomputes(bool) bool { return true }
 
 // Recompute implements Recomputer.
@@ -112,7 +115,7 @@ func (l LoRA) Backward(p *Pass) {
 	case dx == nil:
 	case mask == nil:
 		eng.Gemm(dx, dh, p.Param(l.a), tensor.Gemm{M: rows, N: l.base.In, K: l.rank, Accumulate: true})
-	default: // x is free again
+	default: // x is a scratch copy that is no longer needed, so it can hold the gradient before dropout.
 		eng.Gemm(x, dh, p.Param(l.a), tensor.Gemm{M: rows, N: l.base.In, K: l.rank})
 		eng.Mul(x, x, mask)
 		eng.Add(dx, dx, x)

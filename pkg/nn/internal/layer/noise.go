@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// gaussianNoise adds normal random numbers in training. Like a dropout mask, they are a
-// function of seed, layer, epoch, step, lane and the record's place in the lane.
+// gaussianNoise adds normal random numbers to its input in training. The noise is a function of the seed, the layer,
+// the epoch, the step, the lane and the record's index in the lane, so it does not depend on which worker computes it.
 type gaussianNoise struct {
 	deviation float32
 	size      int
@@ -46,22 +46,22 @@ func (l gaussianNoise) Backward(p *Pass) {
 	}
 }
 
-// sample draws the code of a variational autoencoder. Its input (B, 2F) holds a mean m
-// and, before softplus, a standard deviation s for every element of the code:
+// sample draws the latent vector of a variational autoencoder. For every latent element, its input (B, 2F) holds a mean
+// m and a value whose softplus is the standard deviation s:
 //
 //	z = m + s*e,  e normal; in predictions z = m
 //
-// It adds beta times the divergence of the code from the normal distribution to the loss
-// of the record: sum((m² + s² - 1)/2 - log(s)).
+// The layer also adds beta times the KL divergence from the standard normal distribution to the loss of each record.
+// That divergence is sum((m² + s² - 1)/2 - log(s)).
 type sample struct {
 	n    int
 	beta float32
 }
 
-// minDeviation keeps the logarithm of a deviation finite.
+// minDeviation is a lower bound on the standard deviation, which keeps its logarithm finite.
 const minDeviation = 1e-6
 
-// SampleName is the kind of the layer that draws the code of a variational autoencoder.
+// SampleName is the job file name of the layer that samples the latent vector of a variational autoencoder.
 const SampleName = "gaussian_sample"
 
 func sampleKind() LayerKind {
@@ -111,8 +111,8 @@ func (l sample) Forward(p *Pass) {
 	}
 }
 
-// Backward adds beta*m to the gradient with respect to m, and beta*(s - 1/s) to that with
-// respect to s.
+// Backward implements [Layer]. It includes the gradient of the KL term, which is beta*m for the mean m and beta*(s -
+// 1/s) for the standard deviation s.
 func (l sample) Backward(p *Pass) {
 	dx, x, dy := p.DX(0), p.X(0), p.DY()
 	if dx == nil {

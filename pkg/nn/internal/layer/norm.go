@@ -12,7 +12,7 @@ import (
 //
 //	x, y, dx, dy  (rows, cols)      weight, bias  (cols)
 type layerNorm struct {
-	each, cols int // rows per record, elements per row
+	each, cols int // each is the number of rows per record, and cols is the length of a row.
 	epsilon    float32
 }
 
@@ -41,8 +41,9 @@ func fitLayerNorm(s *Site) Fitted {
 		params = params[:min(len(params), 1)]
 	}
 	return Fitted{Layer: l, Out: in, Params: params,
-		Keep: []int{shapes.Size(in), l.each}, // xhat, 1/deviation
-		Work: 2 * cols,                       // bias, weight
+		// Keep holds the normalized input and the inverse standard deviation of each row.
+		Keep: []int{shapes.Size(in), l.each},
+		Work: 2 * cols, // Work holds stand-ins for the bias and the weight, in case the layer lacks them.
 	}
 }
 
@@ -50,7 +51,8 @@ func affineField() schema.Field {
 	return schema.Boolean("affine", true, "false only normalizes, without parameters")
 }
 
-// normParams returns the scale and the shift that follow a normalization, if it has them.
+// normParams returns the weight and bias parameters of a normalization layer with n channels, or nil if the field
+// affine is false.
 func (s *Site) normParams(n int) []Param {
 	if !s.Bool("affine") {
 		return nil
@@ -61,7 +63,8 @@ func (s *Site) normParams(n int) []Param {
 	}
 }
 
-// normWeight returns the scale of a normalization. If the layer has none, it returns room, filled with ones.
+// normWeight returns the weight of a normalization layer. If the layer has no weight, it fills fallback with ones and
+// returns that.
 func (p *Pass) normWeight(room []float32) []float32 {
 	if len(p.v.Node.Params) > 0 {
 		return p.Param(0)
@@ -70,7 +73,8 @@ func (p *Pass) normWeight(room []float32) []float32 {
 	return room
 }
 
-// normBias is like normWeight, for the shift.
+// normBias returns the bias of a normalization layer. If the layer has no bias, it fills fallback with zeros and
+// returns that.
 func (p *Pass) normBias(room []float32) []float32 {
 	if len(p.v.Node.Params) > 1 {
 		return p.Param(1)
@@ -79,7 +83,8 @@ func (p *Pass) normBias(room []float32) []float32 {
 	return room
 }
 
-// normGrad is Grad for a parameter that the layer may lack.
+// normGrad returns the gradient accumulator of parameter j. If the layer lacks that parameter, it returns an empty
+// accumulator, which the kernels skip.
 func (p *Pass) normGrad(j int) *tensor.Grad {
 	if j < len(p.v.Node.Params) {
 		return p.Grad(j)
@@ -116,13 +121,13 @@ func (l layerNorm) Recompute(p *Pass) {
 func (layerNorm) KeepsDY() bool { return true }
 func (layerNorm) Adds() bool    { return true }
 
-// groupNorm normalizes groups of a record's channels to mean 0 and variance 1, then
-// scales and shifts every channel:
+// groupNorm normalizes groups of a record's channels to mean 0 and variance 1, and then scales and shifts every
+// channel:
 //
 //	x, y, dx, dy  (B, C, plane)      weight, bias  (C)
 //
-// To the kernels, each group of a record is one of B*groups channels with C/groups*plane
-// elements each.
+// It reuses the batch normalization kernels by presenting the batch as B*groups channels with C/groups*plane elements
+// each.
 type groupNorm struct {
 	channels, groups, plane int
 	epsilon                 float32
@@ -153,9 +158,9 @@ func fitGroupNorm(s *Site) Fitted {
 	}
 	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}
 	return Fitted{Layer: l, Out: in, Params: s.normParams(l.channels), Work: l.channels,
-		Keep: []int{groups, groups}, // mean, variance
-		// Per channel of a record the gradients of weight and bias, per group those that
-		// ChannelNormBackward returns besides dx, and once per channel -bias or 0.
+		Keep: []int{groups, groups}, // Keep holds the mean and the variance of each group.
+		// For each record, Scratch holds the weight and bias gradients of every channel, and the two sums per group
+		// that ChannelNormBackward returns besides dx. It also holds one shift per channel, which is -bias or 0.
 		Scratch: 2*l.channels + 2*groups + l.channels,
 	}
 }
@@ -193,8 +198,8 @@ func (l groupNorm) Backward(p *Pass) {
 	p.Engine().ChannelNormBackward(dx, dw, db, dx, nil, l.norm(p))
 }
 
-// backwardParams adds dy*xhat and dy, summed over the plane of each channel and then over
-// the records.
+// backwardParams accumulates the gradients of the weight (dy times the normalized input) and of the bias (dy). It sums
+// first over the plane of each channel and then over the records.
 func (l groupNorm) backwardParams(p *Pass) {
 	n, share := p.Rows()*l.channels, l.channels/l.groups
 	dw, db := p.Scratch()[:n], p.Scratch()[n:2*n]

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// operationKinds lists the primitive operations that a job can compose its own layers and losses of.
+// operationKinds lists the primitive operations from which a job can compose its own layers and losses.
 func operationKinds() []LayerKind {
 	type value = autodiff.Value
 	return []LayerKind{
@@ -52,7 +52,8 @@ func powKind() LayerKind {
 	}
 }
 
-// valueField returns the field that gives an operation a constant as its second operand.
+// valueField returns the schema of the "value" field, which supplies a constant as the second operand of a binary
+// operation.
 func valueField() schema.Field {
 	return schema.Field{Name: "value", Type: schema.TypeNumber, Summary: "a constant that takes the place of the second input"}.Nameless()
 }
@@ -80,7 +81,8 @@ func (s *Site) fitBinary(kind string, f func(a, b autodiff.Value) autodiff.Value
 	return s.compose(f(x[0], x[1]))
 }
 
-// several checks that the layer has a number of inputs, none of them tokens.
+// several checks that the layer has exactly n inputs and that none of them holds tokens. usage describes the expected
+// inputs in the error message.
 func (s *Site) several(kind string, n int, usage string) bool {
 	if len(s.In) != n {
 		s.Fail("from", "%s needs %s", kind, usage)
@@ -119,7 +121,8 @@ func reduceKind() LayerKind {
 	}
 }
 
-// maxIndices is the number of indices that a float32 can tell apart.
+// maxIndices limits indices and token ids that are stored as float32, which represents integers exactly only up to
+// 2^24.
 const maxIndices = 1 << 24
 
 func gatherKind() LayerKind {
@@ -218,7 +221,8 @@ func constantValueKind() LayerKind {
 	}
 }
 
-// expandRuns decodes the run-length encoding of a constant. Masks and index tables are short in it.
+// expandRuns decodes a run-length encoded constant. Run i starts at starts[i] and increases by the field step. The
+// encoding keeps masks and index tables short in a job file.
 func (s *Site) expandRuns(starts []float64) (values []float64) {
 	runs, step := s.Ints("runs"), s.Float("step")
 	if len(runs) != len(starts) {

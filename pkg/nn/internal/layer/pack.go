@@ -7,15 +7,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// The layers of this file convert between padded and packed sequences, so that the layers between them
-// spend no time on padding:
+// The layers in this file convert between padded sequences and packed sequences, which are stored one after another
+// without padding. The layers between a pack and an unpack therefore spend no time on padding:
 //
 //	padded  (B, steps, width)      packed  (positions, width)
 
-// packing copies the first positions of each record. Their number is the length of the first input.
+// packing holds the code that the pack and unpack layers share. The layer's first input gives the length of each
+// record, and only that many leading positions are copied.
 type packing struct{ steps, width int }
 
-// pack copies the real positions of padded to packed.
+// pack copies the positions of each record from padded to packed, and omits the padding.
 func (l packing) pack(p *Pass, packed, padded []float32) {
 	for r := range p.Rows() {
 		start, n := p.span(r)
@@ -23,7 +24,7 @@ func (l packing) pack(p *Pass, packed, padded []float32) {
 	}
 }
 
-// unpack copies packed to padded, and fills that up with zeros.
+// unpack copies the positions of each record from packed to padded, and fills the rest of each record with zeros.
 func (l packing) unpack(p *Pass, padded, packed []float32) {
 	for r := range p.Rows() {
 		start, n := p.span(r)

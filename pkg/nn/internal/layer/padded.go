@@ -6,9 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// This file translates padded texts for the layers that leave padding out. To all other layers, such
-// as flatten, a padded text is a sequence that fills its window. They can read what is computed at
-// padded positions, so that is part of the meaning of a model:
+// This file adapts the layers that skip padding to texts that are padded to a fixed length. All other layers, such as
+// flatten, treat the padding as part of the sequence. Those layers can read the results at padded positions, so the
+// results below are part of a model's definition and must not change:
 //
 //	layer      reads                                  result at a padded position
 //	pooling    the real positions, packed             -
@@ -16,24 +16,28 @@ import (
 //	conv1d     the window, with zeros for padding     as at any other
 //	attention  the window, with padding hidden        attends to itself and to the real positions
 
-// paddingField returns the field of layers that can skip padding.
+// paddingField returns the schema of the "padding" field, which selects the token whose positions a layer skips.
 func paddingField() schema.Field {
 	return schema.Integer("padding", -1, "the padding token of the input, whose positions are skipped; -1 skips what the data mark as padding, as text columns do").AtLeast(-1)
 }
 
-// mask tells the real positions of the first input from padding.
+// mask determines which positions of a layer's first input are real and which are padding.
 type mask struct {
-	axis       int // of the positions
+	axis       int // axis is the input axis along which the positions run.
 	steps, dim int
-	lengths    []int // Padding.Lengths, or nil if token decides
-	token      int   // the field padding, or -1
+	// lengths maps a record's token count to its number of real positions (see record.Padding). It is nil if token
+	// identifies the padding.
+	lengths []int
+	token   int // token is the padding token from the layer's "padding" field, or -1 if that is not set.
 }
 
-// translation turns the fit of a layer to whole sequences into one for a padded input.
+// translation adapts f, a layer that was set up for sequences without padding, so that it skips the padding described
+// by m.
 type translation func(s *Site, k LayerKind, m mask, f Fitted) Fitted
 
-// skipsPadding returns a kind that leaves out the padding along an axis of its input. If the axis is 0
-// and the kind has the field padding, that may name a token to leave out instead.
+// skipsPadding wraps the layer kind k so that it skips the padding along the given axis of its input. translate adapts
+// the layer if the input is padded. If axis is 0 and the layer has a "padding" field, that field can select a token to
+// treat as padding instead.
 func skipsPadding(axis int, translate translation, k LayerKind) LayerKind {
 	return LayerKind{Entry: k.Entry, Fit: func(s *Site) Fitted {
 		f := k.Fit(s)
@@ -59,7 +63,8 @@ func skipsPadding(axis int, translate translation, k LayerKind) LayerKind {
 	}}
 }
 
-// checkToken checks that the input of the network has a token for every position.
+// checkToken checks that the padding token can be used as a mask. The network's only input must have one token per
+// position, and its vocabulary must include the padding token.
 func (s *Site) checkToken(m mask) {
 	switch in := s.at.Input; {
 	case in.Shape == nil && !s.variable():
@@ -71,7 +76,7 @@ func (s *Site) checkToken(m mask) {
 	}
 }
 
-// length returns the number of real positions of record r.
+// length returns the number of positions of record r that are not padding.
 func (m mask) length(p *Pass, r int) (n int) {
 	tokens, padding := m.steps, m.token
 	if m.lengths != nil {
@@ -88,7 +93,7 @@ func (m mask) length(p *Pass, r int) (n int) {
 	return n
 }
 
-// real reports whether position i of record r is one of its n real ones.
+// real reports whether position i of record r holds data and not padding. n is the record's length without padding.
 func (m mask) real(p *Pass, r, i, n int) bool {
 	if m.token < 0 {
 		return i < n
@@ -96,7 +101,7 @@ func (m mask) real(p *Pass, r, i, n int) bool {
 	return int(p.Tokens()[r*m.steps+i]) != m.token
 }
 
-// packed gives the layer the real positions as sequences of variable length.
+// packed adapts a layer to a padded input by removing the padding, so that the layer sees sequences of variable length.
 func packed(s *Site, k LayerKind, m mask, f Fitted) Fitted {
 	if m.axis == 1 {
 		site := *s
@@ -120,7 +125,8 @@ func (m mask) showOffsets(p *Pass) {
 	p.v.Offsets = offsets
 }
 
-// pack copies the real positions of x to inner, (positions, dim).
+// pack copies the positions of x that are not padding to inner, which has the shape (positions, dim). If back is set,
+// it copies gradients the other way and zeroes them at the padding.
 func (m mask) pack(p *Pass, inner, x []float32, back bool) {
 	size := m.steps * m.dim
 	for r := range p.Rows() {
@@ -147,14 +153,16 @@ func (m mask) pack(p *Pass, inner, x []float32, back bool) {
 	}
 }
 
-// holder unpacks the output of a recurrent layer. The first features of a position belong to the
-// forward direction, the others to the backward one.
+// holder restores the padding in the output of a recurrent layer, by holding the most recent state at each padded
+// position. Of the width features of a position, the first forward features belong to the forward direction and the
+// rest to the reverse direction.
 type holder struct {
 	mask
 	width, forward int
 }
 
-// unpack gives each position the last state of each direction, or zeros if that has not begun.
+// unpack fills each position of y with the most recent state of each direction, or with zeros if that direction has not
+// read a token yet. If back is set, it sums the gradients in y into inner instead.
 func (h holder) unpack(p *Pass, inner, y []float32, back bool) {
 	if back {
 		clear(inner)
@@ -186,14 +194,15 @@ func (h holder) unpack(p *Pass, inner, y []float32, back bool) {
 	}
 }
 
-// zeroed gives a convolution zeros in place of the padding. Each text then has the real outputs that it
-// would have alone.
+// zeroed adapts a convolution to a padded input by replacing the padding with zeros. At its real positions, each text
+// then gets the same outputs as it would without padding.
 func zeroed(s *Site, _ LayerKind, m mask, f Fitted) Fitted {
 	f.Padding = &record.Padding{Axis: 1, Lengths: s.window().lengths(m.lengths)}
 	return adapter{x: staging{size: m.steps * m.dim, move: m.zero}}.wrap(f)
 }
 
-// zero copies x, (B, dim, steps), without its padding.
+// zero copies a tensor of shape (B, dim, steps) and sets its padded positions to 0. If back is set, source and
+// destination are swapped.
 func (m mask) zero(p *Pass, to, from []float32, back bool) {
 	if back {
 		to, from = from, to
@@ -207,7 +216,7 @@ func (m mask) zero(p *Pass, to, from []float32, back bool) {
 	}
 }
 
-// hidden hides the padding from the other positions in attention.
+// hidden adapts an attention layer to a padded input, so that no other position attends to the padding.
 func hidden(_ *Site, _ LayerKind, m mask, f Fitted) Fitted {
 	f.Layer, f.KeepInts = maskedAttention{f.Layer.(Attention), m}, []int{m.steps}
 	return f

@@ -6,13 +6,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// This file follows the padding of a text through a network, for padded.go, and warns where it counts.
+// This file tracks which positions are padding as a padded text flows through a network. The layers in padded.go use
+// that information to skip the padding. Layers whose results would depend on the padding cause a warning.
 
-// paddingAfter returns the padding of a layer's output. Unless it is named here, a layer that
-// keeps the size of the axis of the positions is taken to keep them apart.
+// paddingAfter describes the padding in a layer's output, or returns nil if there is none. Layers without a special
+// case here are assumed not to mix positions, provided that they keep the length of the position axis.
 func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 	i := slices.IndexFunc(s.In, func(v record.Value) bool { return v.Padding != nil })
-	if i < 0 || f.Sequence == PoolsLength || kind == "values" || kind == "parameter" { // those two read no element
+	// The layers "values" and "parameter" never read the elements of their input, so its padding does not affect them.
+	if i < 0 || f.Sequence == PoolsLength || kind == "values" || kind == "parameter" {
 		return nil
 	}
 	if s.sumsPadding(kind) {
@@ -65,7 +67,7 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 	return in.Padding
 }
 
-// warnOfPadding reports layers that keep the positions apart, but read the padding.
+// warnOfPadding warns about layers that preserve the position axis but whose results depend on the padding.
 func (s *Site) warnOfPadding(kind string, shortened bool) {
 	switch kind {
 	case "batch_norm":
@@ -81,7 +83,8 @@ func (s *Site) warnOfPadding(kind string, shortened bool) {
 	}
 }
 
-// sumsPadding reports whether an operation reduces the axis of the positions of a padded input.
+// sumsPadding reports whether an operation reduces over the position axis of a padded input, and so includes the
+// padding in its result.
 func (s *Site) sumsPadding(kind string) bool {
 	positions := func(i, fromEnd int) bool { return s.In[i].Padding.Along(len(s.In[i].Shape)-fromEnd) != nil }
 	switch kind {
@@ -98,14 +101,15 @@ func (s *Site) sumsPadding(kind string) bool {
 	return false
 }
 
-// warn reports a network that fits, but probably does not do what the user expects.
+// warn records a warning about a network that is valid but probably does not do what the user expects.
 func (s *Site) warn(msg string) {
 	if s.at.Warnings != nil {
 		s.at.Warnings.Addf(s.at.Path, "%s", msg)
 	}
 }
 
-// pools warns if a layer that pools its input cannot leave the padding out.
+// pools warns if a pooling layer cannot skip the padding, because an earlier layer has mixed it with the real
+// positions.
 func (s *Site) pools(kind string) {
 	if p := s.In[0].Padding; p != nil && p.MixedBy != "" && len(s.In[0].Shape) > 1 {
 		s.warn(kind + " cannot exclude the padding of texts, because an earlier " + p.MixedBy + " mixes it with the words; " +

@@ -5,17 +5,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Pass is a layer's view of a batch: its inputs, outputs, parameters and gradients for
-// Rows() records, and the lanes that these belong to. The slices belong to the executor. A custom
-// layer's X, Y and Keep are valid until the next forward pass; other slices only during one call.
+// Pass gives a layer access to one batch: the inputs and outputs of Rows() records, the parameters, and the gradients.
+// The records are grouped into lanes, which are fixed slices of the global batch.
+//
+// All slices belong to the executor. For a custom layer, X, Y and Keep stay valid until the next forward pass. Other
+// slices are valid only during the current call.
 type Pass struct{ v View }
 
-// Offsets separates the records of a first input of variable length, as in Column. It is nil if
-// the length is fixed.
+// Offsets returns the record boundaries of the first input: record r has the positions from Offsets()[r] up to
+// Offsets()[r+1]. It returns nil if the input has a fixed length.
 func (p *Pass) Offsets() []int { return p.v.Offsets }
 
-// LanePositions returns Batch.Rows, counted in the positions of the first input, a sequence of
-// fixed or variable length. It is valid until the next call of it or of LaneRows.
+// LanePositions returns the boundaries of the lanes in the batch, counted in sequence positions of the first input
+// instead of in records. The input may have a fixed or a variable length. The result is valid until the next call of
+// LanePositions or LaneRows.
 func (p *Pass) LanePositions() []int {
 	if p.v.Offsets == nil {
 		return p.LaneRows(p.v.Node.Steps)
@@ -27,19 +30,18 @@ func (p *Pass) LanePositions() []int {
 	return bounds
 }
 
-// Engine returns the engine that computes.
+// Engine returns the engine that runs the tensor kernels.
 func (p *Pass) Engine() *tensor.Engine { return p.v.Engine }
 
 // Rows returns the number of records in the batch.
 func (p *Pass) Rows() int { return p.v.Rows }
 
-// Training reports whether the layer is trained. It is false in inference and in frozen
-// layers: dropout then passes everything, and batch_norm uses its running statistics.
+// Training reports whether the layer is being trained. It is false in inference and for frozen layers. In that case
+// dropout passes its input through, and batch_norm uses its running statistics.
 func (p *Pass) Training() bool { return p.v.Training }
 
-// Drawing reports whether random numbers that belong to the model are drawn, such as the
-// code of a variational autoencoder. That is so in training and evaluations, but not in
-// predictions.
+// Drawing reports whether the layer should sample random variables that are part of the model, such as the latent
+// vector of a variational autoencoder. It is true in training and evaluation, and false in prediction.
 func (p *Pass) Drawing() bool { return p.v.Draws }
 
 // Weight returns the weight of a record in the loss.
@@ -50,17 +52,17 @@ func (p *Pass) Weight(row int) float32 {
 	return p.v.Batch.Weights[row]
 }
 
-// AddLoss adds to the loss of a record. Only layers with Fitted.Loss may call it; in
-// Backward they add the gradient of that loss, weighted.
+// AddLoss adds a term to the loss of a record. Only layers that set Fitted.Loss may call it. Their Backward method must
+// add the gradient of that term, multiplied by [Pass.Weight].
 func (p *Pass) AddLoss(row int, loss float32) { p.v.Losses[row] += loss }
 
 // Inputs returns the number of inputs of the layer.
 func (p *Pass) Inputs() int { return len(p.v.Node.X) }
 
-// X returns input i, (rows, its shape).
+// X returns input i. It holds Rows() records, each with the shape of that input.
 func (p *Pass) X(i int) []float32 { return p.v.Node.X[i] }
 
-// Tokens returns input 0 if it consists of tokens.
+// Tokens returns the token ids of the first input, if that input consists of tokens.
 func (p *Pass) Tokens() []int32 { return p.v.Tokens }
 
 // Y returns the output.
@@ -73,12 +75,12 @@ func (p *Pass) DY() []float32 { return p.v.DY }
 // that gradient.
 func (p *Pass) DX(i int) []float32 { return p.v.Node.DX[i] }
 
-// adds reports whether DX(i) already holds a gradient, to which the layer must add. Only
-// an Adder sees that case.
+// adds reports whether DX(i) already holds a gradient, in which case the layer must add to it instead of overwriting
+// it. This happens only to layers that implement Adder.
 func (p *Pass) adds(i int) bool { return p.v.Node.Adds[i] }
 
-// addDY sets the gradient with respect to input i to DY, or adds DY to it, unless both
-// share their memory.
+// addDY passes the output gradient unchanged to input i. It copies DY to DX(i), or adds it if DX(i) already holds a
+// gradient. No copy is needed if the two share their memory.
 func (p *Pass) addDY(i int) {
 	switch dx := p.DX(i); {
 	case len(dx) == 0 || &dx[0] == &p.DY()[0] && !p.adds(i):
@@ -95,10 +97,11 @@ func (p *Pass) Param(j int) []float32 { return p.v.Values[p.v.Node.Params[j]] }
 // quantized returns parameter j in int8, or nil if it is not quantized.
 func (p *Pass) quantized(j int) *tensor.Int8Matrix { return p.v.Int8[p.v.Node.Params[j]] }
 
-// gemm is Engine.Gemm with parameter j as B, which may be stored as bfloat16 or int8, or packed.
-// It is GemmMixed or GemmInt8Mixed during training in mixed precision.
+// gemm multiplies a by the weight matrix in parameter j, and stores the product in c. It selects the kernel that
+// matches how the weights are stored (int8, bfloat16, prepacked or float32) and whether training uses mixed precision.
 func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
-	if watch := p.v.Room.WatchInput; watch != nil && *p.v.Err == nil { // after an error, a is undefined
+	// Skip the callback after an error, because the contents of a are then undefined.
+	if watch := p.v.Room.WatchInput; watch != nil && *p.v.Err == nil {
 		watch(p.v.Node.Params[j], a[:g.M*g.K])
 	}
 
@@ -118,7 +121,8 @@ func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
 	}
 }
 
-// gemmLanes is Engine.GemmLanes for the gradient of parameter j, in the precision of gemm unless lanes are short.
+// gemmLanes accumulates dyᵀ x into the gradient of the weight matrix in parameter j, lane by lane. It uses mixed
+// precision if gemm does, unless the lanes have too few rows.
 func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
 	if p.v.MixedLanes {
 		p.Engine().GemmLanesMixed(p.Grad(j), dy, x, out, in, rows)
@@ -127,7 +131,7 @@ func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
 	}
 }
 
-// gather is Engine.Gather with parameter j as the table, which may be stored as bfloat16 or int8.
+// gather copies the rows ids of the table in parameter j to dst. The table may be stored as float32, bfloat16 or int8.
 func (p *Pass) gather(dst []float32, j int, ids []int32, dim int) {
 	if table := p.quantized(j); table != nil {
 		p.Engine().GatherInt8(dst, table, ids)
@@ -138,8 +142,8 @@ func (p *Pass) gather(dst []float32, j int, ids []int32, dim int) {
 	}
 }
 
-// Grad returns the sum to which the layer adds the gradient of parameter j, lane by lane. That of
-// a frozen parameter is empty, and the engine's operations skip it.
+// Grad returns the accumulator to which the layer adds the gradient of parameter j, separately for each lane. A frozen
+// parameter has an empty accumulator, which the engine's operations skip.
 func (p *Pass) Grad(j int) *tensor.Grad {
 	if p.v.Grads == nil {
 		return &p.v.Room.none
@@ -147,29 +151,31 @@ func (p *Pass) Grad(j int) *tensor.Grad {
 	return &p.v.Grads[p.v.Node.Params[j]]
 }
 
-// Keep returns buffer i of Fitted.Keep.
+// Keep returns buffer i of Fitted.Keep, whose contents are preserved from the forward to the backward pass.
 func (p *Pass) Keep(i int) []float32 { return p.v.Node.Keep[i][:p.v.Rows*p.v.Node.Fitted.Keep[i]] }
 
-// KeepInts returns buffer i of Fitted.KeepInts.
+// KeepInts returns buffer i of Fitted.KeepInts, whose contents are preserved from the forward to the backward pass.
 func (p *Pass) KeepInts(i int) []int32 {
 	return p.v.Node.KeepInts[i][:p.v.Rows*p.v.Node.Fitted.KeepInts[i]]
 }
 
-// KeepLane returns buffer i of Fitted.KeepLanes for local lane l.
+// KeepLane returns buffer i of Fitted.KeepLanes for the l-th lane of the batch. Its contents are preserved from the
+// forward to the backward pass.
 func (p *Pass) KeepLane(i, l int) []float32 {
 	n := p.v.Node.Fitted.KeepLanes[i]
 	return p.v.Node.KeepLanes[i][l*n:][:n]
 }
 
-// Buffer returns buffer i of Fitted.Buffers. The layer must not change it here.
+// Buffer returns buffer i of Fitted.Buffers. It is read-only during a pass: only [Committer.Commit] may change it.
 func (p *Pass) Buffer(i int) []float32 { return p.v.Buffers[p.v.Node.Buffers[i]] }
 
-// Words returns the layer's words in the stats of local lane l, initially zero.
+// Words returns the slots in which the layer reports statistics of the l-th lane of the batch. They start at zero.
+// After the step, [Committer.Commit] receives the values of all lanes.
 func (p *Pass) Words(l int) []int32 {
 	return p.v.Words[p.v.Batch.Lanes[l]*p.v.Stride:][:p.v.Node.Fitted.Words]
 }
 
-// Scratch returns the buffer of Fitted.Scratch, which the layers share.
+// Scratch returns a temporary buffer with Fitted.Scratch elements per record. Other layers reuse the same memory.
 func (p *Pass) Scratch() []float32 {
 	buf := p.v.Node.Scratch[0]
 	if p.v.Back {
@@ -178,20 +184,21 @@ func (p *Pass) Scratch() []float32 {
 	return buf[:p.v.Rows*p.v.Node.Fitted.Scratch]
 }
 
-// Work returns the buffer of Fitted.Work, which the layers share.
+// Work returns a temporary buffer with Fitted.Work elements. Other layers reuse the same memory.
 func (p *Pass) Work() []float32 { return p.v.Room.Work[:p.v.Node.Fitted.Work] }
 
-// Packed returns memory for one packed operand, valid during one call.
+// Packed returns reusable memory for one prepacked operand of a matrix product. It is valid only during the current
+// call of the layer.
 func (p *Pass) Packed() *tensor.Packed { return &p.v.Room.packed }
 
-// LaneCount returns the number of lanes in the batch.
+// LaneCount returns the number of lanes (fixed slices of the global batch) whose records are in this batch.
 func (p *Pass) LaneCount() int { return len(p.v.Batch.Lanes) }
 
-// Lane returns the range of the records of lane i: from to to, exclusive.
+// Lane returns the half-open range [from, to) of the records that belong to the i-th lane of the batch.
 func (p *Pass) Lane(i int) (from, to int) { return p.v.Bounds[i], p.v.Bounds[i+1] }
 
-// LaneRows returns Batch.Rows for layers with `each` rows per record. It is valid until the
-// next call.
+// LaneRows returns the boundaries of the lanes in the batch, counted in rows, for a layer that has `each` rows per
+// record. The result is valid until the next call.
 func (p *Pass) LaneRows(each int) []int {
 	if each == 1 {
 		return p.v.Bounds
@@ -203,19 +210,20 @@ func (p *Pass) LaneRows(each int) []int {
 	return rows
 }
 
-// Stream returns the random numbers of this layer for lane i in this step. Each time that
-// a network is applied in a step it gets other numbers.
+// Stream returns this layer's random number stream for the i-th lane of the batch in the current step. If a network
+// runs several times in one step, each run gets a different stream.
 func (p *Pass) Stream(i int) philox.Stream {
 	purpose := philox.Dropout + philox.Purpose(p.v.Node.Number) + philox.Purpose(p.v.Nth)<<24
 	b := p.v.Batch
 	return philox.New(p.v.Room.Seed, purpose, b.Epoch+b.EpochOffset, b.Step+b.StepOffset, b.Lanes[i])
 }
 
-// past returns the number of positions before the first of the pass: those in a KVCache.
+// past returns the number of earlier positions that are held in the KV cache and precede the positions of this pass.
 func (p *Pass) past() int { return p.v.Past }
 
-// postpone reports whether the trainer will call the layer's BackwardWeights later. Otherwise the
-// layer calls it now, as a frozen one does while the work of another is pending.
+// postpone reports whether the trainer will call the layer's BackwardWeights method later (see Postponer). If it
+// returns false, the layer must call BackwardWeights itself. That is the case, for example, for a frozen layer that
+// runs while another layer's weight gradient is still pending.
 func (p *Pass) postpone() bool {
 	p.v.Postponed = p.v.MayPostpone
 	return p.v.Postponed

@@ -36,8 +36,8 @@ func fitPatchPositions(s *Site) Fitted {
 	return s.compose(autodiff.Concat(0, table.Slice(0, 0, 1), y.Reshape(h*w, n)), weight)
 }
 
-// bicubic returns the matrix (to, from) that resizes an axis as PyTorch's interpolate does, without
-// align_corners and antialias.
+// bicubic returns the matrix, of shape (to, from), that resizes an axis by bicubic interpolation. It matches PyTorch's
+// interpolate with align_corners and antialias turned off.
 func bicubic(to, from int) []float64 {
 	matrix := make([]float64, to*from)
 	for i := range to {
@@ -50,7 +50,7 @@ func bicubic(to, from int) []float64 {
 	return matrix
 }
 
-// cubic is Keys' kernel with a = -0.75, at a distance up to 2.
+// cubic evaluates Keys' cubic convolution kernel with a = -0.75 at a distance x between 0 and 2.
 func cubic(x float64) float64 {
 	if x <= 1 {
 		return float64((float64(1.25*x)-2.25)*x*x) + 1

@@ -54,8 +54,8 @@ func expandKind() LayerKind {
 	}
 }
 
-// perAxis returns a copy of a field that has a number for each axis of the only input. That of a variable
-// length must be 0, and is left out.
+// perAxis returns a copy of an integer list field that has one entry per axis of the layer's only input. If the input
+// has a variable length, the entry for that first axis must be 0, and the result omits it.
 func (s *Site) perAxis(kind, field string) ([]int, bool) {
 	in, ok := s.one(kind)
 	numbers, hidden := s.Ints(field), min(s.positions, 1)

@@ -5,14 +5,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// piecewise embeds every number by a piecewise-linear function of its own (Y. Gorishniy et al.,
-// "On Embeddings for Numerical Features in Tabular Deep Learning", NeurIPS 2022):
+// piecewise embeds each numeric feature with its own trained piecewise-linear function (Y. Gorishniy et al., "On
+// Embeddings for Numerical Features in Tabular Deep Learning", NeurIPS 2022):
 //
 //	y[f] = x[f]*slope[f] + Σ_b clamp((x[f]-low)*scale - b, 0, 1) * weight[f, b]
 //
 //	x, dx  (B, N)      y, dy  (B, N, Dim)      weight  (N, Bins, Dim)      slope  (N, Dim)
 //
-// With prefix sums of the weights, the cost of a record does not grow with the number of bins.
+// The layer uses prefix sums of the weights, so the cost per record does not grow with the number of bins.
 type piecewise struct {
 	n, bins, dim int
 	low, scale   float32
@@ -44,8 +44,8 @@ func fitPiecewise(s *Site) Fitted {
 	}}
 }
 
-// locate returns where the bin of a value of number f begins in the weights, and how much of the
-// bin lies below the value. inside is false beyond the bins.
+// locate finds the bin that contains the value x of feature f. It returns the offset of that bin in the weights, and
+// the fraction of the bin that lies below x. If x is outside all bins, it returns the nearest bin, and inside is false.
 func (l piecewise) locate(f int, x float32) (at int, fraction float32, inside bool) {
 	switch t := float32((x - l.low) * l.scale); {
 	case t >= float32(l.bins):
@@ -58,7 +58,7 @@ func (l piecewise) locate(f int, x float32) (at int, fraction float32, inside bo
 
 func (l piecewise) Forward(p *Pass) {
 	weight, slope, y := p.Param(0), p.Param(1), p.Y()
-	below := p.Work()[:len(weight)] // the sum of the weights of the lower bins
+	below := p.Work()[:len(weight)] // For each bin, below holds the sum of the weights of all lower bins.
 	for start := 0; start < len(weight); start += l.bins * l.dim {
 		clear(below[start:][:l.dim])
 		for i := start; i < start+(l.bins-1)*l.dim; i++ {
@@ -98,11 +98,12 @@ func (l piecewise) Backward(p *Pass) {
 	}
 }
 
-// gradients returns those of weight and slope for some records. They lie in work.
+// gradients returns the gradients of the parameters weight and slope for the records in x. The results are slices of
+// work.
 func (l piecewise) gradients(work, x, dy []float32) (dw, ds []float32) {
 	clear(work)
 	n := l.n * l.bins * l.dim
-	dw, sums, ds := work[:n], work[n:2*n], work[2*n:] // sums has those of dy by bin
+	dw, sums, ds := work[:n], work[n:2*n], work[2*n:] // sums accumulates dy separately for each bin.
 	for i, v := range x {
 		f := i % l.n
 		at, fraction, _ := l.locate(f, v)
@@ -113,7 +114,9 @@ func (l piecewise) gradients(work, x, dy []float32) (dw, ds []float32) {
 			s[d] += float32(v * g)
 		}
 	}
-	for start := 0; start < n; start += l.bins * l.dim { // a bin is full for the records of all higher ones
+	// A value that falls into one bin fills all lower bins completely, so each bin also gets the sums of dy of all
+	// higher bins.
+	for start := 0; start < n; start += l.bins * l.dim {
 		for i := start + (l.bins-1)*l.dim - 1; i >= start; i-- {
 			dw[i] += sums[i+l.dim]
 			sums[i] += sums[i+l.dim]

@@ -10,11 +10,11 @@ import (
 //
 //	x, dx  (B, C, H, W)      y, dy  (B, C, OH, OW)
 type pool struct {
-	c   tensor.Pool // each pass sets N
+	c   tensor.Pool // c is the geometry of the pooling. Each pass sets the batch size N.
 	max bool
-	// share holds a factor for every element of a plane of y, or of an image if that is
-	// channels-last. It turns the mean over a full window into that over the elements that count.
-	// It is nil if all windows are full.
+	// edgeFactors corrects average pooling at the edges of the image. The kernel always divides by the full window
+	// size, and these factors turn that into the mean over the elements that count. There is one factor per element of
+	// an output plane or, in channels-last layout, of a whole output image. It is nil if all windows are full.
 	share []float32
 }
 
@@ -60,7 +60,7 @@ func globalMaxPoolKind() LayerKind {
 	}
 }
 
-// fitGlobalPool fits a pool with one window that covers the whole channel.
+// fitGlobalPool sets up global pooling as ordinary pooling with a single window that covers the whole channel.
 func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 	in, ok := s.one(kind)
 	if !ok {
@@ -117,8 +117,8 @@ func fitPool(s *Site, kind string, takeMax bool) Fitted {
 	return Fitted{Layer: pool{c: c, share: meanShares(c, s.Bool("count_include_pad"))}, Out: out}
 }
 
-// meanShares returns pool.share. padding says whether the padding counts; what lies
-// beyond it never does.
+// meanEdgeFactors returns the factors that correct average pooling for partial windows, or nil if all windows are full.
+// padding selects whether padded elements count towards the mean. Elements beyond the padding never count.
 func meanShares(c tensor.Pool, padding bool) []float32 {
 	counted := func(i, kernel, stride, pad, in int) int {
 		from, end := i*stride-pad, in
@@ -162,7 +162,7 @@ func (l pool) Forward(p *Pass) {
 	}
 }
 
-// scale multiplies y or dy by the factors in share.
+// scale multiplies the output or its gradient by edgeFactors, which corrects the means of partial windows.
 func (l pool) scale(p *Pass, y []float32) {
 	for n := len(l.share); n > 0 && len(y) > 0; y = y[n:] {
 		p.Engine().Mul(y[:n], y[:n], l.share)

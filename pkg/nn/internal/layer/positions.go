@@ -9,12 +9,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// positions adds a vector to every position of a sequence: y = x + table, with
+// positions adds a positional encoding to every position of a sequence: y = x + table. The first position uses row
+// offset of the table.
 //
-//	x, y  (B, T, Dim), or packed      table  (Size, Dim), whose rows from offset on are used
+//	x, y  (B, T, Dim), or packed      table  (Size, Dim)
 type positions struct {
 	steps, dim, size, offset int
-	fixed                    []float32 // the sinusoids; nil if the table is trained
+	fixed                    []float32 // fixed is the table of sinusoidal encodings. It is nil if the table is trained.
 }
 
 func positionsKind() LayerKind {
@@ -53,7 +54,7 @@ func fitCountedPositions(s *Site) Fitted {
 		l.fixed = Sinusoids(l.size, l.dim)
 	} else {
 		f.Params = []Param{{Name: "weight", Shape: []int{l.size, l.dim}, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}}
-		f.KeepInts = []int{l.steps} // the row of the table for each position
+		f.KeepInts = []int{l.steps} // This buffer holds the table row of each position, for the backward pass.
 	}
 	f.Layer = l
 	return f
@@ -72,12 +73,12 @@ func (s *Site) sequence(kind string) ([]int, bool) {
 	return in, true
 }
 
-// Sinusoids returns the table of positions of the kind sinusoidal, (steps, dim):
-// sin(t/10000^(i/dim)) in every even column i, and the cosine of the same angle in the
-// column after it. Its bits are the same on all machines.
+// Sinusoids returns the table of sinusoidal positional encodings, with the shape (steps, dim). In row t, every even
+// column i holds sin(t/10000^(i/dim)), and the next column holds the cosine of the same angle. The table is
+// bit-identical on all machines.
 func Sinusoids(steps, dim int) []float32 {
 	table := make([]float32, steps*dim)
-	ratio := detmath.Power(root(1e-4, dim), 2) // between the frequencies of neighbouring pairs
+	ratio := detmath.Power(root(1e-4, dim), 2) // ratio is the factor between the frequencies of adjacent pairs of columns.
 	for i := 0; i < dim; i += 2 {
 		frequency := detmath.Power(ratio, i/2)
 		for t := range steps {
@@ -108,7 +109,7 @@ func root(x float64, n int) float64 {
 // sinCos returns the sine and cosine of a, which must be at least 0.
 func sinCos(a float64) (sin, cos float64) {
 	turns := a / (2 * math.Pi)
-	part := 2 * (turns - math.Floor(turns)) // half turns, in [0, 2)
+	part := 2 * (turns - math.Floor(turns)) // part is the angle divided by π, reduced to the range [0, 2).
 	if part > 1 {
 		part, sin = part-1, -1
 	} else {

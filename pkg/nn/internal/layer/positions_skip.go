@@ -2,16 +2,18 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 
-// skippingPositions is positions that does not count one token, as RoBERTa treats a <pad> within a text:
+// skippingPositions adds positional encodings but does not count one particular token, in the way that RoBERTa treats a
+// <pad> inside a text:
 //
 //	tokens   a  b  <pad>  c
 //	rows     2  3    1    4      with offset 2
 //
-// Both inputs are sequences of one feature, so Pass.Tokens has the second one.
+// The tokens are the layer's second input. Pass.Tokens returns them anyway, because both inputs derive from the same
+// input feature of the network.
 type skippingPositions struct {
 	positions
 	token   int32
-	columns int // of the tokens; the first has the ids
+	columns int // columns is the number of values per position in the token input. The first value is the token id.
 }
 
 func fitSkippingPositions(s *Site) Fitted {
@@ -32,7 +34,7 @@ func fitSkippingPositions(s *Site) Fitted {
 	return f
 }
 
-// rows returns the row of the table for each position.
+// rows returns, for each position in the batch, the index of its row in the table of positional encodings.
 func (l skippingPositions) rows(p *Pass) []int32 {
 	rows, tokens := p.KeepInts(0)[:0], p.Tokens()
 	for r := range p.Rows() {
@@ -61,5 +63,6 @@ func (l skippingPositions) Backward(p *Pass) {
 	p.addDY(0)
 }
 
-func (skippingPositions) Continues() bool       { return false } // a cache does not count the skipped tokens
+// Continues returns false because the KV cache does not record how many tokens were skipped.
+func (skippingPositions) Continues() bool       { return false }
 func (skippingPositions) Passes(input int) bool { return input == 0 }

@@ -5,57 +5,60 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// recurrent runs a cell along a sequence, in one or both directions:
+// recurrent runs an RNN, LSTM or GRU cell along a sequence, in one or both directions:
 //
 //	x, dx  (positions, In)  y, dy  (positions, Dirs*H), or (B, Dirs*H) of the last step
 //	weight_ih  (G*H, In)    weight_hh  (G*H, H)    bias_ih, bias_hh  (G*H)
 //
-// with G gates of H numbers each. The products with x, a = x weight_ihᵀ + bias_ih, are
-// computed for all steps at once, those with the state step by step. All buffers are packed like x;
-// sequences of fixed length are the case in which every record has the same number of positions.
+// The cell has G gates of H numbers each. The input projections, a = x weight_ihᵀ + bias_ih, are computed for all time
+// steps at once. The products with the state are computed step by step.
+//
+// Like x, all buffers store the positions of the records one after another, without padding. Sequences of fixed length
+// are just the special case in which all records have the same length.
 type recurrent struct {
 	cell cell
 	cellShape
 	in, hidden int
 	dirs       int
 	last       bool
-	truncate   int // number of steps after which gradients stop; 0 for never
+	truncate   int // truncate is the number of time steps after which backpropagation is cut off. 0 disables truncation.
 }
 
-// cell computes one step of some records.
+// cell computes one time step of a recurrent layer for a group of records.
 type cell interface {
 	shape() cellShape
-	// forward computes s.h and s.state from the pre-activations in s.a and s.b, which it
-	// replaces by what backward needs.
+	// forward computes the output s.h and the state s.state from the pre-activations s.a and s.b. It overwrites s.a and
+	// s.b with the values that backward needs.
 	forward(eng *tensor.Engine, s cellStep)
-	// backward replaces s.a and s.b by their gradients, s.dh by the part of the gradient
-	// with respect to s.before that does not flow through them, and s.dstate by the
-	// gradient of the previous state.
+	// backward backpropagates through one time step, in place. It replaces s.a and s.b with their gradients, and
+	// s.dstate with the gradient of the previous state. It replaces s.dh with the part of the previous output's
+	// gradient that does not flow through s.a and s.b.
 	backward(eng *tensor.Engine, s cellStep)
 }
 
-// cellShape says what a cell needs.
+// cellShape describes the buffers that a recurrent cell needs.
 type cellShape struct {
-	gates  int // G
-	states int // vectors of H that are kept besides the output
-	// apart means that the products with the previous state are kept separately in b.
-	// Otherwise they are added to a.
+	gates  int // gates is the number of gates, G.
+	states int // states is the number of hidden-size vectors that the cell keeps in addition to its output.
+	// apart means that the cell needs the product of weight_hh and the previous output in a separate buffer, b.
+	// Otherwise that product is added to the input projection in a.
 	apart bool
-	// direct means that s.dh may have elements other than zero after backward.
+	// direct means that the output depends directly on the previous output, as in a GRU, so s.dh may be nonzero after
+	// backward.
 	direct bool
 }
 
-// cellStep is one step of some records, with one row per record: hidden elements, or
-// gates times as many in a and b.
+// cellStep holds the buffers for one time step of a group of records. Each buffer has one row per record. A row has
+// hidden elements, except in the pre-activations a and b, where it has gates*hidden elements.
 type cellStep struct {
 	rows, hidden       int
 	a, b               tensor.Strided
-	h, before          tensor.Strided // output, and output of the previous step
+	h, before          tensor.Strided // h is the output of this step, and before is the output of the previous step.
 	state, stateBefore tensor.Strided // cellShape.states vectors per record
 	dh, dstate         tensor.Strided
 }
 
-// row returns row r of x, n vectors long.
+// row returns row r of x, with a length of n times the hidden size.
 func (s cellStep) row(x tensor.Strided, r, n int) []float32 { return x.X[r*x.Step:][:n*s.hidden] }
 
 // recurrentKind returns the kind of layer that runs the cell c.
@@ -110,14 +113,15 @@ func fitRecurrent(s *Site, name string, c cell) Fitted {
 			Param{Name: "bias_hh" + suffix, Shape: []int{n}, Init: biasInit(ofState)})
 		f.Keep = append(f.Keep, steps*n, apart, steps*h*l.states, last)
 	}
-	f.Scratch = h * (steps + l.states + max(l.states, 1) + 1 + l.gates) // see recurrentScratch
+	// recurrentScratch describes how this buffer is divided.
+	f.Scratch = h * (steps + l.states + max(l.states, 1) + 1 + l.gates)
 	f.MACs = l.dirs * steps * n * (l.in + h)
 	return f
 }
 
 func (l recurrent) Forward(p *Pass) {
 	if l.last {
-		clear(p.Y()) // of empty records
+		clear(p.Y()) // Empty records have no last step, so their output stays zero.
 	}
 	n, h := l.gates*l.hidden, l.hidden
 	for k := range l.dirs {
@@ -137,7 +141,7 @@ func (d *direction) forwardSteps() {
 	}
 }
 
-// forward computes step i.
+// forward computes time step i for all records that are long enough to have that step.
 func (d *direction) forward(i int) {
 	eng, n := d.eng, d.gates*d.hidden
 	if i > 0 {
@@ -148,7 +152,7 @@ func (d *direction) forward(i int) {
 	d.eachRun(i, func(r stepRun) {
 		s := d.step(r)
 		switch bias := (tensor.Strided{X: d.biasHH}); {
-		case i == 0 && d.apart: // the state is zero
+		case i == 0 && d.apart: // The state before the first step is zero, so the recurrent product is just the bias.
 			copyRows(s.b, bias, r.rows, n)
 		case i == 0:
 			eng.AddStrided(s.a, bias, r.rows, n)

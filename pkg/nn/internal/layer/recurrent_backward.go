@@ -26,7 +26,7 @@ func (d *direction) backwardSteps() {
 	}
 }
 
-// backward computes the gradients of step i, and adds what flows back from it to dh.
+// backward backpropagates through time step i, and adds the gradient that flows to the previous step to d.dh.
 func (d *direction) backward(i int) {
 	eng, dh, n, h, states := d.eng, d.dh, d.gates*d.hidden, d.hidden, d.states*d.hidden
 	stops := i == 0 || d.truncate > 0 && i%d.truncate == 0
@@ -47,14 +47,15 @@ func (d *direction) backward(i int) {
 	}
 }
 
-// copyBefores sets d.vectors to the output of the previous step.
+// copyBefores fills d.vectors so that each position holds the output of the preceding time step. The gradient of
+// weight_hh is computed from those outputs.
 func (d *direction) copyBefores() {
 	for i := range d.longest {
 		d.eachRun(i, func(r stepRun) { copyRows(d.vectors.of(r, r.now), d.step(r).before, r.rows, d.hidden) })
 	}
 }
 
-// backwardWeights computes the gradients of direction k with respect to its parameters and to x.
+// backwardWeights computes the parameter gradients of direction k, and its contribution to the input gradient.
 func (d *direction) backwardWeights(k int) {
 	p, n, befores := d.p, d.gates*d.hidden, d.vectors
 	eng, lanes := p.Engine(), p.LanePositions()

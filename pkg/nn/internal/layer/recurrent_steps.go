@@ -2,49 +2,51 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// track holds a vector for every position of a batch.
+// track is a buffer that holds one vector for every sequence position in a batch.
 type track struct {
 	x     []float32
-	width int // distance between positions in x
+	width int // width is the stride between consecutive positions in x.
 }
 
-// at returns n numbers of a position.
+// at returns the first n elements of the vector at the given position.
 func (t track) at(position, n int) []float32 { return t.x[position*t.width:][:n] }
 
-// of returns a position of the first record of a run, and the same of the other records.
+// of returns a strided view with one row per record of the run r. The first row is the vector at position, and the
+// other rows are the vectors at the same time step of the following records.
 func (t track) of(r stepRun, position int) tensor.Strided {
 	return tensor.Strided{X: t.x[position*t.width:], Step: r.length * t.width}
 }
 
-// copyRows copies rows of n numbers.
+// copyRows copies the given number of rows, each of n elements, from src to dst.
 func copyRows(dst, src tensor.Strided, rows, n int) {
 	for r := range rows {
 		copy(dst.X[r*dst.Step:][:n], src.X[r*src.Step:])
 	}
 }
 
-// direction is one direction of a recurrent layer in a pass, for some of its records.
+// direction holds the buffers and parameters for running one direction of a recurrent layer over a range of records.
 type direction struct {
 	recurrent
 	recurrentScratch
 	p                  *Pass
 	eng                *tensor.Engine
-	from, to           int // the records
+	from, to           int // The records in [from, to) are computed.
 	longest            int
-	even               bool  // all have that length
-	dh                 track // where Backward adds up the gradients with respect to the outputs
-	a, b, state, h     track // b is a, unless the cell keeps them apart
+	even               bool  // even means that all of these records have the same length.
+	dh                 track // dh is where Backward accumulates the gradients of the outputs.
+	a, b, state, h     track // b aliases a, unless the cell needs separate pre-activations for the input and the state.
 	weightIH, weightHH []float32
 	biasIH, biasHH     []float32
 	reverse            bool
 }
 
-// recurrentScratch divides Pass.Scratch.
+// recurrentScratch holds the temporary buffers of a recurrent layer, which are slices of Pass.Scratch.
 type recurrentScratch struct {
-	vectors  track     // (positions, H)
-	dstate   []float32 // (B, states*H): the gradient that flows back from the next step
-	zeros    []float32 // the output and the state before the first step
-	gathered []float32 // (B, H) and (B, G*H): operand and result of multiply
+	vectors track     // (positions, H)
+	dstate  []float32 // dstate, of shape (B, states*H), is the state gradient that flows back from the next time step.
+	zeros   []float32 // zeros serves as the output and the state before the first time step.
+	// gathered holds contiguous copies of the operand and the result of direction.multiply, (B, H) and (B, G*H).
+	gathered []float32
 }
 
 func (l recurrent) direction(p *Pass, k int) direction {
@@ -69,7 +71,7 @@ func (l recurrent) direction(p *Pass, k int) direction {
 	return d
 }
 
-// choose makes d compute records from to to, exclusive, with an engine.
+// choose assigns the records in [from, to) to d, and sets the engine that computes them.
 func (d *direction) choose(eng *tensor.Engine, from, to int) {
 	d.eng, d.from, d.to, d.longest = eng, from, to, 0
 	positions := 0
@@ -80,7 +82,8 @@ func (d *direction) choose(eng *tensor.Engine, from, to int) {
 	d.even = positions == (to-from)*d.longest
 }
 
-// outputs returns direction k's part of the output, or of its gradient, at all positions.
+// outputs returns the columns of y that belong to direction k, for all positions. y is the layer's output or its
+// gradient.
 func (l recurrent) outputs(y []float32, k int) track {
 	return track{y[min(k*l.hidden, len(y)):], l.dirs * l.hidden}
 }
@@ -94,15 +97,18 @@ func (d *direction) eachFinal(f func(r, position int)) {
 	}
 }
 
-// stepRun is one step of consecutive records with the same length. Their vectors are evenly
-// spaced, so one call of a kernel computes them all.
+// stepRun identifies one time step of a run of consecutive records that have the same length. Their vectors are evenly
+// spaced in memory, so a single kernel call can compute all of them.
 type stepRun struct {
-	first, rows int // the records
+	first, rows int // first is the index of the first record, and rows is the number of records.
 	length      int
-	now, before int // positions of the first record in this step and the previous one, or -1
+	// now and before are the first record's positions in this time step and in the previous one. before is -1 in the
+	// first step.
+	now, before int
 }
 
-// runAt returns step i of record r alone. It has no rows if the record is too short.
+// runAt returns a stepRun for time step i that contains only record r. The run is empty if the record is too short to
+// have that step.
 func (d *direction) runAt(r, i int) stepRun {
 	start, length := d.p.span(r)
 	if i >= length {
@@ -118,7 +124,8 @@ func (d *direction) runAt(r, i int) stepRun {
 	return run
 }
 
-// eachRun calls f for the runs of the records that have a step i.
+// eachRun calls f for each run of consecutive records of equal length, at time step i. It skips records that are too
+// short to have that step.
 func (d *direction) eachRun(i int, f func(stepRun)) {
 	run := d.runAt(d.from, i)
 	if d.even {
@@ -140,7 +147,7 @@ func (d *direction) eachRun(i int, f func(stepRun)) {
 	}
 }
 
-// step returns the memory of a run.
+// step returns the buffers that the cell reads and writes for the run r.
 func (d *direction) step(r stepRun) cellStep {
 	zeros := tensor.Strided{X: d.zeros}
 	s := cellStep{rows: r.rows, hidden: d.hidden, a: d.a.of(r, r.now), b: d.b.of(r, r.now), h: d.h.of(r, r.now), state: d.state.of(r, r.now),
@@ -151,8 +158,9 @@ func (d *direction) step(r stepRun) cellStep {
 	return s
 }
 
-// multiply computes the product g with the packed weight_hh, for the runs of step i. Unless one run
-// has all records, they are gathered into one product.
+// multiply computes the product g with the prepacked weight_hh for all records at time step i. operands returns the
+// result c and the left operand a for a run of equally long records. If there are several runs, their rows are first
+// gathered so that a single matrix product covers them all.
 func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a tensor.Strided)) {
 	eng, rows, room := d.eng, d.to-d.from, d.gathered[d.from*(g.K+g.N):]
 	allA, allC := tensor.Strided{X: room[:rows*g.K], Step: g.K}, tensor.Strided{X: room[rows*g.K:], Step: g.N}

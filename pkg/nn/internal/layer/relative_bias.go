@@ -5,11 +5,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// relativeBias looks up the bias of attention scores for every distance that a record has room for:
+// relativeBias looks up a trained attention bias for every query-key distance that can occur in a record:
 //
 //	y  (B, T, 2*heads), or packed      weight  (buckets, heads)
 //
-// Position d of y holds the biases of the keys d before a query, and then those of the keys d behind it.
+// Row d of a record's output holds each head's bias for a key that lies d positions before the query, followed by each
+// head's bias for a key that lies d positions after it.
 type relativeBias struct {
 	heads   int
 	buckets []int32 // (T, 2)
@@ -41,7 +42,7 @@ func fitRelativeBias(s *Site) Fitted {
 	}
 	return Fitted{Layer: relativeBias{heads, buckets.ByDistance(in[0], n, s.Int("max_distance"))}, Out: []int{in[0], 2 * heads}, Sequence: KeepsLength,
 		Params:   []Param{{Name: "weight", Shape: []int{n, heads}, Init: Init{Kind: "normal", Deviation: usualDeviation}}},
-		KeepInts: []int{2 * in[0]}} // the buckets of the batch
+		KeepInts: []int{2 * in[0]}} // This buffer holds the bucket index of every bias in the batch, for the backward pass.
 }
 
 func (l relativeBias) Forward(p *Pass) {

@@ -9,9 +9,9 @@ import (
 //
 //	x, y, dx, dy  (rows, cols)      weight  (cols)
 type rmsNorm struct {
-	each, cols int // rows per record, elements per row
+	each, cols int // each is the number of rows per record, and cols is the length of a row.
 	epsilon    float32
-	centered   bool // the scale is 1 + weight
+	centered   bool // centered means that the scale is 1 + weight, as in Gemma.
 }
 
 func rmsNormKind() LayerKind {
@@ -28,10 +28,11 @@ func rmsNormKind() LayerKind {
 			l := rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon")), centered: s.Bool("zero_centered") && s.Bool("affine")}
 			params := s.normParams(cols)
 			if l.centered {
-				params[0].Init = params[1].Init // that of a bias
+				params[0].Init = params[1].Init // A zero-centered weight starts at zero, like a bias.
 			}
-			return Fitted{Layer: l, Out: in, Params: params[:min(len(params), 1)], Keep: []int{each * cols, each}, // normalized x, 1/root
-				Work: 2 * cols} // zeros, scale
+			// Keep holds the normalized input and the inverse root mean square of each row.
+			return Fitted{Layer: l, Out: in, Params: params[:min(len(params), 1)], Keep: []int{each * cols, each},
+				Work: 2 * cols} // Work holds a row of zeros and the scale.
 		},
 	}
 }
@@ -40,7 +41,7 @@ func (l rmsNorm) shape(p *Pass) tensor.RootNorm {
 	return tensor.RootNorm{Rows: p.Rows() * l.each, Cols: l.cols, Count: l.cols, Epsilon: l.epsilon}
 }
 
-// scale returns the factors of the normalized columns.
+// scale returns the factors by which the columns are multiplied after normalization.
 func (l rmsNorm) scale(p *Pass) []float32 {
 	scale := p.Work()[l.cols:][:l.cols]
 	if !l.centered {
@@ -73,11 +74,11 @@ func (l rmsNorm) Recompute(p *Pass) {
 	p.Engine().ChannelAffine(p.Y(), p.Keep(0), l.scale(p), zeros, tensor.Channels{Rows: p.Rows() * l.each, Count: l.cols, Plane: 1})
 }
 
-// l2Norm scales the last axis to length 1 with the kernels of rmsNorm. Its composition is the
-// same function for exports.
+// l2Norm scales the last axis to unit length, using the kernels of rmsNorm. The embedded composition expresses the same
+// function in primitive operations, for model export.
 type l2Norm struct {
 	composition
-	each, cols int // rows per record, elements per row
+	each, cols int // each is the number of rows per record, and cols is the length of a row.
 }
 
 // l2Epsilon is added to the sum of squares, so that a row of zeros stays zeros.
@@ -93,7 +94,8 @@ func l2NormKind() LayerKind {
 			}
 			x := s.operand()
 			formula := s.compose(x.Div(x.Mul(x).Sum(len(x.Shape) - 1).Plus(l2Epsilon).Sqrt())).Layer.(composition)
-			return Fitted{Layer: l2Norm{formula, each, cols}, Out: in, Keep: []int{each}, Work: cols} // 1/length
+			// Keep holds the inverse length of each row.
+			return Fitted{Layer: l2Norm{formula, each, cols}, Out: in, Keep: []int{each}, Work: cols}
 		},
 	}
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// rope describes rotary position embeddings. With n frequencies, elements i and n+i of a head are a point
-// that turns by position*frequencies[i], and is multiplied by scale. Elements from 2n on stay as they are.
+// rope describes rotary position embeddings (RoPE). With n frequencies, elements i and n+i of a head form a 2-D point.
+// That point is rotated by the angle position*frequencies[i] and multiplied by scale. Elements from index 2n on are
+// left unchanged.
 type rope struct {
 	frequencies []float32 // nil without RoPE
-	width       int       // of a head
+	width       int       // width is the number of elements in a head.
 	scale       float64
 }
 
@@ -33,8 +34,9 @@ func fitRope(s *Site, width int) rope {
 	return rope{}
 }
 
-// RoPEFrequencies returns the angles per position by which a dot_product_attention layer with
-// these fields turns heads of a width: one for each rotated pair, or nil without rotary embeddings.
+// RoPEFrequencies returns the rotary embedding frequencies of a dot_product_attention layer with the given fields and
+// head width. There is one frequency, in radians per position, for each rotated pair of elements. It returns nil if the
+// layer has no rotary embeddings.
 func RoPEFrequencies(fields schema.Args, width int) []float32 {
 	theta, divisors := fields.Float("rope_theta"), fields.Floats("rope_divisors")
 	if theta == 0 {
@@ -51,17 +53,18 @@ func RoPEFrequencies(fields schema.Args, width int) []float32 {
 	return r
 }
 
-// ropeTable holds the factors of a rotation, (positions, width). With x' for a head x whose halves
-// are swapped, the rotated head is x*cos + x'*sin.
+// ropeTable holds the precomputed cosines and sines of rotary embeddings, each with the shape (positions, width). A
+// head x is rotated as x*cos + x'*sin, where x' is x with its two halves swapped.
 type ropeTable struct {
 	rope
 	cos, sin []float32
 }
 
-// ropeTables caches the tables of an executor. Layers with equal frequencies share one.
+// ropeTables caches the rotary embedding tables of an executor. Layers with identical RoPE settings share one table.
 type ropeTables []*ropeTable
 
-// table returns a table of at least n positions, or nil without RoPE.
+// table returns the cached table for r, and extends it to at least n positions. It returns nil if r has no rotary
+// embeddings.
 func (all *ropeTables) table(r rope, n int) *ropeTable {
 	if r.frequencies == nil {
 		return nil
@@ -88,8 +91,9 @@ func (all *ropeTables) table(r rope, n int) *ropeTable {
 	return t
 }
 
-// rotate rotates the rows of x, one head at consecutive positions from first on, forwards or back.
-// It overwrites scratch. A nil table does nothing.
+// rotate applies rotary embeddings to x in place. The rows of x are one head at consecutive positions, starting at
+// position first. If back is set, it rotates in the opposite direction, for the backward pass. It overwrites scratch.
+// If t is nil, it does nothing.
 func (t *ropeTable) rotate(eng *tensor.Engine, x, scratch []float32, first int, back bool) {
 	if t == nil {
 		return

@@ -2,14 +2,14 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// Saved is the set of activations that the Backward of a layer reads. In Backward, Pass.X and
-// Pass.Y return nil for the others, whose memory has been reused.
+// Saved is a bit set of the activations that a layer's Backward method reads. The memory of all other activations is
+// reused after the forward pass, so Pass.X and Pass.Y return nil for them in Backward.
 type Saved uint8
 
-// The activations, and their usual sets.
+// These constants are the individual bits of a [Saved] set and their common combinations.
 const (
 	SavesX      Saved = 1 << iota // the first input
-	SavesOthers                   // the further inputs
+	SavesOthers                   // all inputs after the first
 	SavesY
 
 	SavesNothing Saved = 0
@@ -17,7 +17,7 @@ const (
 	SavesAll           = savesInputs | SavesY
 )
 
-// SavesInput returns the element of the set that stands for input i.
+// SavesInput returns the bit of a [Saved] set that covers input i.
 func SavesInput(i int) Saved {
 	if i == 0 {
 		return SavesX
@@ -25,22 +25,24 @@ func SavesInput(i int) Saved {
 	return SavesOthers
 }
 
-// Saver is a layer that declares which activations it saves for Backward. Other layers, such as custom ones, save all.
+// Saver is a layer that declares which activations its Backward method reads. For layers that do not implement Saver,
+// such as custom layers, all inputs and the output are saved.
 type Saver interface {
 	Saves(trained bool) Saved
 }
 
-// Recomputer is a layer whose output is cheap to compute again, which saves its memory between the
-// forward and the backward pass.
+// Recomputer is a layer whose output is cheap to recompute. The executor can then free the output after the forward
+// pass, and recompute it when the backward pass needs it.
 type Recomputer interface {
 	// Recomputes reports whether Recompute may be called.
 	Recomputes(trained bool) bool
-	// Recompute sets Y to the bits that Forward gave it. It reads Keep, KeepLane and the inputs,
-	// the first only if the layer saves it. It has no Scratch.
+	// Recompute restores Y, bit-identical to the result of Forward. It may read Keep, KeepLane and the inputs, but the
+	// first input is available only if the layer saves it. Pass.Scratch is not available.
 	Recompute(p *Pass)
 }
 
-// fused returns what a layer saves for the activation that it ends with.
+// fused returns the activations that a layer must save in order to backpropagate through a, when a is fused into that
+// layer.
 func (a Activation) fused() Saved {
 	if a.Act == tensor.ActNone {
 		return SavesNothing

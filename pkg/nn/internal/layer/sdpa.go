@@ -15,23 +15,28 @@ import (
 //
 //	q, y  (L, heads*W)      k, v  (S, kvHeads*W)      L positions of a record; S = L except in cross-attention
 //
-// Consecutive query heads share a key and value head (grouped-query attention). Each such group
-// of a record is a task for one thread, sdpaHead, or for several if there are few: see sdpaSplit.
-// It takes QueryBlock queries at a time, and the backward pass recomputes the probabilities.
-// Memory therefore grows with L, not with L². With a window, neither does the work, and the
-// KV cache does not grow at all.
+// Consecutive query heads form a group that shares one key/value head (grouped-query attention). Normally one thread
+// computes each group of each record (see sdpaHead). If there are too few groups for the threads, a group is split
+// among several threads (see sdpaSplit).
+//
+// The layer processes QueryBlock queries at a time, and the backward pass recomputes the attention probabilities.
+// Memory therefore grows with L, not with L². With a sliding window, the work also grows only with L, and the KV cache
+// has a fixed size.
 type SDPA struct {
 	heads, kvHeads, width int
-	Steps                 int // the maximum length
-	keys                  int // that of the keys and values; if it differs, both are fixed
+	Steps                 int // Steps is the maximum number of queries in a record.
+	keys                  int // keys is the maximum number of keys and values. If it differs from Steps, both lengths are fixed.
 	Causal                bool
-	window                int     // a query sees keys at a distance below it; 0 means all
-	factor                float32 // of the scores; 0 means 1/sqrt(W)
-	fused                 bool    // a single input holds q, k and v side by side
-	biased                bool    // a fourth input is added to the scores
-	masks, maskRows       int     // the first two axes of the mask, which is the last input; 0 without one
-	keep                  float32 // 1 - dropout
-	rope                  rope
+	// window limits attention to keys that are fewer than this many positions away from the query. 0 means no limit.
+	window int
+	factor float32 // factor scales the scores before the softmax. 0 means 1/sqrt(width).
+	fused  bool    // fused means that a single input holds q, k and v side by side.
+	biased bool    // biased means that a fourth input holds a relative position bias, which is added to the scores.
+	// masks and maskRows are the lengths of the head axis and the query axis of the mask, which is the last input. Both
+	// are 0 if there is no mask.
+	masks, maskRows int
+	keep            float32 // keep is 1 minus the dropout rate.
+	rope            rope
 }
 
 func sdpaKind() LayerKind {
@@ -82,7 +87,8 @@ func fitSDPA(s *Site) Fitted {
 	return Fitted{Layer: l, Out: []int{l.Steps, l.dim()}, Sequence: KeepsLength, Random: l.keep < 1, MACs: 2 * l.Steps * l.span(1) * l.dim()}
 }
 
-// fitOperands takes the lengths and the width from the inputs besides the mask, and checks those.
+// fitOperands derives the sequence lengths and the head width from the inputs, and checks that their shapes are
+// consistent. in must not include the mask.
 func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 	first := in[0]
 	if len(first.Shape) != 2 || !l.fused && !l.biased && len(in) != 3 || l.heads%l.kvHeads != 0 {
@@ -131,14 +137,15 @@ func (l SDPA) Continues() bool { return l.Causal && !l.biased && l.masks == 0 }
 // CacheSize implements Incremental.
 func (l SDPA) CacheSize() int { return 2 * paddedKeys(l.blockKeys()) * l.kvDim() }
 
-// The operands of attention.
+// These constants identify the queries, keys and values of attention.
 const (
 	operandQ = iota
 	operandK
 	operandV
 )
 
-// operand returns where an operand is: the input, its row length, and the first column.
+// operand locates the queries, keys or values, depending on i. It returns the index of the layer input that holds them,
+// the row length of that input, and their first column.
 func (l SDPA) operand(i int) (input, stride, column int) {
 	switch {
 	case l.fused:
@@ -167,36 +174,40 @@ func (l SDPA) Backward(p *Pass) {
 	l.run(p, t)
 }
 
-// sdpaTensors holds the inputs of a batch, and either its output or the gradients. An input whose
-// gradient is not needed has none.
+// sdpaTensors holds the tensors of one attention call. The forward pass sets x and y, and the backward pass sets x, dx
+// and dy. dx[i] is nil if the gradient of input i is not needed.
 type sdpaTensors struct {
 	x, dx [4][]float32
 	y, dy []float32
-	flags []int32 // per position, see mask; empty if none is skipped
+	// flags has one entry per position, and marks padding with the value skipped. It is empty if there is no padding.
+	flags []int32
 }
 
-// sdpaBatch is a pass through attention as tensor.Tasks. An executor has one for all its layers.
+// sdpaBatch runs the forward or backward pass of an attention layer as tensor.Tasks. An executor reuses one sdpaBatch
+// for all of its layers.
 type sdpaBatch struct {
 	SDPA
 	sdpaTensors
 	p       *Pass
-	offsets []int      // nil if the length is fixed
-	past    int        // positions in the cache, before those of the batch
+	offsets []int      // offsets holds the record boundaries. It is nil if all records have a fixed length.
+	past    int        // past is the number of earlier positions in the KV cache.
 	table   *ropeTable // nil without RoPE
 	tables  ropeTables
-	each    int  // key and value heads per task
-	joins   bool // a task may compute several of them at once
+	each    int  // each is the number of key/value heads per task.
+	joins   bool // joins means that a task may compute several heads in the same kernel calls.
 	split   sdpaSplit
 }
 
-// run computes t.y or, if t.dy is set, t.dx.
+// run computes the output t.y. If t.dy is set, it computes the input gradients t.dx instead.
 func (l SDPA) run(p *Pass, t sdpaTensors) {
 	b := &p.v.Room.attention
 	b.SDPA, b.sdpaTensors, b.p, b.offsets, b.past = l, t, p, p.Offsets(), p.past()
+	// Find the longest record, and estimate the cost of the pass for the thread pool.
 	longest, scores := 0, 0
 	for r := range p.Rows() {
 		n := b.start(r+1) - b.start(r)
-		longest, scores = max(longest, n), scores+max(n, 8)*min(b.past+l.keysFor(n), l.blockKeys()) // few queries wait for memory
+		// Count at least 8 queries, because a record with fewer is memory-bound.
+		longest, scores = max(longest, n), scores+max(n, 8)*min(b.past+l.keysFor(n), l.blockKeys())
 	}
 	b.table = b.tables.table(l.rope, b.past+longest)
 	b.joins = l.group() == 1 && !l.biased && l.masks == 0 && l.window == 0 && b.table == nil && len(t.flags) == 0 && p.v.Cache == nil
@@ -209,9 +220,10 @@ func (l SDPA) run(p *Pass, t sdpaTensors) {
 	}
 }
 
-// headsPerTask returns a divisor of the number of key and value heads.
+// headsPerTask returns the number of key/value heads that each parallel task computes. The result divides kvHeads.
 func (b *sdpaBatch) headsPerTask() int {
-	if b.masks == 1 && b.dx[b.maskInput()] != nil { // all heads add to one gradient, in their order
+	// All heads accumulate into the gradient of the same mask, so one task must compute them in a fixed order.
+	if b.masks == 1 && b.dx[b.maskInput()] != nil {
 		return b.kvHeads
 	}
 	if !b.joins {
@@ -226,10 +238,10 @@ func (b *sdpaBatch) headsPerTask() int {
 	return each
 }
 
-// blockWork is the number of multiply-adds that take as long as the small operations of a query head.
+// blockWork is the fixed overhead of computing one query head of one record, expressed in multiply-adds.
 const blockWork = 1 << 16
 
-// headAt returns key and value head i of the batch.
+// headAt returns an sdpaHead for the i-th key/value head of the batch. The heads are numbered record by record.
 func (b *sdpaBatch) headAt(eng *tensor.Engine, i int) sdpaHead {
 	row := i / b.kvHeads
 	return sdpaHead{sdpaBatch: b, eng: eng, row: row, head: i % b.kvHeads, count: 1, first: b.start(row), n: b.start(row+1) - b.start(row)}
@@ -258,7 +270,7 @@ func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
 	}
 }
 
-// Traffic returns the bytes of the pass: see tensor.Engine.Traffic.
+// Traffic returns the total size in bytes of the pass's tensors, for the estimate in tensor.Engine.Traffic.
 func (b *sdpaBatch) Traffic() int {
 	n := len(b.y) + len(b.dy)
 	for i := range b.x {

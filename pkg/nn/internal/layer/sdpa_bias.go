@@ -1,13 +1,16 @@
 package layer
 
-// biasInput is the input of attention with a bias by distance, laid out as by relativeBias.
+// biasInput is the index of the attention input that holds the relative position bias, in the layout that relativeBias
+// produces.
 const biasInput = 3
 
-// The scores of m consecutive queries and some keys have one bias on each diagonal. Diagonal 0 holds the
-// last query and the first key, so query i finds its biases from diagonal m-1-i on. The diagonals borrow
-// the memory of the dropout mask, which is needed only behind the softmax.
+// A relative position bias depends only on the distance between query and key, so it is constant along each diagonal of
+// a score matrix. The functions below therefore work with a vector that has one bias per diagonal. For a block of m
+// queries, diagonal 0 holds the last query and the first key, so the biases of query i start at diagonal m-1-i. The
+// vector borrows the buffer of the dropout mask, which is not needed until after the softmax.
 
-// biasAt returns the place of the bias of a key that lies a distance before its query.
+// biasAt returns the index in the bias input for a key that lies distance positions before its query. distance is
+// negative if the key lies after the query.
 func (h *sdpaHead) biasAt(head, distance int) int {
 	if distance < 0 {
 		head, distance = h.heads+head, -distance
@@ -15,7 +18,8 @@ func (h *sdpaHead) biasAt(head, distance int) int {
 	return (h.first+distance)*2*h.heads + head
 }
 
-// addBias adds the bias to the scores (m, keys) of the queries and keys from query and key on.
+// addBias adds the relative position bias to a score matrix with m rows. query and key are the positions of the
+// matrix's first row and first column.
 func (h *sdpaHead) addBias(scores []float32, head, query, key, m int) {
 	keys := len(scores) / m
 	diagonals := h.mask[:m+keys-1]
@@ -42,7 +46,7 @@ func (h *sdpaHead) addBiasGradient(dscores []float32, head, query, key, m int) {
 	}
 }
 
-// clearBiasGradient clears the columns of the task's query heads.
+// clearBiasGradient zeroes the part of the bias gradient that belongs to this record and to the query heads of h.
 func (h *sdpaHead) clearBiasGradient() {
 	for row := 2 * h.first; row < 2*(h.first+h.n); row++ {
 		clear(h.dx[biasInput][row*h.heads+h.head*h.group():][:h.group()])

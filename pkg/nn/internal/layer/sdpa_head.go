@@ -7,51 +7,54 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// QueryBlock is the number of queries whose probabilities exist at once. Keys that no query of a
-// block sees are skipped.
+// QueryBlock is the number of queries that attention processes at a time. Only the probabilities of one block are held
+// in memory. Keys that no query in the block attends to are skipped.
 const QueryBlock = 64
 
-// sdpaHead computes one key and value head of one record, with the query heads that share it.
-// Its buffers are scratch memory of its engine.
+// sdpaHead computes attention for one key/value head of one record, together with the query heads that share it. Its
+// buffers are slices of the engine's scratch memory.
 //
-// In a short record it computes several heads at once, since the calls for one would take longer than its arithmetic.
-// Their columns then lie side by side, as in the operands, and their scores below each other.
+// For a short record, the overhead of the kernel calls would exceed the arithmetic of a single head, so an sdpaHead
+// computes several heads at once. Their columns then lie side by side, as they do in the layer's inputs, and their
+// score matrices are stacked.
 type sdpaHead struct {
 	*sdpaBatch
 	eng      *tensor.Engine
-	head     int // of the keys and values
-	count    int // of the heads from that one on
-	row      int // the record
-	first, n int // its positions in the batch
+	head     int // head is the index of the first key/value head.
+	count    int // count is the number of consecutive heads that are computed at once.
+	row      int // row is the index of the record in the batch.
+	first, n int // first and n are the record's first position in the batch and its length.
 
-	k, v, dk, dv []float32 // (keys, W); k is rotated
-	spare        []float32 // as large, for RoPE
-	// kT and vT are (W, ld), transposed once for all blocks. A score is then a single chain,
-	// whatever the number of keys.
+	k, v, dk, dv []float32 // (keys, W); k has RoPE applied
+	spare        []float32 // spare is a temporary buffer for RoPE, as large as k.
+	// kT and vT are the transposed keys and values, (W, ld). They are transposed once and reused for all query blocks.
+	// In this layout each score is one sequential sum, so its rounding does not depend on the number of keys.
 	kT, vT []float32
 	ld     int
-	base   int // the position of the first of kT and v
+	base   int // base is the sequence position of the first key in kT and of the first value in v.
 
-	q, dq               []float32 // (QueryBlock, W); q is rotated and scaled
+	q, dq               []float32 // (QueryBlock, W); q is scaled and has RoPE applied
 	probs, mask, dprobs []float32 // (QueryBlock, keys)
 }
 
-// paddedKeys returns the row length of transposed keys: an odd number of cache lines, so that
-// rows do not compete for the same cache sets.
+// paddedKeys returns the row length of a transposed matrix of n keys. It rounds n up to an odd number of cache lines,
+// so that the rows do not compete for the same cache sets.
 func paddedKeys(n int) int { return ((n+15)/16 | 1) * 16 }
 
-// Scratch returns the sizes of the three kinds of buffers for n positions after some past ones, and
-// that of all buffers.
+// Scratch returns the sizes of the scratch buffers of one head, in elements, for a record of n positions that follows
+// past cached positions. keys, block and scores are the sizes of one buffer of keys, of queries and of scores. all is
+// the total over all buffers.
 func (l SDPA) Scratch(n, past int) (keys, block, scores, all int) {
 	queries, s := min(QueryBlock, n), l.keysFor(n)
 	keys, block, scores = paddedKeys(s)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(min(past+s, l.blockKeys()))
 	return keys, block, scores, 7*keys + 2*block + 3*scores
 }
 
-// joinedElements is the most elements that the keys or the scores of several heads have together.
+// joinedElements limits how many heads are computed at once. Their keys together, and their scores together, may have
+// at most this many elements.
 const joinedElements = 6 << 10
 
-// joinable returns the number of heads that the record can compute at once.
+// joinable returns the largest number of heads that can be computed at once for this record.
 func (h *sdpaHead) joinable() int {
 	if !h.joins || h.n > QueryBlock {
 		return 1
@@ -59,15 +62,16 @@ func (h *sdpaHead) joinable() int {
 	return max(joinedElements/(paddedKeys(h.keysFor(h.n))*max(h.n, h.width)), 1)
 }
 
-// columns returns the length of a row of the buffers.
+// columns returns the row length of the query, key and value buffers, which hold h.count heads side by side.
 func (h *sdpaHead) columns() int { return h.count * h.width }
 
-// gemm computes a product for each head. The strides are the distances between heads in c, a and b.
+// gemm computes one matrix product for each of the h.count heads. strides holds the distances between consecutive heads
+// in c, a and b.
 func (h *sdpaHead) gemm(c, a, b []float32, g tensor.Gemm, strides [3]int) {
 	h.eng.GemmBatch(c, a, b, g, h.count, strides[0], strides[1], strides[2])
 }
 
-// allocate divides the engine's scratch memory.
+// allocate carves the head's buffers out of the engine's scratch memory.
 func (h *sdpaHead) allocate() {
 	h.ld = paddedKeys(h.keysFor(h.n))
 	keys, block, scores, all := h.Scratch(h.n, h.past)
@@ -80,7 +84,7 @@ func (h *sdpaHead) allocate() {
 	h.mask, h.dprobs, h.dq, h.vT, h.dk, h.dv = take(scores), take(scores), take(block), take(keys), take(keys), take(keys)
 }
 
-// origin returns the first position of the record in an operand.
+// origin returns the row at which this record starts in the queries, keys or values, depending on operand.
 func (h *sdpaHead) origin(operand int) int {
 	if operand == operandQ || h.keys == h.Steps {
 		return h.first
@@ -88,7 +92,8 @@ func (h *sdpaHead) origin(operand int) int {
 	return h.row * h.keys
 }
 
-// load copies m positions of a head of an operand to dst (m, W), and applies RoPE.
+// load copies m positions of one head's queries, keys or values into dst, starting at position from. It applies RoPE to
+// queries and keys.
 func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	x, w := h.x[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.columns()
@@ -98,7 +103,8 @@ func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	}
 }
 
-// store is the backward pass of load. It overwrites d.
+// store is the backward pass of load. It backpropagates d through RoPE, which overwrites d, and copies the result to
+// the gradient of the layer's input.
 func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	if h.dx[input] == nil {
@@ -111,8 +117,8 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	h.eng.CopyStrided(tensor.Strided{X: dx, Step: stride}, tensor.Strided{X: d, Step: w}, m, w)
 }
 
-// loadKeys loads the keys and values. With a KVCache it appends them to those of earlier
-// positions, and attends to all.
+// loadKeys loads the record's keys and values. If there is a KV cache, it appends them to the cache, so that the
+// queries also attend to the earlier positions.
 func (h *sdpaHead) loadKeys() {
 	h.load(h.k, operandK, h.head, 0, h.keysFor(h.n))
 	h.load(h.v, operandV, h.head, 0, h.keysFor(h.n))
@@ -123,13 +129,14 @@ func (h *sdpaHead) loadKeys() {
 	h.remember()
 }
 
-// transpose sets dst (W, ld) to the transposed x (keys, W), padded with zeros.
+// transpose writes the transpose of x, (keys, W), to dst, (W, ld). The columns after the last key are zeros.
 func (h *sdpaHead) transpose(dst, x []float32) {
 	clear(x[h.keysFor(h.n)*h.columns():])
 	h.eng.Transpose(dst, x, h.ld, h.columns())
 }
 
-// weights loads the queries of a block and returns their probabilities, and with dropout the mask.
+// weights loads the queries of a block and returns their attention probabilities. If dropout is active, it also returns
+// the dropout mask, which it has not applied yet.
 func (h *sdpaHead) weights(b queryBlock) (probs, mask []float32) {
 	head, from, m, key, seen := b.head, b.from, b.m, b.key, b.seen
 	query, first := h.past+from, h.base+key
@@ -137,12 +144,14 @@ func (h *sdpaHead) weights(b queryBlock) (probs, mask []float32) {
 	h.eng.Scale(h.q[:m*h.columns()], h.scale())
 	probs = h.probs[:h.count*m*seen]
 	h.gemm(probs, h.q, h.kT[key:], tensor.Gemm{M: m, N: seen, K: h.width, Lda: h.columns(), Ldb: h.ld}, [3]int{m * seen, h.width, h.width * h.ld})
+	// Add the position bias, and hide keys that are padding or lie before the sliding window.
 	if h.biased {
 		h.addBias(probs, head, query, first, m)
 	}
 	for i := 0; i < m && (h.window > 0 || len(h.flags) > 0); i++ {
 		h.hide(probs[i*seen:][:seen], first, query+i)
 	}
+	// Turn the scores into probabilities. Keys after a query's last visible key get probability 0.
 	switch {
 	case h.masks > 0:
 		h.maskedSoftmax(probs, head, query, first, m)
@@ -159,8 +168,8 @@ func (h *sdpaHead) weights(b queryBlock) (probs, mask []float32) {
 	return probs, mask
 }
 
-// draws returns the lane of the record, and how many of its random numbers belong to earlier
-// records: one for each head and pair of positions.
+// draws locates the record's dropout mask in the random stream of its lane. It returns the lane, and the count of
+// random numbers that the earlier records of that lane use. A record uses one number per head and query-key pair.
 func (h *sdpaHead) draws() (lane int, before uint64) {
 	lane = sort.SearchInts(h.p.v.Bounds, h.row+1) - 1
 	for r := h.p.v.Bounds[lane]; r < h.row; r++ {
@@ -170,8 +179,8 @@ func (h *sdpaHead) draws() (lane int, before uint64) {
 	return lane, before
 }
 
-// hide excludes distant earlier positions and padding from the scores of a query, which always sees
-// itself. The scores are those of the keys from first on.
+// hide sets a query's scores to -Inf for keys that are padding or lie before its sliding window. A query always attends
+// to itself, even if it is padding. scores[0] belongs to the key at position first.
 func (h *sdpaHead) hide(scores []float32, first, query int) {
 	never := float32(math.Inf(-1))
 	for j := range query - h.reach() - first {
@@ -187,20 +196,21 @@ func (h *sdpaHead) hide(scores []float32, first, query int) {
 	}
 }
 
-// queryBlock is m queries of a head, from one on. They see some keys, from h.base+key on.
+// queryBlock is a block of m consecutive queries of one query head, starting at position from. The block attends to
+// seen keys, starting at position sdpaHead.base + key.
 type queryBlock struct{ head, from, m, key, seen int }
 
-// blocks returns the number of blocks of the query heads.
+// blocks returns the total number of query blocks in the query heads that share this key/value head.
 func (h *sdpaHead) blocks() int { return (h.n + QueryBlock - 1) / QueryBlock * h.group() }
 
-// block returns block i. The gradients of keys and values add up in this order.
+// block returns the i-th query block. The gradients of the keys and values are accumulated in the order of i.
 func (h *sdpaHead) block(i int) queryBlock {
 	from := i / h.group() * QueryBlock
 	m, first := min(QueryBlock, h.n-from), h.firstKey(h.past+from)
 	return queryBlock{h.head*h.group() + i%h.group(), from, m, first - h.base, min(h.endKey(h.past+from+m-1), h.past+h.keysFor(h.n)) - first}
 }
 
-// forward computes the output of a block.
+// forward computes the attention output for a block of queries.
 func (h *sdpaHead) forward(b queryBlock) {
 	probs, mask := h.weights(b)
 	if mask != nil {
@@ -210,14 +220,14 @@ func (h *sdpaHead) forward(b queryBlock) {
 	h.gemm(h.y[h.outputAt(b):], probs, h.v[b.key*h.width:], g, [3]int{h.width, b.m * b.seen, h.width})
 }
 
-// outputAt returns where a block begins in y and dy.
+// outputAt returns the offset at which a query block starts in the output y and in its gradient dy.
 func (h *sdpaHead) outputAt(b queryBlock) int { return (h.first+b.from)*h.dim() + b.head*h.width }
 
-// backwardQueries computes for a block, with probabilities P and scores S,
+// backwardQueries computes the gradient of a block of queries. With the probabilities P and the scores S, it computes
 //
 //	dP = dY Vᵀ      dS = softmax'(dP)      dQ = dS K
 //
-// It leaves dS in h.dprobs, and P after dropout in *h.dropped().
+// For backwardKeys, it leaves dS in h.dprobs, and P after dropout in *h.dropped().
 func (h *sdpaHead) backwardQueries(b queryBlock) {
 	probs, mask := h.weights(b)
 	w, dp := h.width, h.dprobs[:len(probs)]
@@ -238,7 +248,7 @@ func (h *sdpaHead) backwardQueries(b queryBlock) {
 	h.store(h.dq, operandQ, b.head, b.from, b.m)
 }
 
-// dropped returns the buffer in which backwardQueries leaves P.
+// dropped returns the buffer in which backwardQueries leaves the attention probabilities after dropout.
 func (h *sdpaHead) dropped() *[]float32 {
 	if h.drops() {
 		return &h.mask
@@ -248,7 +258,8 @@ func (h *sdpaHead) dropped() *[]float32 {
 
 func (h *sdpaHead) drops() bool { return h.keep < 1 && h.p.Training() }
 
-// backwardKeys follows backwardQueries. For those of the keys from to to, exclusive, that the block sees, it computes
+// backwardKeys adds a query block's contribution to the gradients of the keys and values in [from, to). It must be
+// called after backwardQueries. For the keys that the block attends to, it computes
 //
 //	dV += Pᵀ dY      dK += dSᵀ Q
 func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
@@ -262,10 +273,12 @@ func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
 	h.gemm(h.dv[from*h.width:], (*h.dropped())[from-b.key:], h.dy[h.outputAt(b):], g, strides)
 }
 
-// run computes the forward pass or, if there is a gradient, the backward pass.
+// run computes the forward pass for this head, or the backward pass if the output gradient h.dy is set.
 func (h *sdpaHead) run() {
 	h.allocate()
 	h.loadKeys()
+	// The query blocks accumulate into the gradients of the keys, the values, the bias and the mask, so zero those
+	// first.
 	if h.dy != nil {
 		h.transpose(h.vT, h.v)
 		clear(h.dk)
@@ -285,6 +298,7 @@ func (h *sdpaHead) run() {
 			h.forward(b)
 		}
 	}
+	// The key and value gradients are complete only after the last query block.
 	if h.dy != nil {
 		h.store(h.dk, operandK, h.head, 0, h.keysFor(h.n))
 		h.store(h.dv, operandV, h.head, 0, h.keysFor(h.n))

@@ -7,10 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// The mask of attention is an input (B, 1 or heads, 1 or L, S) that is added to the scores. A sequence of
-// variable length uses its first rows and columns.
+// An attention mask is an input of shape (B, 1 or heads, 1 or L, S) that is added to the scores, where L is the number
+// of queries and S the number of keys. A sequence that is shorter than the maximum length uses only the leading rows
+// and columns of the mask.
 
-// fitMask checks the last input, and takes its shape.
+// fitMask checks the shape of the attention mask, which is the layer's last input, and stores it in l.
 func (l *SDPA) fitMask(s *Site) bool {
 	shape := s.In[l.maskInput()].Shape
 	switch {
@@ -31,12 +32,13 @@ func (l SDPA) maskInput() int {
 	return operandV + 1
 }
 
-// maskAt returns where the row of a query begins in the mask.
+// maskAt returns the offset in the attention mask of the row for the given head and query.
 func (h *sdpaHead) maskAt(head, query int) int {
 	return ((h.row*h.masks+min(head, h.masks-1))*h.maskRows + min(query, h.maskRows-1)) * h.keys
 }
 
-// maskRun returns the number of consecutive elements that the mask shares with the scores (m, seen).
+// maskRun returns how many elements of an (m, seen) score matrix can be combined with the mask in one contiguous
+// operation. That is the whole matrix if the mask has the same layout, and one row otherwise.
 func (h *sdpaHead) maskRun(m, seen int) int {
 	if h.maskRows > 1 && seen == h.keys {
 		return m * seen
@@ -44,8 +46,8 @@ func (h *sdpaHead) maskRun(m, seen int) int {
 	return seen
 }
 
-// maskedSoftmax adds the mask to the scores (m, keys) of the queries and keys from query and key on, and
-// turns them into probabilities. Those of a query that sees no key are 0.
+// maskedSoftmax adds the attention mask to a score matrix with m rows, and applies softmax in place. query and key are
+// the positions of the matrix's first row and first column. If all keys of a query are masked, its probabilities are 0.
 func (h *sdpaHead) maskedSoftmax(scores []float32, head, query, key, m int) {
 	seen, prefix, mask := len(scores)/m, h.endKey(query)-key, h.x[h.maskInput()]
 	for i, n := 0, h.maskRun(m, seen); i*n < len(scores); i++ {
@@ -55,7 +57,8 @@ func (h *sdpaHead) maskedSoftmax(scores []float32, head, query, key, m int) {
 	var blind [QueryBlock]bool
 	for i := range m {
 		row := scores[i*seen:][:min(prefix+i, seen)]
-		// Most queries see their own position or the first, which ends the search at once.
+		// Find the queries whose keys are all masked. Most queries can see their own position or the first key, so
+		// checking those first avoids a scan of the row.
 		blind[i] = !isVisible(row[min(query+i-key, len(row)-1)]) && !slices.ContainsFunc(row, isVisible)
 	}
 	h.eng.RowSoftmaxPrefix(scores, scores, m, seen, prefix)
@@ -66,10 +69,11 @@ func (h *sdpaHead) maskedSoftmax(scores []float32, head, query, key, m int) {
 	}
 }
 
-// isVisible is true for NaN, which must reach the loss.
+// isVisible reports whether a score is not masked out with -Inf. NaN counts as visible, so that it propagates to the
+// loss instead of being hidden.
 func isVisible(score float32) bool { return !(score < -math.MaxFloat32) }
 
-// addMaskGradient adds the gradient of the scores to that of the mask.
+// addMaskGradient adds the gradient of the scores to the gradient of the attention mask.
 func (h *sdpaHead) addMaskGradient(dscores []float32, head, query, key, m int) {
 	for i, n := 0, h.maskRun(m, len(dscores)/m); i*n < len(dscores); i++ {
 		sums := h.dx[h.maskInput()][h.maskAt(head, query+i)+key:][:n]
@@ -77,7 +81,8 @@ func (h *sdpaHead) addMaskGradient(dscores []float32, head, query, key, m int) {
 	}
 }
 
-// clearMaskGradient clears the part of the gradient to which this key and value head is the first to add.
+// clearMaskGradient zeroes the mask gradient of the query heads that share this key/value head. If all heads share one
+// mask, only the first head clears it.
 func (h *sdpaHead) clearMaskGradient() {
 	for head := h.head * h.group(); head < min((h.head+1)*h.group(), h.masks); head++ {
 		clear(h.dx[h.maskInput()][h.maskAt(head, 0):][:h.maskRows*h.keys])

@@ -2,25 +2,28 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// sdpaSplit divides each key and value head among several tasks, if there are too few heads for the threads.
-// Every task loads the keys and values for itself.
+// sdpaSplit parallelizes attention when there are too few key/value heads to keep all threads busy. It splits each head
+// into several tasks, and every task loads its own copy of the keys and values.
 //
-// In the forward pass, blocks of queries are independent. In the backward pass they all add to dK and dV, in a fixed
-// order. So that pass takes a few blocks of each head at a time, in two stages:
+// In the forward pass, the query blocks are independent. In the backward pass they all accumulate into dK and dV, which
+// must happen in a fixed order. The backward pass therefore works in rounds. Each round takes a few query blocks of
+// each head through two stages:
 //
-//	queries   a task has one block. It computes dQ, and leaves P, dS and Q in shared memory
-//	keys      a task has some keys. It adds what these blocks give to their dK and dV
+//	queries   Each task takes one block. It computes dQ, and leaves P, dS and Q in shared memory.
+//	keys      Each task takes a range of keys. It adds the contributions of the round's blocks to their dK and dV.
 //
-// The shared memory is about as large as the scratch memory that the threads leave untouched in such a pass.
-// Plan.ThreadMemory does not count it, so that is up to half too low if other passes are not split.
+// The shared memory is about as large as the per-thread scratch memory that such a pass leaves untouched, so
+// Plan.ThreadMemory does not count it. If other passes are not split and do use that scratch memory, the estimate can
+// be too low by up to half.
 type sdpaSplit struct {
 	b       *sdpaBatch
-	longest int // of the records
-	cuts    int // tasks of a head
+	longest int // longest is the length of the longest record.
+	cuts    int // cuts is the number of tasks per head.
 	stage   sdpaStage
-	first   int       // the first block of the present ones
-	last    bool      // no further ones follow
-	shared  []float32 // for each head: dK and dV, then P, dS and Q of each present block
+	first   int  // first is the first query block of the current round.
+	last    bool // last means that the current round is the final one.
+	// shared holds, for each head, dK and dV followed by P, dS and Q of each query block in the current round.
+	shared []float32
 }
 
 type sdpaStage int
@@ -31,24 +34,27 @@ const (
 	stageKeys
 )
 
-// choose reports whether a pass should be split, and prepares that.
+// choose reports whether the heads of this pass should be split among several threads, and sets the number of tasks per
+// head.
 func (s *sdpaSplit) choose(b *sdpaBatch, longest int) bool {
 	heads, threads := max(b.p.Rows()*b.kvHeads, 1), b.p.Engine().Threads()
 	s.b, s.longest, s.cuts = b, longest, threads/heads
 	switch {
 	case b.p.v.Cache != nil, b.biased && b.dx[biasInput] != nil, b.masks > 0 && b.dx[b.maskInput()] != nil:
-		return false // blocks write to the same memory
-	case b.dy == nil && heads < 4*threads && heads%threads != 0: // the last round would leave threads idle
+		return false // Different query blocks would write to the same memory, so they cannot run in parallel.
+	// The last batch of heads would leave threads idle, so split the heads into smaller tasks.
+	case b.dy == nil && heads < 4*threads && heads%threads != 0:
 		s.cuts = (2*threads + heads - 1) / heads
 	}
 	s.cuts = min(s.cuts, s.blocks())
 	return s.cuts > 1
 }
 
-// blocks returns the number of blocks of a head in the longest record.
+// blocks returns the number of query blocks per key/value head in the longest record.
 func (s *sdpaSplit) blocks() int { return (s.longest + QueryBlock - 1) / QueryBlock * s.b.group() }
 
-// run computes the pass, whose forward direction has some multiply-adds.
+// run computes the forward or backward pass with split heads. work is the estimated number of multiply-adds in the
+// forward pass.
 func (s *sdpaSplit) run(work int) {
 	eng, heads := s.b.p.Engine(), s.b.p.Rows()*s.b.kvHeads
 	if s.stage, s.first = stageForward, 0; s.b.dy == nil {
@@ -66,13 +72,14 @@ func (s *sdpaSplit) run(work int) {
 	}
 }
 
-// headSize returns the number of shared elements of a head.
+// headSize returns the number of elements that one key/value head occupies in s.shared.
 func (s *sdpaSplit) headSize() int {
 	keys, block, scores, _ := s.b.Scratch(s.longest, 0)
 	return 2*keys + s.cuts*(block+2*scores)
 }
 
-// share makes h, which is head i of the batch, use the shared memory of one of the present blocks.
+// share points the buffers of h at the shared memory. i is the index of the head in the batch, and present is the index
+// of the query block within the current round.
 func (s *sdpaSplit) share(h *sdpaHead, i, present int) {
 	keys, block, scores, _ := s.b.Scratch(s.longest, 0)
 	head := s.shared[i*s.headSize():]
@@ -104,7 +111,9 @@ func (s *sdpaSplit) Run(eng *tensor.Engine, task int) {
 	}
 }
 
-// addToKeys is a task of stageKeys for head i of the batch. It takes every cuts-th run of keys, since causal blocks see only the first.
+// addToKeys runs one task of stageKeys: it accumulates the key and value gradients for a part of the keys of head i.
+// The tasks take interleaved ranges of keys to balance the load, because causal query blocks attend only to the earlier
+// keys.
 func (s *sdpaSplit) addToKeys(h *sdpaHead, i, cut int) {
 	keys, w := h.keysFor(h.n), h.width
 	step := min((keys+s.cuts*keyAlignment-1)/(s.cuts*keyAlignment)*keyAlignment, QueryBlock)
@@ -125,7 +134,7 @@ func (s *sdpaSplit) addToKeys(h *sdpaHead, i, cut int) {
 	}
 }
 
-// Traffic returns the bytes of the present stage: see tensor.Engine.Traffic.
+// Traffic returns the number of bytes that the current stage moves, for the estimate in tensor.Engine.Traffic.
 func (s *sdpaSplit) Traffic() int {
 	b := s.b
 	positions := b.start(b.p.Rows())

@@ -2,14 +2,15 @@ package layer
 
 import "cmp"
 
-// keyAlignment divides the position of the first key of every block of queries. A key then adds to
-// the same partial sum of the softmax in any block, so that a KV cache changes no bit.
+// keyAlignment is the alignment of the first key that a query block attends to. With aligned starts, a key always lands
+// in the same partial sum of the softmax, whichever block reads it. Results with and without a KV cache are therefore
+// bit-identical.
 const keyAlignment = 16
 
-// reach returns the largest distance between a query and a key that it sees.
+// reach returns the largest distance at which a query attends to a key.
 func (l SDPA) reach() int { return cmp.Or(l.window, max(l.Steps, l.keys)) - 1 }
 
-// span returns how many keys some consecutive queries see at most.
+// span returns the largest number of keys that the given number of consecutive queries can attend to.
 func (l SDPA) span(queries int) int {
 	if l.Causal {
 		return min(queries+l.reach(), l.keys)
@@ -20,12 +21,14 @@ func (l SDPA) span(queries int) int {
 // blockKeys returns the largest number of keys that a block of queries is multiplied by.
 func (l SDPA) blockKeys() int { return l.span(QueryBlock + keyAlignment) }
 
-// firstKey returns the first key of a block that begins with a query.
+// firstKey returns the position of the first key to load for a query block that starts at position query. The result is
+// rounded down to a multiple of keyAlignment.
 func (l SDPA) firstKey(query int) int {
 	return max(query-l.reach(), 0) / keyAlignment * keyAlignment
 }
 
-// endKey returns the position behind the last key that a query sees in a record without an end.
+// endKey returns the position just after the last key that a query attends to. It does not limit the result to the
+// length of the record.
 func (l SDPA) endKey(query int) int {
 	if l.Causal {
 		return query + 1
@@ -33,19 +36,19 @@ func (l SDPA) endKey(query int) int {
 	return query + l.reach() + 1
 }
 
-// Seen returns about how many keys a query sees on average, in a record that fills a fraction of the
-// maximum length. The result is a fraction of the number that Fitted.MACs counts.
+// Seen estimates the fraction of Fitted.MACs that applies to an average query, if records have fill times the maximum
+// length. It is the average number of keys that a query attends to, divided by the largest possible number.
 func (l SDPA) Seen(fill float64) float64 {
 	length, most := float64(fill*float64(l.keys)), float64(l.span(1))
 	keys := min(length, most)
 	if l.Causal && length > 0 {
-		keys -= keys * keys / (2 * length) // the first queries see fewer
+		keys -= keys * keys / (2 * length) // In causal attention, the first queries attend to fewer keys.
 	}
 	return keys / most
 }
 
-// The KV cache of a head holds the keys (W, ld) and then the values (ld, W) of the positions from
-// firstKey(past) on. It has room for one block of further positions.
+// The KV cache of a head holds the transposed keys (W, ld), followed by the values (ld, W). It starts at position
+// firstKey(past), and has enough spare capacity for one more block of positions.
 
 // Resized implements Resizer.
 func (l SDPA) Resized(cache []float32, positions int) []float32 {
@@ -61,14 +64,15 @@ func (l SDPA) Resized(cache []float32, positions int) []float32 {
 	return resized
 }
 
-// cache returns the transposed keys and the values in the KV cache.
+// cache returns this head's transposed keys and its values in the KV cache.
 func (h *sdpaHead) cache() (kT, v []float32) {
 	size := len(h.p.v.Cache) / h.kvHeads
 	both := h.p.v.Cache[h.head*size:][:size]
 	return both[:size/2], both[size/2:]
 }
 
-// remember appends the keys and values to those in the KV cache, and makes the head attend to all.
+// remember appends the new keys and values to the KV cache. It then points h at the cache, so that the queries attend
+// to the earlier positions too.
 func (h *sdpaHead) remember() {
 	kT, v := h.cache()
 	h.ld, h.base = len(kT)/h.width, h.firstKey(h.past)
@@ -82,7 +86,7 @@ func (h *sdpaHead) remember() {
 	h.kT, h.v = kT, v
 }
 
-// evict removes the positions from the KV cache that no later query sees.
+// evict drops the positions from the KV cache that have left the sliding window, since no later query attends to them.
 func (h *sdpaHead) evict() {
 	from, to := h.firstKey(h.past+h.n)-h.base, h.past+h.n-h.base
 	if from == 0 {

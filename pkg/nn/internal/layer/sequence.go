@@ -6,15 +6,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// SequenceMode says how a layer treats inputs of variable length. Such values are packed: the
-// positions of all records follow each other without padding, and Pass.Offsets separates them.
+// SequenceMode specifies how a layer handles inputs of variable length. Such inputs are packed: the positions of all
+// records are stored one after another without padding, and [Pass.Offsets] gives the record boundaries.
 type SequenceMode int
 
 const (
-	// FixedLength layers refuse inputs of variable length.
+	// FixedLength layers reject inputs of variable length.
 	FixedLength SequenceMode = iota
-	// PerPosition layers treat every position as a record of its own: Pass.Rows and Pass.Lane
-	// count positions, and the sizes in Fitted, except Out, are per position.
+	// PerPosition layers treat every position as a separate record. Pass.Rows and Pass.Lane then count positions, and
+	// all sizes in Fitted except Out are per position.
 	PerPosition
 	// KeepsLength layers read whole sequences and return sequences of the same lengths.
 	KeepsLength
@@ -22,8 +22,8 @@ const (
 	PoolsLength
 )
 
-// Positionwise returns a kind that also accepts inputs of variable length, by applying the layer
-// to every position as if that were a record. It suits layers that never mix positions.
+// Positionwise wraps the layer kind k so that it also accepts inputs of variable length. The layer is then applied to
+// every position as if it were a separate record. Use it for layers that never mix positions.
 func Positionwise(k LayerKind) LayerKind {
 	fit := k.Fit
 	k.Fit = func(s *Site) Fitted {
@@ -53,13 +53,14 @@ func positionwise(kinds ...LayerKind) []LayerKind {
 	return kinds
 }
 
-// variable reports whether an input has a variable length.
+// variable reports whether any of the layer's inputs has a variable length.
 func (s *Site) variable() bool {
 	return slices.ContainsFunc(s.In, func(v record.Value) bool { return v.Variable })
 }
 
-// axis reads the field of a layer that works along one axis of inputs with a number of axes.
-// Where the layer is fitted to single positions, it does not see the first axis.
+// axis returns the layer's "axis" field as an index into an input with the given number of axes, where -1 selects the
+// last axis. A layer that is applied to each position separately does not see the position axis, so its index is one
+// lower.
 func (s *Site) axis(kind string, axes int) int {
 	axis := s.Int("axis")
 	switch {
@@ -74,8 +75,8 @@ func (s *Site) axis(kind string, axes int) int {
 	return axis - 1
 }
 
-// span returns the first position of record r in the first input, and its length. A fixed length is the
-// case in which all records have the same.
+// span returns the first position and the length of record r in the first input. It works for both fixed and variable
+// lengths.
 func (p *Pass) span(r int) (start, n int) {
 	if offsets := p.v.Offsets; offsets != nil {
 		return offsets[r], offsets[r+1] - offsets[r]
@@ -83,11 +84,12 @@ func (p *Pass) span(r int) (start, n int) {
 	return r * p.v.Node.Steps, p.v.Node.Steps
 }
 
-// positions returns the number of positions in the first input.
+// positions returns the total number of sequence positions in the first input, over all records.
 func (p *Pass) positions() int {
 	start, n := p.span(p.Rows() - 1)
 	return start + n
 }
 
-// Resize returns the lengths of a layer's output for some lengths of its input, or nil if they are the same.
+// Resize returns a function that maps the sequence lengths of a layer's input to the lengths of its output. It returns
+// nil if the layer does not change the lengths.
 func Resize(f *Fitted) func(lengths []int) []int { return f.resize }

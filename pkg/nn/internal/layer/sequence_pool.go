@@ -11,7 +11,7 @@ import (
 type sequencePool struct {
 	kind string
 	dim  int
-	skip int // first positions
+	skip int // skip is the number of leading positions that are left out, such as a prompt.
 }
 
 func sequencePoolKind() LayerKind {
@@ -32,13 +32,13 @@ func sequencePoolKind() LayerKind {
 func (l sequencePool) fitted() Fitted {
 	f := Fitted{Layer: l, Out: []int{l.dim}, Sequence: PoolsLength}
 	if l.kind == "max" {
-		f.KeepInts = []int{l.dim} // the position of each maximum
+		f.KeepInts = []int{l.dim} // This buffer holds the position of each maximum, for the backward pass.
 	}
 	return f
 }
 
-// pooled returns the part of x that begins with the first position of record r that is pooled,
-// and the number of pooled positions.
+// pooled returns the positions of record r that are pooled, as a slice of x that starts at the first of them, and their
+// count.
 func (l sequencePool) pooled(p *Pass, x []float32, r int) ([]float32, int) {
 	start, n := p.span(r)
 	skip := min(l.skip, n)
@@ -60,14 +60,14 @@ func (l sequencePool) Backward(p *Pass) {
 	}
 }
 
-// poolBatch is a pass through sequencePool as tensor.Tasks, one for each record.
+// poolBatch runs the forward or backward pass of a sequencePool layer as tensor.Tasks, with one task per record.
 type poolBatch struct {
 	sequencePool
 	p    *Pass
 	back bool
 }
 
-// poolWork is the number of multiply-adds that take as long as pooling an element.
+// poolWork is the cost of pooling one element, expressed in multiply-adds.
 const poolWork = 32
 
 func (l sequencePool) run(p *Pass, back bool) {
@@ -76,7 +76,7 @@ func (l sequencePool) run(p *Pass, back bool) {
 	p.Engine().Parallel(b, p.Rows(), poolWork*p.positions()*l.dim)
 }
 
-// Traffic returns the bytes of the sequences: see tensor.Engine.Traffic.
+// Traffic returns the size of the input sequences in bytes, for the estimate in tensor.Engine.Traffic.
 func (b *poolBatch) Traffic() int { return 4 * b.p.positions() * b.dim }
 
 // Run implements tensor.Tasks.
@@ -96,7 +96,8 @@ func (b *poolBatch) Run(eng *tensor.Engine, r int) {
 	}
 }
 
-// mean sums n positions in ascending order.
+// mean sets y, which must start as zeros, to the mean of the first n positions of x. It adds the positions in ascending
+// order.
 func (l sequencePool) mean(eng *tensor.Engine, y, x []float32, n int) {
 	for i := range n {
 		eng.Add(y, y, x[i*l.dim:][:l.dim])
@@ -106,7 +107,8 @@ func (l sequencePool) mean(eng *tensor.Engine, y, x []float32, n int) {
 	}
 }
 
-// max chooses the first of equal numbers, and propagates NaN.
+// max sets y to the maximum of each feature over n positions of x, and argmax to the position of that maximum. Ties go
+// to the first position, and NaN propagates.
 func (l sequencePool) max(y []float32, argmax []int32, x []float32, n int) {
 	for i := range n {
 		for j := range y {
@@ -117,7 +119,7 @@ func (l sequencePool) max(y []float32, argmax []int32, x []float32, n int) {
 	}
 }
 
-// backward computes the gradient of record r.
+// backward computes the input gradient of record r.
 func (l sequencePool) backward(p *Pass, r int) {
 	start, length := p.span(r)
 	clear(p.DX(0)[start*l.dim:][:length*l.dim])

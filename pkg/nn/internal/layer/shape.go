@@ -35,7 +35,7 @@ func fitReshape(s *Site) Fitted {
 		return Fitted{}
 	}
 	out := append([]int(nil), s.Ints("shape")...)
-	free, product := -1, 1.0 // an int could overflow to 0
+	free, product := -1, 1.0 // product is a float, because an int could overflow to 0.
 	for i, d := range out {
 		switch {
 		case d == -1 && free < 0:
@@ -76,7 +76,7 @@ func transposeKind() LayerKind {
 				s.Fail("", "transpose works on two axes, but its input is %s", shapes.String(in))
 				return Fitted{}
 			}
-			if s.variable() { // see FitMarked
+			if s.variable() { // Variable-length sequences are not moved in memory. FitMarked only marks them as transposed.
 				return Fitted{Alias: true, Out: in, Sequence: PerPosition}
 			}
 			return s.compose(s.operand().Transpose(1, 0))

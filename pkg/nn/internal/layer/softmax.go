@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// softmax computes y = exp(x) / sum(exp(x)) over the last axis. At the end of a network
-// with the loss cross_entropy it is part of the loss, which reads x.
+// softmax computes y = exp(x) / sum(exp(x)) over the last axis. If it is the last layer and the loss is cross_entropy,
+// it is fused into the loss, which then reads the logits x directly.
 type softmax struct{ composition }
 
 func softmaxKind() LayerKind {
@@ -24,8 +24,8 @@ func softmaxKind() LayerKind {
 	}
 }
 
-// lastAxis returns the shape of the only input, the length of its last axis, and how many
-// rows of that length a record has.
+// lastAxis checks that the layer has one numeric input with at least one axis. It returns the input's shape, the length
+// of its last axis, and the number of rows of that length in a record.
 func (s *Site) lastAxis(kind string) (in []int, cols, each int) {
 	in, ok := s.one(kind)
 	if ok && len(in) == 0 {

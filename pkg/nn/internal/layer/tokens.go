@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Tokens exist only in the batch. The layers of this file let a network compute with ids, as float32.
+// Integer tokens exist only as inputs of a network, because all layers output float32. The layers in this file let a
+// network compute with token ids by representing them as float32.
 
 type toNumbers struct{}
 
@@ -37,14 +38,15 @@ func (toNumbers) Forward(p *Pass) {
 
 func (toNumbers) Backward(*Pass) {}
 
-// computedEmbedding is an Embedding of ids that are numbers. They are not known before the forward pass,
-// so the gradient of its table is never sparse.
+// computedEmbedding is an Embedding whose ids are float32 values that other layers computed. The ids are not known
+// before the forward pass, so the gradient of the table is always dense.
 type computedEmbedding struct {
 	Embedding
 	path string
 }
 
-// readComputed turns the fit of an embedding of tokens into one of numbers.
+// readComputed converts f, which was set up as an embedding of tokens, into an embedding that reads its ids from a
+// float32 input.
 func (s *Site) readComputed(l Embedding, f Fitted) Fitted {
 	if n := s.Int("tokens"); n > maxIndices {
 		s.Fail("tokens", "is %d, but numbers are exact for at most %d ids", n, maxIndices)
@@ -53,7 +55,8 @@ func (s *Site) readComputed(l Embedding, f Fitted) Fitted {
 	return f
 }
 
-// Forward fails the step if a number is not an id. The output is then NaN, for callers that cannot fail.
+// Forward looks up the vector of each id. If an input value is not a valid id, it fails the step. It then also fills
+// the output with NaN, for callers that cannot return an error.
 func (l computedEmbedding) Forward(p *Pass) {
 	ids, x, tokens := p.KeepInts(0), p.X(0)[max(l.Column, 0):], l.size/l.dim
 	for i := range ids {

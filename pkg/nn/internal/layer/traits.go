@@ -2,78 +2,88 @@ package layer
 
 // Fuser is a layer that can apply an activation to its own output.
 type Fuser interface {
-	// Fuse returns a copy of the layer that ends with the activation.
+	// Fuse returns a copy of the layer that applies the activation a to its output.
 	Fuse(a Activation) Layer
 }
 
-// FullFuser is a Fuser that, if it is trained, also takes activations whose derivative follows from
-// their input, which it recomputes.
+// FullFuser is a [Fuser] that can also fuse activations whose derivative needs the activation's input. The layer
+// recomputes that input in the backward pass. This works only while the layer is being trained.
 type FullFuser interface{ FusesAll() }
 
-// Plusser is a layer that can add a further input, its last, to its output.
+// Plusser is a layer that can fuse an addition, such as a residual connection. It takes one extra input, its last, and
+// adds it to its output.
 type Plusser interface {
-	// Plus returns a copy of the layer that adds its last input and ends with an
-	// activation, or nil if that is not possible.
+	// Plus returns a copy of the layer that adds its last input and then applies the activation a. It returns nil if
+	// the layer cannot do that.
 	Plus(a Activation) Layer
 }
 
-// Passer is a layer that can leave the gradient with respect to some inputs in DY. Their DX
-// is then DY itself.
+// Passer is a layer that can leave the gradient of an input in the DY buffer, which saves a copy. If Passes returns
+// true for an input, that input's DX may be the same memory as DY.
 type Passer interface{ Passes(input int) bool }
 
-// Keeper is a layer whose Backward does not change DY.
+// Keeper is a layer that can report that its Backward method leaves the output gradient DY unchanged.
 type Keeper interface{ KeepsDY() bool }
 
-// Adder is a layer that can add its gradients to those already in DX: see Pass.adds.
+// Adder is a layer that can add its input gradients to the values already in DX, instead of overwriting them. Pass.adds
+// reports when it must do so.
 type Adder interface{ Adds() bool }
 
-// Postponer is a layer that can compute the gradient of its weights after Backward has returned.
-// The rest of the backward pass does not need that gradient, so it can fill the time in which
-// the next layer waits for an exchange between the ranks:
+// Postponer is a layer that can compute its weight gradient after Backward has returned. The rest of the backward pass
+// does not depend on that gradient. Computing it later therefore fills the time that the next layer spends waiting for
+// an all-reduce:
 //
 //	rank   |- conv: dx -|- norm: sums -|- conv: dw ---|- norm: dx -|
 //	ring                               |- exchange -|
 //
-// The layer's X and DY keep their memory until then. No bit changes.
+// The layer's X and DY stay valid until then. Postponing does not change the results.
 type Postponer interface {
 	// BackwardWeights adds to the gradient of the weights. It reads only X and DY.
 	BackwardWeights(p *Pass)
 }
 
-// Incremental is a layer over sequences that can continue one at Pass.past.
+// Incremental is a sequence layer that supports incremental decoding. It can process further positions of a sequence,
+// given a cache of the earlier positions.
 type Incremental interface {
-	// Continues reports whether it can with its settings.
+	// Continues reports whether the layer's settings allow incremental decoding.
 	Continues() bool
-	// CacheSize returns the number of elements that the layer keeps of earlier positions.
+	// CacheSize returns the number of elements that the layer caches about earlier positions.
 	CacheSize() int
 }
 
-// Resizer is an Incremental layer that also works with a cache for fewer positions than the model can read.
+// Resizer is an [Incremental] layer whose cache may be sized for fewer positions than the model's maximum sequence
+// length.
 type Resizer interface {
-	// Resized returns a copy of a cache with room for a number of positions, which includes those that it holds.
+	// Resized returns a copy of cache with capacity for the given total number of positions, including the positions
+	// that it already holds.
 	Resized(cache []float32, positions int) []float32
 }
 
-// Follower is a layer over images that computes in either layout, the same for its inputs and its output.
+// Follower is an image layer that works in both channels-first and channels-last layout. Its output has the same layout
+// as its inputs.
 type Follower interface {
-	// ChannelsLast returns a copy of the layer for channels-last images, or nil if there is none.
+	// ChannelsLast returns a copy of the layer for channels-last images, or nil if the layer does not support them.
 	ChannelsLast() Layer
 }
 
-// Converter is a layer over images whose input and output may differ in their layouts.
+// Converter is an image layer that can read one memory layout (channels-first or channels-last) and write the other.
 type Converter interface {
-	// Layouts returns a copy of the layer whose input, output or both are channels-last.
+	// Layouts returns a copy of the layer whose input is channels-last if inLast is set, and whose output is
+	// channels-last if outLast is set.
 	Layouts(inLast, outLast bool) Layer
 	// Prefers returns the layouts in which the layer is fastest.
 	Prefers() Preference
 }
 
-// Preference says which layouts a Converter prefers.
+// Preference identifies the memory layout in which a [Converter] is fastest.
 type Preference int
 
-// The preferences.
+// These are the layouts that a Converter can prefer.
 const (
-	PrefersPlanes Preference = iota // its kernels read planes, or are as fast with them
-	PrefersSame                     // one layout for its input and its output
+	// PrefersPlanes means that the layer's kernels need channels-first data, or are just as fast with it.
+	PrefersPlanes Preference = iota
+	// PrefersSame means that either layout is fine if the input and the output use the same one.
+	PrefersSame
+	// PrefersLast means that the layer is fastest with channels-last data.
 	PrefersLast
 )

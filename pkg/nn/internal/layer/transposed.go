@@ -2,12 +2,13 @@ package layer
 
 import "slices"
 
-// A packed sequence is stored as (positions, features). Networks for fixed lengths transpose it to
-// (channels, length) for conv1d and global pooling. So that they mean the same for a variable
-// length, transpose moves nothing there: it marks the value, and only the layers that do not
-// depend on the stored order, or that know the mark, may read it.
+// A sequence of variable length is always stored as (positions, features). Networks for fixed lengths transpose such
+// data to (channels, length) before conv1d and global pooling. To let the same network definition work for variable
+// lengths, transpose does not move any data there. It only marks the value as transposed. A marked value may be read
+// only by layers that do not depend on the memory order, or that understand the mark.
 
-// FitMarked fits a layer, of whose inputs Place.Transposed are marked, and reports whether its output is.
+// FitMarked sets up a layer of kind k at site s, and checks that it can read any inputs that are variable-length
+// sequences marked as transposed. It also reports whether the layer's output carries that mark.
 func FitMarked(s *Site, k LayerKind) (f Fitted, transposed bool) {
 	switch {
 	case s.at.Transposed == 0:
@@ -24,7 +25,7 @@ func FitMarked(s *Site, k LayerKind) (f Fitted, transposed bool) {
 	return f, s.at.Transposed > 0 && f.Sequence != PoolsLength
 }
 
-// readsTransposed reports whether a kind of layer accepts marked values.
+// readsTransposed reports whether a kind of layer accepts variable-length sequences that are marked as transposed.
 func readsTransposed(kind string) bool {
 	elementwise := func(k LayerKind) bool { return k.Name == kind && kind != "softmax" && kind != "log_softmax" }
 	return slices.ContainsFunc(ActivationKinds(), elementwise) ||

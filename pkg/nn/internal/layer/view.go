@@ -6,29 +6,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// View is what a Pass shows. The executor fills it in before each call of a layer.
+// View holds the data behind a [Pass]. The executor fills it in before each call of a layer.
 type View struct {
 	Engine *tensor.Engine
 	Room   *Room
 	Node   *Node
 	Batch  *record.Batch
-	Rows   int   // records, or positions for a layer that is applied to each
-	Bounds []int // Batch.Rows, in the same unit
-	Nth    int   // number of earlier passes of the network in this step
+	Rows   int   // Rows is the number of records, or of positions if the layer is applied to each position separately.
+	Bounds []int // Bounds holds the lane boundaries, in the same unit as Rows.
+	Nth    int   // Nth is the number of times that the network has already run in this step.
 
-	Training, Draws, Back  bool
-	Mixed                  bool // the products with the weights are in mixed precision
-	MixedLanes             bool // so is the gradient of a dense matrix
-	MixedInt8              bool // so are those with int8 weights
-	FirstOnly              bool // a dense layer computes only the first position of each record
-	MayPostpone, Postponed bool // see Postponer
+	Training, Draws, Back bool
+	Mixed                 bool // Mixed means that products with the weights use mixed precision.
+	MixedLanes            bool // MixedLanes means that the gradient of a dense weight matrix also uses mixed precision.
+	MixedInt8             bool // MixedInt8 means that products with int8 weights use mixed precision.
+	FirstOnly             bool // FirstOnly means that a dense layer computes only the first position of each record.
+	// MayPostpone allows a Postponer to delay its weight gradient. Postponed records that the layer did so.
+	MayPostpone, Postponed bool
 
 	Y, DY   []float32
-	Tokens  []int32 // of the first input
-	Offsets []int   // of the first input; nil if its length is fixed
+	Tokens  []int32 // Tokens holds the token ids of the first input.
+	Offsets []int   // Offsets holds the record boundaries of the first input. It is nil if that input has a fixed length.
 	Losses  []float32
 
-	// The tensors of the whole model. Grads is nil if they must not change.
+	// These fields hold the tensors of the whole model. Grads is nil if the pass must not change the parameter
+	// gradients.
 	Values, Buffers [][]float32
 	BF16            [][]uint16
 	Int8            []*tensor.Int8Matrix
@@ -36,46 +38,47 @@ type View struct {
 	Packed          []*tensor.Packed
 	Grads           []tensor.Grad
 
-	Words  []int32   // those of the layer in lane 0, and what follows
-	Stride int       // from one lane's words to the next
-	Pooled []float64 // see Fitted.pooled; only in training
+	Words  []int32   // Words holds the per-lane statistics of the step, starting at this layer's words in lane 0.
+	Stride int       // Stride is the distance in Words from one lane to the next.
+	Pooled []float64 // Pooled holds the global batch statistics that the layer keeps for Commit. It is set only in training.
 
-	Past  int       // positions before the first, which are in the cache
-	Cache []float32 // nil without a KVCache
+	Past  int       // Past is the number of earlier positions in the KV cache.
+	Cache []float32 // Cache is the layer's part of the KV cache, or nil if there is no cache.
 
-	Shared []int32                   // (V, words), for exchanges within the layer
-	Share  func(words []int32) error // sums words over all ranks; nil if there is one
-	Err    *error                    // the first of the step
+	Shared []int32                   // Shared is the buffer for all-reduces inside the layer, with the shape (lanes, words).
+	Share  func(words []int32) error // Share sums words over all workers, in place. It is nil if there is only one worker.
+	Err    *error                    // Err points to the first error of the step.
 }
 
-// ViewOf returns the view of a pass.
+// ViewOf returns the View behind p, so that other internal packages can access its fields.
 func ViewOf(p *Pass) *View { return &p.v }
 
 // Node holds the buffers of one layer.
 type Node struct {
 	Fitted          *Fitted
-	Number          int   // in the plan
-	Steps           int   // the first axis of the first input
-	Params, Buffers []int // indices of the model's tensors
+	Number          int   // Number is the index of the layer in the network's plan.
+	Steps           int   // Steps is the length of the first axis of the first input.
+	Params, Buffers []int // Params and Buffers hold the indices of the layer's tensors in View.Values and View.Buffers.
 
 	X, DX           [][]float32 // per input
-	Adds            []bool      // per input: see Adder
+	Adds            []bool      // Adds[i] means that DX[i] already holds a gradient, to which the layer must add.
 	Keep, KeepLanes [][]float32
 	KeepInts        [][]int32
-	Scratch         [2][]float32 // forward, backward
+	Scratch         [2][]float32 // Scratch holds one buffer for the forward pass and one for the backward pass.
 }
 
-// Room holds what the layers of an executor share.
+// Room holds the settings and the reusable memory that all layers of an executor share.
 type Room struct {
 	Seed     uint64
 	Lanes    int
 	Arena    *tensor.Arena
 	Work     []float32
 	LaneRows []int
-	Offsets  []int // memory for View.Offsets
-	// Kept is what a loss keeps from batch to batch.
+	Offsets  []int // Offsets is the backing memory for View.Offsets.
+	// Kept holds buffers that a loss allocates on first use and reuses for later batches.
 	Kept any
-	// WatchInput, unless it is nil, sees the rows that a forward pass multiplies by a matrix of the model.
+	// WatchInput, if not nil, is called with the input rows whenever a forward pass multiplies them by the weight
+	// matrix with the index param.
 	WatchInput func(param int, rows []float32)
 
 	packed     tensor.Packed
@@ -89,10 +92,11 @@ type Room struct {
 	laneTerms  laneTermsBatch
 	terms      termsBatch
 	causalConv causalConvBatch
-	none       tensor.Grad // kernels skip it
+	none       tensor.Grad // none is an empty gradient accumulator, which the kernels skip.
 }
 
-// NewFrame returns an empty frame for a composition, with the memory of Work.
+// NewFrame returns an empty autodiff frame that uses Room.Work as its temporary memory. Each call resets and returns
+// the same frame.
 func (v *View) NewFrame() *autodiff.Frame {
 	v.Room.frame.Reset(v.Engine, v.Room.Work)
 	return &v.Room.frame
