@@ -7,75 +7,82 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Loss is the function that training minimizes. It works on rows: a record has Rows() of
-// them, one for each position with a target.
+// Loss is the function that training minimizes. It is computed per row. A record has one row for each position that has
+// a target.
 type Loss interface {
-	// Rows returns the number of rows per record, Count the number of terms in the loss
-	// of one row. The loss of a batch is the weighted sum over its rows, divided by the
-	// weighted sum of Count.
+	// Rows returns the number of rows per record, and Count returns the number of terms in the loss of one row. The
+	// loss of a batch is the weighted sum over its rows, divided by the weighted sum of Count.
 	Rows() int
 	Count() int
-	// Compute fills p.Loss and, unless it is nil, p.DX with the derivative of the sum of
-	// p.Loss with respect to p.X. It may scale p.Weight, which is applied later, and set
-	// p.Counts to 0 for rows without a target.
+	// Compute writes the loss of each row to p.Loss. If p.DX is not nil, it also writes the gradient of the summed
+	// losses with respect to p.X there. Compute may scale p.Weight, which the caller applies afterwards. It may also
+	// set p.Counts to 0 for rows that have no target.
 	Compute(p *LossPass)
 }
 
-// LossPass is a loss function's view of a batch with n = records * Rows() rows.
+// LossPass holds the inputs and results of a loss function for one batch. The batch has n rows, where n is the number
+// of records times Loss.Rows().
 type LossPass struct {
 	*layer.Pass
 	X      []float32 // (n, columns), output of the network
-	DX     []float32 // like X; nil when only the loss is wanted
+	DX     []float32 // DX receives the gradient of X. It is nil if only the loss is needed.
 	Loss   []float32 // (n), not weighted
 	Weight []float32 // (n), the weights of the records; 1 without weights
-	Counts []float32 // (n), like Weight, for the metrics
-	// Classes or Y is the target. Shares and Others are as in Batch.
+	Counts []float32 // Counts holds the weight of each row in the metrics. It starts as a copy of Weight.
+	// Classes holds the targets of classification, and Y holds the targets of regression. Shares and Others describe
+	// mixup, as in Batch.
 	Classes []int32
 	Y       []float32
 	Shares  []float32
 	Others  []int32
-	// Scratch is as large as X, except for cross_entropy, which needs none. Work is as large as
-	// the loss asks. Both are valid during Compute.
+	// Scratch and Work are temporary buffers that are valid during Compute. Scratch is as large as X, except for
+	// cross_entropy, which does not need it. Work has the size that the loss requests with its Work method.
 	Scratch []float32
 	Work    []float64
 
-	divisors []float32 // (n), factors of Count; nil unless the loss is Raw
+	// divisors holds a factor per row by which Loss.Count is multiplied in the denominator of the batch loss. It is nil
+	// unless the loss is Raw.
+	divisors []float32
 }
 
-// ClassWeigher is a loss that multiplies the weight of a row by that of its class.
+// ClassWeigher is a loss with class weights. It multiplies the weight of each row by the weight of the row's target
+// class.
 type ClassWeigher interface {
 	Weigh(class int32) float32
 }
 
 // Estimator is a loss that reads several outputs for each number of the target.
 type Estimator interface {
-	// Estimates makes the metrics of a batch read one of them. scratch is as large as the outputs.
+	// Estimates selects one point estimate for each target number from the outputs, and stores those in b for the
+	// metrics. scratch is as large as the outputs.
 	Estimates(b *metric.Batch, scratch []float32)
 }
 
-// Worker is a loss that needs LossPass.Work.
+// Worker is a loss that needs the temporary buffer LossPass.Work. Its Work method returns the required number of
+// elements.
 type Worker interface {
 	Work() int
 }
 
-// Gatherer is a loss for which the ranks gather the global batch. Its Compute also runs on a rank without records,
-// and weights the gradient itself.
+// Gatherer is a loss that depends on the whole global batch, which the workers therefore gather inside Compute. Compute
+// is called even on a worker that has no records, and must apply the row weights to the gradient itself.
 type Gatherer interface {
-	// Values counts the numbers that it keeps.
+	// Values returns the number of 32-bit values that the loss allocates for the global batch, for memory estimates.
 	Values(lanes int) float64
 }
 
 type lossKind struct {
 	schema.Entry
-	// Contains reports whether an activation is part of the loss. At the end of the
-	// network it is then skipped in training. nil means that none is.
+	// Contains reports whether the loss already includes the activation l, as cross-entropy includes softmax. If that
+	// activation ends the network, training skips it. Contains is nil if the loss includes no activation.
 	Contains func(l layer.Layer) bool
-	// Mixes means that the loss supports records that are mixtures of two classes.
+	// Mixes means that the loss supports mixup, in which the target of a record is a mixture of two classes.
 	Mixes bool
 	Fit   func(s *LossSite) Loss
 }
 
-// LossSite is the place where a loss or a metric is to be fitted.
+// LossSite holds what is needed to set up a loss or a metric: its fields from the job file, the shape of the network's
+// output, and the target.
 type LossSite struct {
 	schema.Args
 	// Out is the shape of the network's output for one record.
@@ -84,31 +91,34 @@ type LossSite struct {
 	Target record.Target
 
 	at         LossPlace
-	targetName string // by which the layers of a composed loss read their second input
+	targetName string // targetName is the name by which the layers of a custom loss refer to their second input.
 }
 
-// LossPlace is what the plan tells a loss besides the exported fields of LossSite.
+// LossPlace is the part of a [LossSite] that only built-in losses can read. It holds facts about the network and the
+// job.
 type LossPlace struct {
-	Path, Last  string // of the loss, and of the last layer
+	Path, Last  string // Path and Last locate the loss and the network's last layer in the job file, for error messages.
 	Errs        *schema.Errors
 	Features    []record.Feature
-	Towers      []int // with the contrastive loss: the feature that each tower reads
-	LaneRecords int   // the most that a lane has in a step
-	Single      bool  // it is the only loss of a supervised job, so its gradient is divided after the all-reduce
+	Towers      []int // Towers lists the input features that the contrastive loss embeds. The model is applied once to each.
+	LaneRecords int   // LaneRecords is the largest number of records that a lane can have in one step.
+	// Single means that this is the only loss of a supervised job. Its gradient is then normalized after the
+	// all-reduce.
+	Single bool
 }
 
-// NewLossSite returns the site of a loss or a metric.
+// NewLossSite returns the LossSite for a loss or metric with the fields a, the output shape out and the target t.
 func NewLossSite(a schema.Args, out []int, t record.Target, at LossPlace) *LossSite {
 	return &LossSite{Args: a, Out: out, Target: t, at: at, targetName: "target"}
 }
 
-// Fail reports why the loss does not fit.
+// Fail records an error in the configuration of the loss or metric.
 func (s *LossSite) Fail(format string, args ...any) { s.at.Errs.Addf(s.at.Path, format, args...) }
 
-// FailModel reports that the last layer does not fit the loss.
+// FailModel records an error at the network's last layer, for an output that does not match the loss.
 func (s *LossSite) FailModel(format string, args ...any) { s.at.Errs.Addf(s.at.Last, format, args...) }
 
-// WeighGradient multiplies the rows of DX, which may be nil, by their weights.
+// WeighGradient multiplies each row of the gradient p.DX by the weight of that row. p.DX may be nil.
 func WeighGradient(p *LossPass) {
 	cols := len(p.DX) / len(p.Weight)
 	for r, w := range p.Weight {
@@ -118,7 +128,8 @@ func WeighGradient(p *LossPass) {
 	}
 }
 
-// AddLosses adds rows from to to, exclusive, to a weighted loss and its weighted number of terms.
+// AddLosses accumulates the rows in [from, to). It adds their weighted losses to sums[0] and their weighted number of
+// terms to sums[1]. terms is the number of terms per row.
 func AddLosses(p *LossPass, sums []float64, from, to int, terms float64) {
 	for r := from; r < to; r++ {
 		w := float64(p.Weight[r])
@@ -130,7 +141,8 @@ func AddLosses(p *LossPass, sums []float64, from, to int, terms float64) {
 	}
 }
 
-// targetUnit returns Scale or its default.
+// targetUnit returns the factor that converts normalized targets to the units of the data: t.Scale, or 1 if that is not
+// set.
 func targetUnit(t record.Target) float64 {
 	if t.Scale == 0 {
 		return 1

@@ -13,21 +13,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// OfBatch is a composed loss that is any function of the B records of the global batch. It has two stages:
+// OfBatch is a custom loss that can be any function of all B records of the global batch, such as the Dice loss. It has
+// two stages:
 //
-//	features (B, F) = each(output, target)   record by record, on the rank that has it
-//	loss     (1)    = whole(features)        on every rank
+//	features (B, F) = each(output, target)   record by record, on the worker that has the record
+//	loss     (1)    = whole(features)        on every worker
 //
-// Between them the ranks gather the features in one exchange, in the order of the lanes. Each rank then differentiates
-// whole, and keeps the rows of its own records, so no sum depends on who has which lane. Programs have
-// fixed shapes: there is one for each B, or one that reads only the sum of the rows and so fits any B.
+// Between the stages, the workers gather the features of all records in one all-reduce, in lane order. Every worker
+// then differentiates whole and keeps the gradient rows of its own records. No sum therefore depends on which worker
+// computes which lane.
 //
-// Every record reports the loss of its batch, and gets B times its gradient, because the optimizer takes the mean.
+// Compiled programs have fixed shapes, so there is one whole program for each batch size B. Alternatively, a program
+// may read only the sum of the feature rows, and then works for any B.
+//
+// The optimizer averages over the records. To compensate, every record reports the loss of the entire batch, and its
+// gradient is multiplied by B.
 type OfBatch struct {
-	each        *autodiff.Program
-	whole       map[int]*autodiff.Program // by B, or anySize
+	each *autodiff.Program
+	// whole maps a batch size to the program for that size. The key anySize is the fallback for all other sizes.
+	whole       map[int]*autodiff.Program
 	features    int
-	laneRecords int // the most that a lane has in a step
+	laneRecords int // laneRecords is the largest number of records that a lane can have in one step.
 }
 
 const (
@@ -78,7 +84,7 @@ func fitOfBatch(s *LossSite) Loss {
 	return l
 }
 
-// Sizes returns the sizes of the batches for which the loss is defined, or nil if it is for all.
+// Sizes returns the batch sizes for which the loss is defined, or nil if it is defined for every size.
 func (l OfBatch) Sizes() []int {
 	if l.whole[anySize] != nil {
 		return nil
@@ -92,7 +98,7 @@ func (OfBatch) Rows() int { return 1 }
 // Count implements Loss.
 func (OfBatch) Count() int { return 1 }
 
-// FrameWork returns the size of Pass.Work.
+// FrameWork returns the number of elements that the loss needs in Pass.Work.
 func (l OfBatch) FrameWork() int {
 	n := l.each.Work()
 	for _, program := range l.whole {
@@ -101,7 +107,8 @@ func (l OfBatch) FrameWork() int {
 	return n
 }
 
-// laneWords returns the words of a lane in the exchange: its number of records, then their features.
+// laneWords returns the number of int32 words that each lane contributes to the all-reduce: its record count, followed
+// by the features of its records.
 func (l OfBatch) laneWords() int { return 1 + l.laneRecords*l.features }
 
 // Values implements Gatherer.
@@ -109,10 +116,10 @@ func (l OfBatch) Values(lanes int) float64 {
 	return float64(5 * float64(lanes) * float64(l.laneWords()))
 }
 
-// gathered holds the features of all ranks.
+// gathered holds the buffers of an OfBatch loss, including the features gathered from all workers.
 type gathered struct {
-	words   []int32 // (V, laneWords)
-	first   []int   // (V): the first record of a lane
+	words   []int32 // (lanes, laneWords)
+	first   []int   // first holds the index of each lane's first record in the global batch.
 	records int
 
 	own, dOwn  []float32 // (local records, F)
@@ -123,7 +130,7 @@ type gathered struct {
 // Compute implements Gatherer.
 func (l OfBatch) Compute(p *LossPass) {
 	v := layer.ViewOf(p.Pass)
-	if v.Room.Kept == nil { // executors that only predict never need it
+	if v.Room.Kept == nil { // Allocate the buffers on first use, because an executor that only predicts never needs them.
 		lanes, mem := v.Room.Lanes, v.Room.Arena
 		n := lanes * l.laneRecords * l.features
 		v.Room.Kept = &gathered{words: make([]int32, lanes*l.laneWords()), first: make([]int, lanes),
@@ -133,6 +140,7 @@ func (l OfBatch) Compute(p *LossPass) {
 	if *v.Err = cmp.Or(*v.Err, l.check(p)); *v.Err != nil {
 		return
 	}
+	// Compute the features of the local records, and gather the features of all workers.
 	l.each.Forward(g.bindOwn(p))
 	l.write(p, g)
 	if v.Exchange(g.words); *v.Err != nil {
@@ -140,6 +148,8 @@ func (l OfBatch) Compute(p *LossPass) {
 	}
 	switch l.read(g); {
 	case g.records > 0 && cmp.Or(l.whole[g.records], l.whole[anySize]) == nil:
+		// The loss is not defined for this batch size. That is an error in training. Evaluation leaves the batch out of
+		// the loss.
 		if p.DX != nil {
 			*v.Err = fmt.Errorf("nn: a batch has %d records, but the loss is defined only for %v; restore global_batch and the data, or write the job anew",
 				g.records, l.Sizes())
@@ -154,7 +164,8 @@ func (l OfBatch) Compute(p *LossPass) {
 	}
 }
 
-// check reports local records that cannot be gathered.
+// check returns an error if the loss cannot handle the local records, because a lane has too many or because a record
+// has a weight other than 1.
 func (l OfBatch) check(p *LossPass) error {
 	for i := range p.LaneCount() {
 		if from, to := p.Lane(i); to-from > l.laneRecords {
@@ -169,14 +180,15 @@ func (l OfBatch) check(p *LossPass) error {
 	return nil
 }
 
-// bindOwn returns the frame of the first stage.
+// bindOwn returns the autodiff frame for the per-record stage of the loss, which computes the features of the local
+// records.
 func (g *gathered) bindOwn(p *LossPass) *autodiff.Frame {
 	f := layer.ViewOf(p.Pass).NewFrame()
 	f.Rows, f.X, f.Y, f.DY, f.DX = p.Rows(), append(f.X, p.X, p.Y), g.own, g.dOwn, append(f.DX, p.DX, nil)
 	return f
 }
 
-// write fills in the words of the local lanes.
+// write encodes the record counts and features of the local lanes in g.words, for the all-reduce.
 func (l OfBatch) write(p *LossPass, g *gathered) {
 	clear(g.words)
 	for i, lane := range layer.ViewOf(p.Pass).Batch.Lanes {
@@ -189,12 +201,12 @@ func (l OfBatch) write(p *LossPass, g *gathered) {
 	}
 }
 
-// read takes the records of all lanes from the words.
+// read decodes the features of all lanes from g.words into g.all, after the all-reduce.
 func (l OfBatch) read(g *gathered) {
 	g.records = 0
 	for lane := range g.first {
 		words := g.words[lane*l.laneWords():]
-		count := min(max(int(words[0]), 0), l.laneRecords) // a faulty rank may send anything
+		count := min(max(int(words[0]), 0), l.laneRecords) // Clamp the count, because a faulty worker could send any value.
 		for j, word := range words[1:][:count*l.features] {
 			g.all[g.records*l.features+j] = math.Float32frombits(uint32(word))
 		}
@@ -202,7 +214,8 @@ func (l OfBatch) read(g *gathered) {
 	}
 }
 
-// computeWhole sets g.loss and, in training, g.dAll.
+// computeWhole computes the loss of the global batch in g.loss. In training, it also computes the gradient of all
+// features in g.dAll.
 func (l OfBatch) computeWhole(p *LossPass, g *gathered) {
 	program, n := l.whole[g.records], l.features
 	summed := program == nil
@@ -228,7 +241,8 @@ func (l OfBatch) computeWhole(p *LossPass, g *gathered) {
 	}
 }
 
-// backward passes the rows of g.dAll that belong to local records through the first stage.
+// backward takes the feature gradients of the local records from g.dAll, and backpropagates them through the per-record
+// stage to p.DX.
 func (l OfBatch) backward(p *LossPass, g *gathered) {
 	for i, lane := range layer.ViewOf(p.Pass).Batch.Lanes {
 		from, to := p.Lane(i)

@@ -23,8 +23,8 @@ func BinaryKind() lossKind {
 	}
 }
 
-// fitBinary composes the cross-entropy of sigmoid(x) against targets y between 0 and 1, in which
-// the positive class has a weight p:
+// fitBinary builds the binary cross-entropy between sigmoid(x) and targets y in [0, 1]. With the weight p for the
+// positive class, it is
 //
 //	(1 + (p-1)*y) * softplus(x) - p*y*x
 func fitBinary(s *LossSite) Loss {
@@ -46,8 +46,8 @@ func fitBinary(s *LossSite) Loss {
 	return l
 }
 
-// probabilities checks that the network outputs one number for each target, which is one of two
-// classes or a number from 0 to 1.
+// probabilities checks that the target suits a binary loss: it must have two classes, or consist of numbers from 0 to
+// 1. It also checks that the network outputs one number per target.
 func (s *LossSite) probabilities(kind string) bool {
 	switch t := s.Target; {
 	case t.Kind != record.TargetClass:

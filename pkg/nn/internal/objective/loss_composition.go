@@ -7,23 +7,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// composedLoss is a loss that is made of primitive operations, which give it its gradient.
+// composedLoss is a loss that is built from primitive operations, from which its gradient is derived.
 type composedLoss struct {
-	// program reads the output and the target of a row, and with mixup the other class and the share
-	// of the first. It returns the sum of the row's terms.
+	// program returns the sum of the loss terms of one row. Its inputs are the row's output and target. With mixup it
+	// also reads the second class and the mixing fraction of the first.
 	program     *autodiff.Program
 	rows, count int
-	x, Y        int  // elements per row of the output and of the target
-	class       bool // the target is a class, which the program reads as a number
-	partial     bool // the formula may be undefined for the placeholders of rows without weight
-	labels      bool // the target consists of independent probabilities
+	x, Y        int  // x and Y are the numbers of elements per row in the output and in the target.
+	class       bool // class means that the target is a class index, which the program reads as a float32.
+	// partial means that the formula may be undefined for the placeholder targets of rows with weight 0, so their
+	// results must be cleared.
+	partial bool
+	labels  bool // labels means that the target is multi-label: each element is an independent probability.
 }
 
-// lossFunc returns the terms of the loss of a row, in any shape, from its output x and its target y.
+// lossFunc builds the loss of one row from its output x and its target y. The result may have any shape, and its
+// elements are summed.
 type lossFunc func(x, y autodiff.Value) autodiff.Value
 
-// compose returns the loss f for rows whose output and target have the shapes x and y. Numbers that
-// are missing in the target add nothing.
+// compose compiles f into a loss. x and y are the shapes of one row's output and target. Missing (NaN) target values
+// add nothing to the loss.
 func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
 	g := autodiff.NewGraph()
 	l := composedLoss{rows: 1, x: shapes.Size(x), Y: shapes.Size(y), class: s.Target.Kind == record.TargetClass}
@@ -55,7 +58,8 @@ func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
 func (l composedLoss) Rows() int  { return l.rows }
 func (l composedLoss) Count() int { return l.count }
 
-// LossChunk is the number of rows whose classes are converted to numbers at once.
+// LossChunk is the number of rows that a composed loss processes at a time. It bounds the buffers in which class
+// indices are converted to float32.
 const LossChunk = 256
 
 func (l composedLoss) FrameWork() int { return 4*LossChunk + l.program.Work() }
@@ -77,7 +81,7 @@ func (l composedLoss) Compute(p *LossPass) {
 	}
 }
 
-// bind returns the frame of n rows, without DX.
+// bind returns the autodiff frame for n rows, starting at row from. It does not set the gradient DX.
 func (l composedLoss) bind(p *LossPass, from, n int) *autodiff.Frame {
 	f := layer.ViewOf(p.Pass).NewFrame()
 	ones, target, other, share := f.Work[:n], f.Work[n:2*n], f.Work[2*n:3*n], f.Work[3*n:4*n]

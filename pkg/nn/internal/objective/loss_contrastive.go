@@ -15,24 +15,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Contrastive is InfoNCE with in-batch negatives. A record has an anchor, a positive and any number
-// of hard negatives: see towers.go of package graph. The positives and hard negatives of all B records of the
-// global batch are the C candidates, and every anchor must pick its own positive among them:
+// Contrastive is the InfoNCE loss with in-batch negatives. A record has an anchor, a positive and any number of hard
+// negatives. The model embeds each of these inputs, and each such application is called a tower (see towers.go in
+// package graph). The positives and hard negatives of all B records of the global batch form the C candidates, and
+// every anchor must pick its own positive among them:
 //
 //	anchors (B, dim)   candidates (C, dim)   both scaled to length 1
 //	scores  (B, C) = scale * anchors · candidatesᵀ
 //	loss    (B)    = cross entropy of the scores
 //
-// The ranks gather all embeddings in one exchange, in the order of the lanes. Each then computes
-// the whole matrix and its gradient, and keeps the rows of its own records. So the gradient of
-// another rank's anchor reaches a candidate without a second exchange, and no sum depends on who
-// has which lane. That costs every rank 6*B*C*dim operations, and B*C numbers twice.
+// The workers gather all embeddings in one all-reduce, in lane order. Every worker then computes the whole score matrix
+// and its gradient, and keeps the rows of its own records. This way a candidate receives the gradients from other
+// workers' anchors without a second all-reduce, and no sum depends on which worker computes which lane. The price is
+// 6*B*C*dim operations and two matrices of B*C numbers on every worker.
 type Contrastive struct {
 	towers, dim int
 	scale       float32
-	inputs      []int // the feature of each tower
+	inputs      []int // inputs lists the feature index of the anchor, the positive and each hard negative.
 	features    []record.Feature
-	laneRecords int // the most that a lane has in a step
+	laneRecords int // laneRecords is the largest number of records that a lane can have in one step.
 }
 
 // ContrastiveKind describes the contrastive loss.
@@ -78,28 +79,30 @@ func (l Contrastive) Rows() int { return 1 }
 // Count implements Loss.
 func (l Contrastive) Count() int { return 1 }
 
-// recordWords returns the words of a record in the exchange: its weight, then for every tower the
-// two halves of the hash of its input, and the embedding. A lane begins with its number of records.
+// recordWords returns the number of int32 words that one record takes in the all-reduce. They hold the record's weight
+// and, for each of its inputs, a 64-bit hash and the embedding. The words of a lane are its record count followed by
+// its records.
 func (l Contrastive) recordWords() int { return 1 + l.towers*(2+l.dim) }
 func (l Contrastive) laneWords() int   { return 1 + l.laneRecords*l.recordWords() }
 
-// Values counts the numbers of a globalBatch.
+// Values returns the approximate number of 32-bit values in a globalBatch, for memory estimates.
 func (l Contrastive) Values(lanes int) float64 {
 	records := float64(lanes * l.laneRecords)
 	return float64(records * (float64(3*l.recordWords()) + float64(2*float64(l.towers-1)*records)))
 }
 
-// globalBatch holds the embeddings of all ranks. Its rows are tower by tower, so the anchors
-// come first, and candidate i is the positive of anchor i.
+// globalBatch holds the embeddings gathered from all workers, and the buffers for the contrastive loss. The rows are
+// grouped by input: all anchors come first, then all positives, then the hard negatives. Candidate i is therefore the
+// positive of anchor i.
 type globalBatch struct {
-	words   []int32 // (V, laneWords)
-	first   []int   // (V): the first record of a lane
+	words   []int32 // (lanes, laneWords)
+	first   []int   // first holds the index of each lane's first record in the global batch.
 	records int
 
 	weights, loss   []float32 // (B)
-	positives       []int32   // (B): 0, 1, …
+	positives       []int32   // positives holds the correct candidate of each anchor, which is simply 0, 1, 2, and so on.
 	hashes          []uint64  // (towers*B)
-	inverses        []float32 // (towers*B), of the lengths of the embeddings
+	inverses        []float32 // inverses holds the inverse L2 norm of each embedding, (towers*B).
 	units, dunits   []float32 // (towers*B, dim)
 	scores, dscores []float32 // (B, C)
 }
@@ -117,25 +120,29 @@ func (l Contrastive) newGlobalBatch(lanes int, mem *tensor.Arena) *globalBatch {
 	return g
 }
 
-// Compute also runs on a rank without records. It weights the gradient itself, because that of
-// an embedding has parts from the losses of all records.
+// Compute implements [Gatherer]. It takes part in an all-reduce, so it must run even on a worker without records. It
+// applies the record weights itself, because the gradient of an embedding has contributions from the losses of all
+// records.
 func (l Contrastive) Compute(p *LossPass) {
 	v, eng := layer.ViewOf(p.Pass), p.Engine()
-	if v.Room.Kept == nil { // executors that only predict never need it
+	if v.Room.Kept == nil { // Allocate the buffers on first use, because an executor that only predicts never needs them.
 		v.Room.Kept = l.newGlobalBatch(v.Room.Lanes, v.Room.Arena)
 	}
 	g := v.Room.Kept.(*globalBatch)
+	// Gather the embeddings of all workers.
 	*v.Err = cmp.Or(*v.Err, l.write(p, g))
 	if v.Exchange(g.words); *v.Err != nil || p.Rows() == 0 {
 		return
 	}
 	l.read(eng, g)
+	// Score every anchor against every candidate, and compute the cross-entropy.
 	b, c := g.records, (l.towers-1)*g.records
 	anchors, candidates, scores := g.units[:b*l.dim], g.units[b*l.dim:][:c*l.dim], g.scores[:b*c]
 	eng.Gemm(scores, anchors, candidates, tensor.Gemm{M: b, N: c, K: l.dim, TransB: true})
 	eng.Scale(scores, l.scale)
 	g.maskDuplicates(c)
 	eng.SoftmaxCrossEntropy(g.dscores[:b*c], g.loss[:b], scores, g.positives[:b], b, c)
+	// Backpropagate to the normalized embeddings of the whole batch.
 	if p.DX != nil {
 		for i, w := range g.weights[:b] {
 			eng.Scale(g.dscores[i*c:][:c], w*l.scale)
@@ -143,6 +150,7 @@ func (l Contrastive) Compute(p *LossPass) {
 		eng.Gemm(g.dunits[:b*l.dim], g.dscores[:b*c], candidates, tensor.Gemm{M: b, N: l.dim, K: c})
 		eng.Gemm(g.dunits[b*l.dim:][:c*l.dim], g.dscores[:b*c], anchors, tensor.Gemm{M: c, N: l.dim, K: b, TransA: true})
 	}
+	// Keep only the results of the local records.
 	for i, lane := range v.Batch.Lanes {
 		from, to := p.Lane(i)
 		for r := from; r < to; r++ {
@@ -151,7 +159,7 @@ func (l Contrastive) Compute(p *LossPass) {
 	}
 }
 
-// write fills in the words of the local lanes.
+// write encodes the weights, input hashes and embeddings of the local records in g.words, for the all-reduce.
 func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 	if l.towers < 2 {
 		return errors.New("nn: contrastive compares an anchor with a positive, but the records have one input")
@@ -180,8 +188,8 @@ func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 	return nil
 }
 
-// unreadable is the hash of a text with more than a quarter of unknown tokens. Different texts of
-// that kind often have equal tokens, so it is a duplicate of nothing.
+// unreadable is the special hash for a text in which more than a quarter of the tokens are unknown. Different texts of
+// that kind often have identical tokens, so they are never treated as duplicates.
 const unreadable = 1
 
 // hashRecord returns a hash of the tokens or numbers of record r of a column.
@@ -207,9 +215,11 @@ func hashRecord(v record.Feature, c record.Column, r int) uint64 {
 	return hash
 }
 
-// read takes the records of all lanes from the words, and scales their embeddings to length 1.
+// read decodes the records of all lanes from g.words after the all-reduce, and normalizes their embeddings to unit
+// length.
 func (l Contrastive) read(eng *tensor.Engine, g *globalBatch) {
-	count := func(lane int) int { return min(max(int(g.words[lane*l.laneWords()]), 0), l.laneRecords) } // a faulty rank may send anything
+	// Clamp each lane's record count, because a faulty worker could send any value.
+	count := func(lane int) int { return min(max(int(g.words[lane*l.laneWords()]), 0), l.laneRecords) }
 	g.records = 0
 	for lane := range g.first {
 		g.first[lane] = g.records
@@ -233,12 +243,13 @@ func (l Contrastive) read(eng *tensor.Engine, g *globalBatch) {
 	}
 }
 
-// maskedScore is so far below every score that its probability is 0.
+// maskedScore replaces the score of an excluded candidate. It is so far below any real score that its softmax
+// probability is 0.
 const maskedScore = -1e6
 
-// maskDuplicates removes the false negatives that equal inputs give away: candidates that equal the
-// anchor or its positive, and the positives of equal anchors. It also removes empty negatives, with
-// which short lists are padded; their hash is 0.
+// maskDuplicates excludes false negatives, which it detects by equal input hashes. For each anchor, it masks the
+// candidates that equal the anchor or its positive, and the positives of identical anchors. It also masks empty
+// negatives, which pad short lists of negatives and have the hash 0.
 func (g *globalBatch) maskDuplicates(candidates int) {
 	b := g.records
 	same := func(x, y uint64) bool { return x == y && x != unreadable }
@@ -251,17 +262,19 @@ func (g *globalBatch) maskDuplicates(candidates int) {
 	}
 }
 
-// keep takes the results of record i of the global batch, which is local record r. It leaves the rank
-// of the positive in Scratch.
+// keep copies the loss and the gradient of record i of the global batch to local record r. For the retrieval metric, it
+// also stores in p.Scratch[r] how many candidates rank ahead of the positive.
 func (l Contrastive) keep(p *LossPass, g *globalBatch, r, i int) {
 	c := (l.towers - 1) * g.records
 	scores := g.scores[i*c:][:c]
 	p.Loss[r], p.Scratch[r] = g.loss[i], 0
 	for j, s := range scores {
-		if j != i && !(s < scores[i]) { // a tie is a miss, or constant embeddings would be perfect
+		// Count a tie as a miss. Otherwise a model with constant embeddings would get a perfect score.
+		if j != i && !(s < scores[i]) {
 			p.Scratch[r]++
 		}
 	}
+	// Backpropagate through the normalization of each embedding to unit length.
 	for t := 0; p.DX != nil && t < l.towers; t++ {
 		row := t*g.records + i
 		dx, unit := p.DX[(r*l.towers+t)*l.dim:][:l.dim], g.units[row*l.dim:][:l.dim]

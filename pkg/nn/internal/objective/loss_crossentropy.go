@@ -11,13 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// CrossEntropy computes -log(softmax(x)[class]) for every row. With smoothing s, the
-// right class has the target 1-s, and s is spread evenly over all classes.
+// CrossEntropy computes -log(softmax(x)[class]) for every row. With label smoothing s, the correct class gets the
+// target probability 1-s, and the remaining s is spread evenly over all classes.
 type CrossEntropy struct {
 	rows, classes int
 	smoothing     float32
-	weights       []float32 // one per class; nil means 1 each
-	ignore        int       // class that is ignored; -1 if there is none
+	weights       []float32 // weights holds one weight per class. If it is nil, all weights are 1.
+	ignore        int       // ignore is a class whose rows are left out of the loss, or -1 if there is none.
 }
 
 func crossEntropyKind() lossKind {
@@ -145,8 +145,9 @@ func (l CrossEntropy) Weigh(class int32) float32 {
 	return 1
 }
 
-// smooth adds s*(x[class] - mean(x)) to the loss. That equals spreading the target,
-// because log(softmax(x)[c]) = x[c] - lse.
+// smooth applies label smoothing to the loss and the gradient that are already in p. With smoothing s, it adds
+// s*(x[class] - mean(x)) to the loss. That is equivalent to smoothing the target, because log(softmax(x)[c]) = x[c] -
+// logsumexp(x).
 func (l CrossEntropy) smooth(p *LossPass, classes []int32) {
 	each := 1 / float32(l.classes)
 	for r, c := range classes {
@@ -163,8 +164,9 @@ func (l CrossEntropy) smooth(p *LossPass, classes []int32) {
 	}
 }
 
-// mix moves the other record's share of the target from class to other. That adds
-// share*(x[class] - x[other]), because log(softmax(x)[c]) = x[c] - lse.
+// mix applies mixup to the loss and the gradient that are already in p. It moves the second record's fraction of the
+// target probability from class to other, which adds fraction*(x[class] - x[other]) to the loss. That holds because
+// log(softmax(x)[c]) = x[c] - logsumexp(x).
 func (l CrossEntropy) mix(p *LossPass, classes []int32) {
 	for r, c := range classes {
 		part := float32((1 - l.smoothing) * (1 - p.Shares[r/l.rows]))

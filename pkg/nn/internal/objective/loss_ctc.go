@@ -9,21 +9,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// CTC computes the loss of connectionist temporal classification (Graves and others,
-// 2006). The network outputs a distribution over the classes at each of T positions. The
-// loss is minus the logarithm of the probability that it says the labels of a record in
-// order: each at one or more adjacent positions, with any number of blanks before,
-// between and after them. Two equal labels in a row need a blank between them.
+// CTC computes the loss of connectionist temporal classification (Graves and others, 2006). The network outputs a
+// distribution over the classes at each of T positions. An alignment emits the labels of a record in order, each at one
+// or more adjacent positions, with any number of blanks before, between and after them. Two equal labels in a row must
+// be separated by a blank. The loss is the negative logarithm of the total probability of all alignments.
 //
 //	x, dx   (B, T, Classes)      classes  (B, Length), padded with blanks
 //
-// That probability is the sum over all ways to place the labels. The n labels and the
-// blanks around them are the states 0 to 2n of a chain. forward[t][s] is the probability
-// of all ways that are in state s at position t; backward is the probability of the ways
-// from there to the end. Both are computed as logarithms in float64. The gradient is
-// softmax(x) minus the probability that a way passes through the class.
+// The forward-backward algorithm computes that probability. The n labels and the blanks around them form a chain of
+// states, numbered 0 to 2n. forward[t][s] is the probability of all paths that are in state s at position t, and
+// backward[t][s] is the probability of all paths from there to the end. Both are computed as logarithms in float64. The
+// gradient is softmax(x) minus the posterior probability of each class at each position.
 //
-// A record costs T*(2n+1) steps of a few exponentials each, and as many float64s.
+// A record costs T*(2n+1) steps of a few exponentials each, and the same number of float64s of memory.
 type CTC struct {
 	steps, classes, length int
 	blank                  int32
@@ -63,11 +61,12 @@ func (l CTC) Rows() int { return 1 }
 // Count implements Loss.
 func (l CTC) Count() int { return 1 }
 
-// Work returns the number of float64s that Compute needs: forward, and two rows of
-// backward.
+// Work returns the number of float64s that Compute needs: the whole table of forward probabilities, and two rows of
+// backward probabilities.
 func (l CTC) Work() int { return (l.steps + 2) * l.states(l.length) }
 
-// states returns the length of the chain for n labels.
+// states returns the number of CTC states for n labels: one per label, and one per blank before, between and after
+// them.
 func (l CTC) states(n int) int { return 2*n + 1 }
 
 // Compute implements Loss.
@@ -101,16 +100,17 @@ func (l CTC) trim(labels []int32) []int32 {
 	return labels
 }
 
-// ctcRecord is one record in Compute.
+// ctcRecord holds the data for computing the CTC loss of a single record.
 type ctcRecord struct {
 	CTC
 	labels []int32
-	x, dx  []float32 // (T, Classes); dx holds softmax(x) initially, or is nil
-	sums   []float32 // (T), log of the sum of exp(x)
-	work   []float64
+	// x and dx have the shape (T, Classes). dx initially holds softmax(x), or is nil if no gradient is needed.
+	x, dx []float32
+	sums  []float32 // sums holds logsumexp(x) for each of the T positions.
+	work  []float64
 }
 
-// class returns the class of state s.
+// class returns the class that CTC state s emits. Even states emit the blank, and odd states emit a label.
 func (c *ctcRecord) class(s int) int32 {
 	if s%2 == 0 {
 		return c.blank
@@ -118,28 +118,30 @@ func (c *ctcRecord) class(s int) int32 {
 	return c.labels[s/2]
 }
 
-// log returns the logarithm of the probability of state s's class at position t.
+// log returns the log-probability that the network emits the class of state s at position t.
 func (c *ctcRecord) log(t, s int) float64 {
 	return float64(c.x[t*c.classes+int(c.class(s))]) - float64(c.sums[t])
 }
 
-// skips reports whether a way may go from state s-2 to s, past a blank between two
-// different labels.
+// skips reports whether a CTC path may jump from state s-2 directly to state s. That is allowed if it skips a blank
+// between two different labels.
 func (c *ctcRecord) skips(s int) bool {
 	return s >= 2 && s%2 == 1 && c.class(s) != c.class(s-2)
 }
 
-// compute returns the loss of the record and turns dx into its gradient. Without any way
-// it returns about -never.
+// compute returns the CTC loss of the record, and turns c.dx into its gradient. If the labels have no valid alignment,
+// it returns a huge value, about -Never.
 func (c *ctcRecord) compute() float64 {
 	n := c.states(len(c.labels))
 	forward := c.work[:c.steps*n]
+	// A path starts in the first blank or in the first label.
 	for s := range n {
 		forward[s] = Never
 		if s < 2 {
 			forward[s] = c.log(0, s)
 		}
 	}
+	// At each later position, a path stays in its state, moves to the next state, or skips a blank.
 	for t := 1; t < c.steps; t++ {
 		now, before := forward[t*n:][:n], forward[(t-1)*n:][:n]
 		for s := range n {
@@ -153,6 +155,7 @@ func (c *ctcRecord) compute() float64 {
 			now[s] = sum + c.log(t, s)
 		}
 	}
+	// A path ends in the last blank or in the last label.
 	end := forward[(c.steps-1)*n:]
 	total := end[n-1]
 	if n > 1 {
@@ -164,11 +167,13 @@ func (c *ctcRecord) compute() float64 {
 	return -total
 }
 
-// backward subtracts from dx the probability of every class at every position, given the
-// labels.
+// backward runs the backward recursion of CTC. It subtracts from c.dx the posterior probability of every class at every
+// position, given the labels. total is the log-probability of the labels.
 func (c *ctcRecord) backward(forward []float64, total float64) {
 	n := c.states(len(c.labels))
-	now, next := c.work[c.steps*n:][:n], c.work[(c.steps+1)*n:][:n] // of the ways from a state to the end, without its own position
+	// now and next hold the log-probability of all paths from each state to the end, excluding the emission at the
+	// state's own position.
+	now, next := c.work[c.steps*n:][:n], c.work[(c.steps+1)*n:][:n]
 	for t := c.steps - 1; t >= 0; t-- {
 		for s := range n {
 			switch {
@@ -186,8 +191,8 @@ func (c *ctcRecord) backward(forward []float64, total float64) {
 	}
 }
 
-// onward returns the logarithm of the probability of the ways from state s on, from
-// position t on. next holds that of the states at t, without t itself.
+// onward returns the log-probability of all paths that are in state s at position t-1 and continue to the end, counting
+// the emissions from position t on. next holds the same quantity for each state at position t.
 func (c *ctcRecord) onward(next []float64, t, s int) float64 {
 	sum := next[s] + c.log(t, s)
 	if s+1 < len(next) {
@@ -199,7 +204,8 @@ func (c *ctcRecord) onward(next []float64, t, s int) float64 {
 	return sum
 }
 
-// Never stands for the logarithm of probability 0. Adding to it does not change it.
+// Never represents the logarithm of probability 0. It is finite, but so large in magnitude that adding an ordinary
+// log-probability does not change it.
 const Never = -1e300
 
 // logSum returns log(e^a + e^b).

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// CustomLoss is the kind of a loss that the job composes of operations.
+// CustomLoss is the job file name of the loss that a job composes itself from primitive operations.
 const CustomLoss = "composed"
 
 func customLossKind() lossKind {
@@ -30,8 +30,8 @@ func customLossKind() lossKind {
 	}
 }
 
-// BaseLoss returns the built-in loss that decides the form of a loss's outputs and targets: its own
-// kind, or the field like of a composed loss.
+// BaseLoss returns the name of the built-in loss that determines the form of a loss's outputs and targets. For a custom
+// loss, that is the value of its "like" field. Any other loss is its own base.
 func BaseLoss(loss schema.Node) string {
 	if like, ok := loss.Fields["like"].(string); ok && loss.Kind == CustomLoss {
 		return like
@@ -70,7 +70,7 @@ func fitCustomLoss(s *LossSite) Loss {
 	return nil
 }
 
-// composeLayers returns the loss of the field layers, for an output and a target with the shapes x and y.
+// composeLayers compiles the "layers" field of a custom loss. x and y are the shapes of one row's output and target.
 func (s *LossSite) composeLayers(x, y []int) (l composedLoss, ok bool) {
 	program := s.compile(s.Nodes("layers"), x, y)
 	if program == nil {
@@ -81,7 +81,8 @@ func (s *LossSite) composeLayers(x, y []int) (l composedLoss, ok bool) {
 	return l, true
 }
 
-// shapesLike checks the output and the target as a built-in loss does, and returns their shapes in a row.
+// shapesLike checks the output and the target in the same way as the built-in loss named like. It returns the shapes of
+// one row's output and target.
 func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
 	if like == "cross_entropy" {
 		return []int{s.Target.Classes}, []int{1}, s.classes(name, s.Target.Classes)
@@ -97,12 +98,13 @@ func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
 	return s.Out, s.Out, ok
 }
 
-// operation is a layer that can be part of a loss.
+// operation is a layer that can be used inside a custom loss, because it can add itself to an autodiff graph.
 type operation interface {
 	Apply(x []autodiff.Value) autodiff.Value
 }
 
-// compile returns the program of some layers that read an output and a target, or nil after a mistake.
+// compile compiles the layers of a custom loss into a program that reads an output of shape x and a target of shape y.
+// If that fails, it records an error and returns nil.
 func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 	last, _, ok := s.applyLayers(layers, x, y)
 	if !ok {
@@ -116,7 +118,8 @@ func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 	return program
 }
 
-// expand returns the layers of a loss without blocks, or nil after a mistake.
+// expand replaces the blocks among the layers of a custom loss with the layers that they consist of. If that fails, it
+// records an error and returns nil.
 func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 	for _, n := range layers {
 		if slices.Contains(n.From, record.InputName) {
@@ -134,14 +137,14 @@ func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 	return layers
 }
 
-// applyLayers builds a new graph of some layers. It returns the result of the last one, and that of the
-// divisor, which is 1 by default.
+// applyLayers builds a new autodiff graph from the layers of a custom loss. It returns the result of the last layer.
+// For a loss with `like: raw`, it also returns the value that the "divisor" field selects, which defaults to 1.
 func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor autodiff.Value, ok bool) {
 	if layers = s.expand(layers); len(layers) == 0 {
 		return last, divisor, false
 	}
 	g := autodiff.NewGraph()
-	// A block that comes first calls its input "input".
+	// A block at the start of the loss refers to its input as "input", so make that name an alias of "output".
 	names, values := []string{"output", s.targetName, record.InputName}, []autodiff.Value{g.Input(x...), g.Input(y...)}
 	values, read := append(values, values[0]), make([]bool, len(names)+len(layers))
 	if s.Text("like") == raw {
@@ -167,6 +170,7 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 		}
 		divisor, read[i] = values[i], true
 	}
+	// Every layer except the last must be read by a later layer or serve as the divisor.
 	if i := slices.Index(read[3:], false); i >= 0 && i < len(layers)-1 {
 		s.at.Errs.Addf(layers[i].Path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
 		return last, divisor, false
@@ -174,7 +178,8 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 	return last, divisor, true
 }
 
-// findInputs returns the indices in names of what a layer of a loss reads, or nil after a mistake.
+// findInputs resolves the "from" field of a layer in a custom loss to indices in names. A layer without that field
+// reads the most recent value. On failure, findInputs records an error and returns nil.
 func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	if n.Name != "" && slices.Contains(names, n.Name) {
 		s.at.Errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
@@ -194,12 +199,14 @@ func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	return in
 }
 
-// readable returns those of the names of a loss's values that a job may use.
+// readable filters names down to the values that the layers of a custom loss may refer to, for suggestions in error
+// messages.
 func readable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == record.InputName })
 }
 
-// applyLayer adds a built-in layer to the graph of its inputs.
+// applyLayer applies the built-in layer n to the autodiff values x and returns the result. It fails if the layer cannot
+// be part of a loss.
 func (s *LossSite) applyLayer(n schema.Node, x []autodiff.Value) (y autodiff.Value, ok bool) {
 	in := make([]record.Value, len(x))
 	for i, v := range x {

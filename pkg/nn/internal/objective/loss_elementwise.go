@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// elementwiseKind returns the kind of a loss that has a term for every error d = output - target.
+// elementwiseKind returns a regression loss that applies term to the error d = output - target of every element.
 func elementwiseKind(e schema.Entry, term func(a schema.Args, d autodiff.Value) autodiff.Value) lossKind {
 	e.Class = schema.ClassLoss
 	return lossKind{Entry: e, Fit: func(s *LossSite) Loss {
@@ -33,13 +33,15 @@ func maeLossKind() lossKind {
 func huberKind() lossKind {
 	return elementwiseKind(schema.Entry{Name: "huber", Summary: "squared for small errors, absolute for large ones; the target is numeric",
 		Fields: []schema.Field{schema.Number("delta", 1, "error above which the loss is linear").Over(0).Nameless()}},
-		func(a schema.Args, d autodiff.Value) autodiff.Value { // d²/2 up to |d| = delta, and delta*(|d| - delta/2) beyond it
+		// The Huber loss is d²/2 for |d| <= delta, and delta*(|d| - delta/2) beyond that.
+		func(a schema.Args, d autodiff.Value) autodiff.Value {
 			slope := d.Clip(-float32(a.Float("delta")), float32(a.Float("delta"))).StopGradient()
 			return slope.Mul(d.Sub(slope.Times(0.5)))
 		})
 }
 
-// numbers checks that the network outputs as many numbers as the target has.
+// numbers checks that the target is numeric and that the network's output has the same number of elements. It returns
+// that number.
 func (s *LossSite) numbers(kind string) (int, bool) {
 	switch s.Target.Kind {
 	case record.TargetClass:

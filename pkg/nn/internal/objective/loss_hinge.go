@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// hingeKind describes the sum over the other classes of max(0, margin + x[other] - x[class]) / classes.
+// hingeKind describes the multi-class hinge loss. It is the sum of max(0, margin + x[other] - x[class]) over all wrong
+// classes, divided by the number of classes.
 func hingeKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: "hinge", Class: schema.ClassLoss,

@@ -11,21 +11,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Multinomial computes the mean of -log(softmax(x)[class]) over a list of classes. The softmax
-// leaves out the classes that an input of the record names, which must not be in the list.
+// Multinomial is a loss for recommendations, where the target is a list of classes. It computes the mean of
+// -log(softmax(x)[class]) over that list. An input of the record can list classes to exclude from the softmax, such as
+// items that the user already owns. Those classes must not occur in the target.
 //
 //	x, dx  (B, Classes)      classes  (B, Length), padded with repeats of the first
 //
-// Afterwards LossPass.Scratch holds x with a very low value for each excluded class, for the metrics.
+// For the metrics, Compute leaves a copy of x in LossPass.Scratch in which every excluded class has a very low logit.
 type Multinomial struct {
 	classes, length int
-	exclude         int // the feature, or -1
+	exclude         int // exclude is the index of the input feature that lists the excluded classes, or -1 if there is none.
 }
 
-// ExcludeField is the field of a loss that names an input which no layer needs to read.
+// ExcludeField is the name of the loss field that selects an input with classes to exclude. Only the loss reads that
+// input, so no layer has to use it.
 const ExcludeField = "exclude"
 
-// excluded is a logit whose probability is 0.
+// excluded is the logit given to an excluded class. It is so low that its softmax probability is 0.
 const excluded = -1e30
 
 func multinomialKind() lossKind {
@@ -63,8 +65,9 @@ func (Multinomial) Rows() int { return 1 }
 // Count implements Loss.
 func (Multinomial) Count() int { return 1 }
 
-// Compute implements Loss. It moves the target of the first class's cross-entropy to the others in
-// equal parts, as CrossEntropy.mix does.
+// Compute implements [Loss]. It computes the cross-entropy for the first target class, and then corrects the loss and
+// the gradient so that the target probability is spread equally over all target classes. CrossEntropy.mix uses the same
+// technique.
 func (l Multinomial) Compute(p *LossPass) {
 	copy(p.Scratch, p.X)
 	for r := range p.Loss {
@@ -90,10 +93,11 @@ func (l Multinomial) Compute(p *LossPass) {
 	}
 }
 
-// TopList is the weighted mean of recall or nDCG at 10: it compares the largest logits with a list of classes.
+// TopList is the metric recall@10 or nDCG@10, as a weighted mean over the records. It compares the ten classes with the
+// largest logits to the record's list of target classes.
 type TopList struct {
 	length int
-	ndcg   bool // otherwise it measures recall
+	ndcg   bool // ndcg selects nDCG instead of recall.
 }
 
 func topListKinds() []metricKind {
@@ -112,12 +116,13 @@ func topListKinds() []metricKind {
 	}
 }
 
-// MeasuresTopList reports whether a kind of metric is a TopList.
+// MeasuresTopList reports whether the named metric is recall_at_10 or ndcg_at_10, which [TopList] implements.
 func MeasuresTopList(kind string) bool {
 	return slices.ContainsFunc(topListKinds(), func(k metricKind) bool { return k.Name == kind })
 }
 
-// Size implements metric.Metric: the weight of all rows, and their weighted sum.
+// Size implements metric.Metric. The two statistics are the total weight of the rows and the weighted sum of their
+// scores.
 func (TopList) Size() int { return 2 }
 
 // Add implements metric.Metric.

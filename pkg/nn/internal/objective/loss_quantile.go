@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Pinball is the loss of quantile regression: max(q*(y-x), (q-1)*(y-x)) for every level q.
-// A target that is NaN is missing, and adds nothing. With the field mean, one more output
-// follows the levels, and its term is meanWeight*(y-x)^2.
+// Pinball is the loss of quantile regression: max(q*(y-x), (q-1)*(y-x)) for every quantile level q. A NaN target is
+// missing and adds nothing to the loss. If the field "mean" is set, one more output follows the quantiles. It predicts
+// the mean, with the loss meanWeight*(y-x)^2.
 //
 //	x, dx  (B, size, width)      y  (B, size)
 type Pinball struct {
@@ -24,7 +24,7 @@ type Pinball struct {
 
 const quantileLoss = "quantile"
 
-// meanWeight keeps the squared errors of outliers from dominating the loss.
+// meanWeight scales down the squared error of the predicted mean, so that outliers do not dominate the quantile loss.
 const meanWeight = 0.1
 
 func quantileKind() lossKind {
@@ -86,17 +86,17 @@ func OutputsPerNumber(loss schema.Node) int {
 	return max(len(Quantiles(loss)), len(declaredOutputs(loss)), 1)
 }
 
-// Quantiles returns the levels of a quantile loss, or nil for another.
+// Quantiles returns the quantile levels of a quantile loss, or nil for any other loss.
 func Quantiles(loss schema.Node) []float64 {
 	if loss.Kind != quantileLoss {
 		return nil
 	}
-	a, _ := quantileKind().Args(loss) // fitLoss reports mistakes
+	a, _ := quantileKind().Args(loss) // Ignore errors here: they are reported when the loss is set up.
 	return a.Floats("quantiles")
 }
 
-// Estimates implements Estimator: of the sorted outputs, as in predictions, it takes that whose level
-// is nearest to one half.
+// Estimates implements [Estimator]. It sorts the predicted quantiles of each target number, as prediction does, and
+// selects the quantile whose level is closest to the median.
 func (l Pinball) Estimates(b *metric.Batch, scratch []float32) {
 	middle, n := 0, l.width
 	for i, level := range l.levels {
@@ -112,7 +112,8 @@ func (l Pinball) Estimates(b *metric.Batch, scratch []float32) {
 	b.Output, b.Cols = scratch[:len(b.Logits)/n], l.size
 }
 
-// coverage is the fraction of the targets between the lowest and the highest quantile.
+// coverage is the metric that measures the fraction of targets that lie between the lowest and the highest predicted
+// quantile.
 type coverage struct{ levels, width int }
 
 func coverageKind() metricKind {

@@ -12,15 +12,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Raw is a composed loss of a whole record, whose output and target have unrelated shapes. The loss of a batch is
+// Raw is a custom loss that reads the output and the target of a whole record, which may have unrelated shapes. The
+// loss of a batch is
 //
 //	sum(weight * loss) / sum(weight * divisor)
 //
-// Both sums are known only after the all-reduce, so the optimizer divides, as for every single loss.
+// Both sums are known only after the all-reduce, so the optimizer does the division. It does the same for every job
+// with a single loss.
 type Raw struct {
-	program *autodiff.Program // returns the loss and the divisor of a record
-	x, y    int               // elements per record of the output and of the target
-	// Sum means that the gradient is not divided. The reported loss still is, so that it compares between datasets.
+	program *autodiff.Program // program computes the loss and the divisor of one record.
+	x, y    int               // x and y are the numbers of elements per record in the output and in the target.
+	// Sum means that training minimizes the sum over the batch, so the gradient is not divided. The reported loss is
+	// still a mean, which keeps it comparable between datasets.
 	Sum bool
 }
 
@@ -60,7 +63,9 @@ func fitRaw(s *LossSite) Loss {
 	return nil
 }
 
-// compileRaw returns Raw.program, or nil after a mistake. Compiling uses up a graph, so each program gets its own.
+// compileRaw compiles the program that computes the loss and the divisor of a record. If that fails, it records an
+// error and returns nil. Compiling consumes an autodiff graph, so the graph is rebuilt for each check and for the final
+// program.
 func (s *LossSite) compileRaw() *autodiff.Program {
 	layers, x, y, name := s.Nodes("layers"), atLeastVector(s.Out), atLeastVector(s.Target.Shape), s.Text(divisorField)
 	program := s.compile(layers, x, y)
@@ -90,7 +95,8 @@ func atLeastVector(shape []int) []int {
 	return shape
 }
 
-// findDivisor returns the index in names of the layer that the field divisor names, or -1 after a mistake.
+// findDivisor returns the index in names of the layer that the "divisor" field refers to. If there is no such layer, it
+// records an error and returns -1.
 func (s *LossSite) findDivisor(names []string) int {
 	name := s.Text(divisorField)
 	i := slices.Index(names, name)
@@ -106,7 +112,8 @@ func (Raw) Rows() int { return 1 }
 // Count implements Loss.
 func (Raw) Count() int { return 1 }
 
-// FrameWork returns the size of Pass.Work: the results of a chunk, their gradients, and what the program needs.
+// FrameWork returns the number of elements that the loss needs in Pass.Work. They hold the losses and divisors of one
+// chunk of rows, their gradients, and the program's own temporary memory.
 func (l Raw) FrameWork() int { return 4*LossChunk + l.program.Work() }
 
 // Compute implements Loss.
@@ -126,11 +133,14 @@ func (l Raw) Compute(p *LossPass) {
 	}
 	for r, divisor := range p.divisors {
 		switch loss := float64(p.Loss[r]); {
-		case p.Weight[r] == 0 || divisor == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)): // the formula may be undefined there
+		// Clear the results of rows that do not count, because the user's formula may be undefined for them.
+		case p.Weight[r] == 0 || divisor == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)):
 			if p.Loss[r], p.divisors[r] = 0, 0; p.DX != nil {
 				clear(p.DX[r*l.x:][:l.x])
 			}
-		case !(divisor >= 0 && divisor <= math.MaxFloat32): // the step fails, instead of passing without a gradient
+		// The divisor is negative or not finite. Make the step fail with a NaN loss, instead of letting it pass without
+		// a gradient.
+		case !(divisor >= 0 && divisor <= math.MaxFloat32):
 			p.Loss[r] = float32(math.NaN())
 		}
 	}

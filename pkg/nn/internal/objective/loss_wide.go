@@ -9,13 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Wide is a composed loss that reads K outputs for each of the T numbers of its target, such as a mean
-// and a deviation. For one number, x is (K).
+// Wide is a custom loss that reads K outputs for each of the T numbers of its target, such as a mean and a standard
+// deviation. If T is 1, the output of a record has the shape (K).
 //
 //	x, dx  (B, K, T)      y  (B, T)
 type Wide struct {
 	composedLoss
-	// Predicts has a word of the field predicts for each of the K outputs.
+	// Predicts gives the meaning of each of the K outputs, such as "estimate" or "log_scale". It comes from the loss's
+	// "predicts" field.
 	Predicts []string
 }
 
@@ -30,16 +31,18 @@ func predictsSchema() schema.Field {
 		Summary: "with `like: mse`: what each of several outputs for a number of the target is, so that predictions convert it to the units of the data. Metrics read the `estimate`"}
 }
 
-// declaredOutputs returns the field predicts of a composed loss.
+// declaredOutputs returns the "predicts" field of a custom loss, or nil for any other loss.
 func declaredOutputs(loss schema.Node) []string {
 	if loss.Kind != CustomLoss {
 		return nil
 	}
 	only := schema.Node{Kind: CustomLoss, Fields: map[string]any{predictsField: loss.Fields[predictsField]}}
-	return schema.CheckArgs(schema.Entry{Fields: []schema.Field{predictsSchema()}}, only, new(schema.Errors)).Texts(predictsField) // fitting reports mistakes
+	// Ignore errors here: they are reported when the loss is set up.
+	return schema.CheckArgs(schema.Entry{Fields: []schema.Field{predictsSchema()}}, only, new(schema.Errors)).Texts(predictsField)
 }
 
-// isWide reports whether a composed loss is to be a Wide.
+// isWide reports whether a custom loss reads several outputs per target number or declares what its outputs predict,
+// and so must be set up as a Wide.
 func (s *LossSite) isWide() bool {
 	return len(s.Texts(predictsField)) > 0 || s.Text("like") == "mse" && s.Target.Kind == record.TargetValue && shapes.Size(s.Out) > s.Target.Size()
 }
@@ -69,7 +72,8 @@ func fitWide(s *LossSite) Loss {
 	return nil
 }
 
-// Estimates implements Estimator. Without an estimate, a job has no metric that reads it.
+// Estimates implements [Estimator]. It selects the output that is declared as "estimate". If there is none, it selects
+// the first output, but then no metric of the job reads the result.
 func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 	rows, at := len(b.Logits)/l.x, max(slices.Index(l.Predicts, estimate), 0)*l.Y
 	for r := range rows {
@@ -78,7 +82,7 @@ func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 	b.Output, b.Cols = scratch[:rows*l.Y], l.Y
 }
 
-// needEstimate checks that a metric has one output to compare with each number of the target.
+// needEstimate checks that a regression metric has exactly one output to compare with each number of the target.
 func (s *LossSite) needEstimate(name string, loss Loss) {
 	s.needNumbers(name)
 	if l, ok := loss.(Raw); ok && l.x != l.y {
@@ -91,7 +95,8 @@ func (s *LossSite) needEstimate(name string, loss Loss) {
 	}
 }
 
-// Unconverted reports whether predictions give a normalized target's outputs as they are, although the job does not ask for that.
+// Unconverted reports whether predictions will stay in normalized units although the job did not ask for that. This
+// happens if the target is normalized and a [Wide] loss has no "predicts" field to explain how to convert its outputs.
 func Unconverted(loss Loss, n schema.Node, t record.Target) bool {
 	_, wide := loss.(Wide)
 	return wide && len(declaredOutputs(n)) == 0 && (targetUnit(t) != 1 || t.Scaled > 0)

@@ -14,12 +14,12 @@ import (
 
 type metricKind struct {
 	schema.Entry
-	higher bool // higher is better
+	higher bool // higher means that a larger value is better.
 	Fit    func(s *LossSite, loss Loss) metric.Metric
 }
 
-// HigherIsBetter reports whether a larger value of a metric means a better model. name is that
-// of Plan.MetricNames, such as top_k_5; the loss and unknown names are better when lower.
+// HigherIsBetter reports whether a larger value of a metric means a better model. name is a name from Plan.MetricNames,
+// such as top_k_5. It returns false for the loss and for unknown names.
 func HigherIsBetter(name string) bool {
 	name = name[strings.LastIndexByte(name, '/')+1:]
 	for _, k := range Metrics() {
@@ -30,7 +30,8 @@ func HigherIsBetter(name string) bool {
 	return false
 }
 
-// AllMetricNames returns the names of the metrics of a job, and of those of its outputs.
+// AllMetricNames returns the names of all metrics that a job reports. The job's own metrics come first, followed by the
+// loss and the metrics of each output, prefixed with the output's name.
 func AllMetricNames(metrics []schema.Node, outputs []schema.Output) []string {
 	names := MetricNames(metrics)
 	for _, o := range outputs {
@@ -54,8 +55,8 @@ func MetricNames(metrics []schema.Node) []string {
 	return names
 }
 
-// metricSuffix returns the number that tells a metric from others of its kind. It is
-// empty for the mean over all classes.
+// metricSuffix returns the suffix that distinguishes a metric from others of the same kind, such as "_5" for top_k with
+// k = 5. It is empty for a macro average over all classes.
 func metricSuffix(n schema.Node) string {
 	for _, k := range Metrics() {
 		if k.Name != n.Kind || len(k.Fields) == 0 {
@@ -197,7 +198,8 @@ func r2Kind() metricKind {
 	}
 }
 
-// ROCAUC takes its value from a ranking. Its only statistic is the number of samples in that.
+// ROCAUC is a placeholder for the ROC AUC metric, whose value is computed separately from a metric.Ranking. Its only
+// statistic is the number of samples in that ranking.
 type ROCAUC struct{}
 
 // Size implements metric.Metric.

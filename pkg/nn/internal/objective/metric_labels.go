@@ -2,8 +2,8 @@ package objective
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 
-// microF1 is the F1 score over all labels of a multi-label target. Its statistics are the correctly
-// predicted labels, and the predicted plus the true ones.
+// microF1 is the F1 score over all labels of a multi-label target. It has two statistics: the weighted count of true
+// positives, and the weighted count of predicted labels plus true labels.
 type microF1 struct{}
 
 func microF1Kind() metricKind {
