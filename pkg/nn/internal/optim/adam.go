@@ -16,8 +16,8 @@ import (
 //	w -= lr*decay*w                    (decoupled decay)
 //	w -= lr/(1-beta1^t) * m / (sqrt(v/(1-beta2^t)) + epsilon)
 //
-// A lazy update adds epsilon before the bias correction, as torch.optim.SparseAdam does. t counts all
-// steps, also those that did not update the row:
+// A lazy update changes only the rows of an embedding table that the step used. It adds epsilon before the bias
+// correction, as torch.optim.SparseAdam does. t counts all steps, including those that did not update the row:
 //
 //	w -= lr*sqrt(1-beta2^t)/(1-beta1^t) * m / (sqrt(v) + epsilon)
 type Adam struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// LAMB scales the update that Adam computes for a tensor to the norm of the tensor:
+// LAMB computes Adam's update for a tensor, and rescales it to have the same norm as the tensor:
 //
 //	r  = m/(1-beta1^t) / (sqrt(v/(1-beta2^t)) + epsilon) + decay*w
 //	w -= lr * |w|/|r| * r        (|w|/|r| is 1 if either is 0)

@@ -1,10 +1,12 @@
 package optim
 
-// Lion changes every parameter by the same amount, by the sign of c:
+// Lion moves every parameter by the same amount, in a direction given by the sign of c:
 //
 //	c  = beta1*m + (1-beta1)*g
 //	w -= lr*(sign(c) + decay*w)
 //	m  = beta2*m + (1-beta2)*g
+//
+// Rest1 and Rest2 are 1-beta1 and 1-beta2.
 type Lion struct {
 	Beta1, Rest1, Beta2, Rest2, Decay float32
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Moments locates the running moments of the gradient among the slots of an adaptive rule. An
-// index is -1 if the rule has no such slot.
+// Moments gives the indices of the optimizer slots (state arrays) that hold the first and the second moment of the
+// gradient. An index is -1 if the optimizer has no such slot.
 //
-// Such a rule divides by the root of the second moment. If both moments are rounded independently,
-// a first moment can meet a second moment of 0, and the next update is unbounded. So state is
-// averaged and quantized in its normalized form, in which no error can do that:
+// An adaptive optimizer divides by the square root of the second moment. If the two moments were rounded independently,
+// a nonzero first moment could end up with a second moment of 0, and the next update would be unbounded. The state is
+// therefore averaged and quantized in a normalized form, in which no rounding error can have that effect:
 //
 //	root  = sqrt(second)      centred: sqrt(second - first²)
 //	ratio = first/root        clipped to ±maxRatio
@@ -20,10 +20,12 @@ type Moments struct {
 	Centred       bool
 }
 
-// maxRatio is above the largest ratio that Adam reaches with its default betas, 7.3.
+// maxRatio bounds the ratio of the first moment to the square root of the second moment. With its default betas, Adam
+// reaches at most 7.3.
 const maxRatio = 8
 
-// Normalize replaces the second moments by roots, and the first by ratios.
+// Normalize converts optimizer state to its normalized form, in place. It replaces each second moment with its square
+// root, and each first moment with its ratio to that root. See [Moments].
 func (m Moments) Normalize(slots [][]float32) {
 	if m.Second < 0 {
 		return
@@ -66,16 +68,16 @@ func (m Moments) Denormalize(slots [][]float32) {
 	}
 }
 
-// Factors is the rank-1 approximation of a matrix of roots, as in Adafactor. It consists of the
-// root mean square of every row, then of every column:
+// Factors describes a rank-1 approximation of a matrix of roots (square roots of second moments), as in Adafactor. The
+// factors are the root mean square of every row, followed by the root mean square of every column:
 //
 //	root[i,j] = row[i] * column[j] / root mean square of all
 //
-// Without Columns it holds Rows roots as they are.
+// If Columns is 0, the matrix is not factored, and its Rows elements are stored unchanged.
 type Factors struct{ Rows, Columns int }
 
-// NewFactors returns the factors of a tensor with the given number of rows and elements, or the
-// tensor itself if that is not larger.
+// NewFactors returns the layout of the factors for a tensor with the given number of rows and total size. If factoring
+// would not save space, the tensor is stored unfactored.
 func NewFactors(rows, size int) Factors {
 	if rows+size/rows < size {
 		return Factors{rows, size / rows}
@@ -86,7 +88,7 @@ func NewFactors(rows, size int) Factors {
 // Size returns the number of elements in the factors.
 func (f Factors) Size() int { return f.Rows + f.Columns }
 
-// Reduce computes the factors of roots.
+// Reduce computes the row and column factors that approximate roots, a matrix of square roots of second moments.
 func (f Factors) Reduce(factors, roots []float32) {
 	if f.Columns == 0 {
 		copy(factors, roots)
@@ -107,7 +109,7 @@ func (f Factors) Reduce(factors, roots []float32) {
 	}
 }
 
-// Expand computes roots from their factors.
+// Expand reconstructs the approximate matrix roots from its row and column factors.
 func (f Factors) Expand(roots, factors []float32) {
 	if f.Columns == 0 {
 		copy(roots, factors)
@@ -130,7 +132,7 @@ func (f Factors) Expand(roots, factors []float32) {
 	}
 }
 
-// OfSquares computes the factors from second moments, the squares of the roots.
+// OfSquares is like [Factors.Reduce], but its input holds the second moments themselves instead of their square roots.
 func (f Factors) OfSquares(eng *tensor.Engine, factors, squares []float32) {
 	rows, columns := factors[:f.Rows], factors[f.Rows:f.Size()]
 	if f.Columns == 0 {
@@ -149,7 +151,8 @@ func (f Factors) OfSquares(eng *tensor.Engine, factors, squares []float32) {
 	}
 }
 
-// Squares computes second moments from their factors. scratch is as long as those.
+// Squares reconstructs the approximate second moments from their row and column factors. scratch must be as long as
+// factors.
 func (f Factors) Squares(eng *tensor.Engine, squares, factors, scratch []float32) {
 	eng.Mul(scratch, factors, factors)
 	if f.Columns == 0 {

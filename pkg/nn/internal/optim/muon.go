@@ -4,13 +4,16 @@ package optim
 //
 //	m  = momentum*m + (1-momentum)*g
 //	o  = orthogonalize(momentum*m + (1-momentum)*g)        see Matrix
-//	w -= lr*(o*0.2*sqrt(max(rows, columns)) + decay*w)     the root mean square of a typical AdamW update
+//	w -= lr*(o*0.2*sqrt(max(rows, columns)) + decay*w)
 //
-// That is torch.optim.Muon with match_rms_adamw. The caller computes o from Nesterov before it calls Update, which
-// is the first to change anything.
+// The factor on o gives the update the root mean square of a typical AdamW update, as in torch.optim.Muon with
+// match_rms_adamw.
+//
+// The caller first computes o by orthogonalizing the result of [Muon.Nesterov], and then calls Update. Neither the
+// weights nor the momentum change before Update.
 type Muon struct {
 	Momentum, Decay float64
-	// Others is the rule of all other parameters, and OthersFactor the factor of their learning rate.
+	// Others is the optimizer for all parameters that Muon does not update. OthersFactor scales their learning rate.
 	Others       Adam
 	OthersFactor float64
 }
@@ -21,7 +24,8 @@ func (Muon) Slots() []string { return []string{"mean"} }
 // Moments implements Rule.
 func (Muon) Moments() Moments { return Moments{First: -1, Second: -1} }
 
-// Nesterov replaces u.G by what must be orthogonalized.
+// Nesterov replaces the gradient u.G with the Nesterov momentum, which is the matrix to orthogonalize. It does not
+// change the stored momentum.
 func (o Muon) Nesterov(u *Update) {
 	old := float64(o.Momentum * o.Momentum)
 	u.Engine.Scale(u.G, float32(1-old))

@@ -1,46 +1,47 @@
-// Package optim holds the update rules of the optimizers. A rule has no state of its own: the caller
-// owns its slots, arrays as large as the parameters, such as the moments of Adam.
+// Package optim implements the update rules of the optimizers. A rule is stateless. The caller owns the optimizer
+// state, which consists of slots: arrays as large as the parameters, such as the two moments of Adam.
 //
-// Every product is rounded before it is added, so the results are bit-identical on all processors.
+// Every product is rounded before it is added. That rules out fused multiply-adds, so the results are bit-identical on
+// all processors.
 package optim
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// Rule turns a gradient into new parameters.
+// Rule is the update rule of an optimizer. It computes new parameter values from a gradient.
 type Rule interface {
-	// Slots names the arrays of its state. Checkpoints store them under these names.
+	// Slots returns the names of the rule's state arrays. Checkpoints store the arrays under these names.
 	Slots() []string
-	// Moments says which slots hold the moments that the rule divides.
+	// Moments identifies the slots that hold the first and second moments of an adaptive optimizer.
 	Moments() Moments
-	// Update changes u.W and u.Slots.
+	// Update applies one optimizer step to the weights u.W and the state u.Slots.
 	Update(u *Update)
 }
 
-// Rester is a rule with a shortcut for weights whose gradient and slots are all 0.
+// Rester is a [Rule] with a fast path for weights whose gradient and optimizer state are all zero.
 type Rester interface {
-	// Rest gives the result of Update without reading u.G or u.Slots. If the slots would not stay 0,
-	// it changes nothing and returns false.
+	// Rest has the same effect as Update with a zero gradient and zero state, but does not read u.G or u.Slots. If the
+	// state would not stay zero, Rest changes nothing and returns false.
 	Rest(u *Update) bool
 }
 
-// Update is one optimizer step of one parameter tensor, or of a piece of it.
+// Update holds the arguments for one optimizer step on a parameter tensor, or on a part of one.
 type Update struct {
 	Engine *tensor.Engine
-	W, G   []float32   // the parameters, and the mean gradient, which the rule may overwrite
+	W, G   []float32   // W holds the parameters, and G holds their mean gradient. The rule may overwrite G.
 	Slots  [][]float32 // in the order of Rule.Slots
-	T      int         // number of the update, from 1
+	T      int         // T is the number of this update, starting at 1.
 	LR     float32
-	Decay  float64 // factor of the weight decay
-	Lazy   bool    // W holds the rows of a table that this step looks up
+	Decay  float64 // Decay multiplies the rule's weight decay for this tensor.
+	Lazy   bool    // Lazy means that W holds only the rows of an embedding table that this step looked up.
 
-	Momentum  float64   // if above 0, it replaces the rule's own: see TakesMomentum
-	Direction []float32 // for Muon: the orthogonalized update, times Matrix.Gain
+	Momentum  float64   // Momentum, if positive, overrides the rule's own momentum. See [TakesMomentum].
+	Direction []float32 // Direction is used only by Muon. It is the orthogonalized update, multiplied by Matrix.Gain.
 }
 
 // decay returns the weight decay for this tensor.
 func (u *Update) decay(decay float32) float32 { return float32(float64(decay) * u.Decay) }
 
-// TakesMomentum reports whether a rule follows Update.Momentum. For Adam that is Beta1.
+// TakesMomentum reports whether Update.Momentum can override the momentum of r. For Adam, it overrides Beta1.
 func TakesMomentum(r Rule) bool {
 	switch r := r.(type) {
 	case Adam:

@@ -6,22 +6,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Matrix is the shape of a matrix X that is orthogonalized: five Newton-Schulz iterations move its singular values
-// to about 1, and keep its singular vectors. For a wide X of norm 1 (a tall one is the mirror image), an iteration is
+// Matrix is the shape of a matrix X that Muon orthogonalizes. Five Newton-Schulz iterations move the singular values of
+// X to about 1 and preserve its singular vectors. For a wide X of norm 1, one iteration is as follows. A tall X uses
+// the transposed formulas.
 //
 //	R = X·Xᵀ        Z = a + b·R + c·R²        X = Z·X
 //
-// R is much smaller than an oblong X, so several iterations run on R alone, and X is multiplied once by the product
-// of their Z:
+// If X is far from square, R is much smaller than X. Several iterations then run on R alone, and accumulate the product
+// Q of their Z matrices. X is multiplied by Q only once, at the end of the run:
 //
 //	R = Z·R·Z       Q = Z·Q
 //
-// That halves the work for a 3 x 3 convolution. But each such iteration multiplies the negative eigenvalues that
-// rounding gives R by 12, so R is computed from X again after the second. All products but the last of such a run are
-// symmetric, and little more than one triangle of them is computed.
+// This halves the work for a 3 x 3 convolution. However, rounding gives R small negative eigenvalues, and each such
+// iteration multiplies them by 12. R is therefore recomputed from X after the second iteration.
+//
+// All products of a run except the last are symmetric, so little more than one triangle of each is computed.
 type Matrix struct{ Rows, Columns int }
 
-// The coefficients of an iteration, and the smallest norm that X is divided by, as in torch.optim.Muon.
+// These are the coefficients of the Newton-Schulz iteration, and the lower bound on the norm by which the input is
+// divided. They match torch.optim.Muon.
 const (
 	coefficientA, coefficientB, coefficientC = 3.4445, -4.7750, 2.0315
 	minNorm                                  = 1e-7
@@ -33,10 +36,11 @@ func (m Matrix) Size() int { return m.Rows * m.Columns }
 // Gain returns the factor that gives the orthogonalized matrix a root mean square of about 0.2.
 func (m Matrix) Gain() float64 { return 0.2 * math.Sqrt(float64(max(m.Rows, m.Columns))) }
 
-// side returns the number of rows and of columns of R.
+// side returns the shorter dimension of the matrix, which is the size of the square Gram matrix R.
 func (m Matrix) side() int { return min(m.Rows, m.Columns) }
 
-// runs returns the number of iterations after each computation of R from X. Unused elements are 0.
+// runs splits the five Newton-Schulz iterations into runs, and returns the length of each. The Gram matrix R is
+// recomputed from X at the start of each run. Unused entries are 0.
 func (m Matrix) runs() [5]int {
 	if 2*max(m.Rows, m.Columns) > 3*m.side() {
 		return [5]int{2, 3}
@@ -44,13 +48,14 @@ func (m Matrix) runs() [5]int {
 	return [5]int{1, 1, 1, 1, 1}
 }
 
-// stripe returns the number of rows of a symmetric product that are computed at once, up to the diagonal.
+// stripe returns the height of the horizontal stripes in which a symmetric product is computed. Each stripe is computed
+// only up to the diagonal.
 func (m Matrix) stripe() int {
 	stripes := min(max(m.side()/64, 1), 6)
 	return (m.side() + 32*stripes - 1) / (32 * stripes) * 32
 }
 
-// MultiplyAdds returns the work of Orthogonalize.
+// MultiplyAdds returns the number of multiply-adds that Orthogonalize performs.
 func (m Matrix) MultiplyAdds() (work float64) {
 	n, long := m.side(), max(m.Rows, m.Columns)
 	triangle := min(n*(n+m.stripe())/2, n*n)
@@ -65,7 +70,8 @@ func (m Matrix) MultiplyAdds() (work float64) {
 // ScratchSize returns the number of floats that Orthogonalize needs.
 func (m Matrix) ScratchSize() int { return m.Size() + 4*m.side()*m.side() }
 
-// Orthogonalize replaces x (Rows, Columns) by the result of the iterations. It overwrites room.
+// Orthogonalize applies the Newton-Schulz iterations in place to x, which has the shape (Rows, Columns). It overwrites
+// scratch and product, which serve as temporary memory.
 func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Symmetric) {
 	n := m.side()
 	take := func(size int) (part []float32) {
@@ -75,7 +81,8 @@ func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Sy
 	from, to := x, take(m.Size())
 	it := iteration{eng: eng, n: n, r: take(n * n), z: take(n * n), q: take(n * n), spare: take(n * n), product: room}
 	room.divide(n, m.stripe(), eng.Threads())
-	defer func() { *room = Symmetric{} }() // so that the scratch memory can be freed
+	defer func() { *room = Symmetric{} }() // Drop the references to the scratch memory, so that it can be garbage collected.
+	// The iteration requires singular values of at most 1, so divide by the Frobenius norm.
 	eng.Scale(x, float32(1/max(math.Sqrt(eng.SumSquares(x)), minNorm)))
 	for _, iterations := range m.runs() {
 		switch g := (tensor.Gemm{M: m.Rows, N: m.Columns, K: n}); {
@@ -95,7 +102,8 @@ func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Sy
 	}
 }
 
-// iteration holds the symmetric matrices (n, n) of Orthogonalize.
+// iteration holds the temporary matrices of the Newton-Schulz iteration. All of them are symmetric, with the shape (n,
+// n).
 type iteration struct {
 	eng            *tensor.Engine
 	n              int
@@ -103,7 +111,8 @@ type iteration struct {
 	product        *Symmetric
 }
 
-// run makes some iterations on R, and returns Q.
+// run performs the given number of Newton-Schulz iterations on the Gram matrix it.r. It returns Q, the matrix by which
+// X must be multiplied to apply those iterations.
 func (it *iteration) run(iterations int) []float32 {
 	square := tensor.Gemm{K: it.n, Lda: it.n, Ldb: it.n}
 	for i := range iterations {
@@ -127,7 +136,8 @@ func (it *iteration) run(iterations int) []float32 {
 	return it.q
 }
 
-// symmetric computes c (n, n), a product that is known to be symmetric. g has its depth, and the layout of a and b.
+// symmetric computes c = a·b for a product that is known to be symmetric, with the shape (n, n). g gives the inner
+// dimension K and the memory layout of a and b.
 func (it *iteration) symmetric(c, a, b []float32, g tensor.Gemm) {
 	s := it.product
 	s.c, s.a, s.b, s.g = c, a, b, g

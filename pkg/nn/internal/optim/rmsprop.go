@@ -14,8 +14,8 @@ import (
 //	m  = momentum*m + g / (sqrt(v - a²) + epsilon)
 //	w -= lr*m
 //
-// Adagrad is the same without momentum, where v is initial plus the sum of all g², and
-// the rate of update t is lr/(1 + LRDecay*(t-1)).
+// RMSProp also implements Adagrad. In that case there is no momentum, v is Initial plus the sum of all g², and the
+// learning rate of update t is lr/(1 + LRDecay*(t-1)).
 type RMSProp struct {
 	Rho, Rest, Momentum, Epsilon, Decay float32
 	Centred                             bool

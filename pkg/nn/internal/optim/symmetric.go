@@ -2,25 +2,29 @@ package optim
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// Symmetric computes a symmetric product C (n, n) as tensor.Tasks. Stripes of rows are computed up to the end of
-// their square on the diagonal, and what lies left of that square is mirrored. A task is a tile of a stripe.
-// The tiles depend on the threads, and the result only on the stripes.
+// Symmetric computes a matrix product C of shape (n, n) that is known to be symmetric, with little more than half the
+// work. It divides C into horizontal stripes. Each stripe is computed up to the end of its square block on the
+// diagonal, and the part to the left of that block is mirrored into the upper triangle.
+//
+// Symmetric implements tensor.Tasks, with one task per tile of a stripe. The tile size depends on the number of
+// threads, but the result depends only on the stripes.
 type Symmetric struct {
 	n, stripe  int
-	rows, cols int // of a tile; multiples of tileUnit
+	rows, cols int // rows and cols are the size of a tile. Both are multiples of tileUnit.
 	tiles      int
 
 	c, a, b []float32
 	g       tensor.Gemm
 }
 
-// tileUnit divides the sides of stripes and tiles.
+// tileUnit is the granularity of stripes and tiles: their nominal sizes are multiples of it.
 const tileUnit = 32
 
-// tile is some rows and columns of C. Its stripe begins at row top.
+// tile is a rectangular block of the result matrix. top is the first row of the stripe that contains it.
 type tile struct{ top, row, rows, col, cols int }
 
-// divide chooses tiles for the threads.
+// divide chooses the tile size for an (n, n) product. It shrinks the tiles until there are at least two per thread or
+// they reach the minimum size.
 func (s *Symmetric) divide(n, stripe, threads int) {
 	*s = Symmetric{n: n, stripe: stripe, rows: stripe, cols: (n + tileUnit - 1) / tileUnit * tileUnit}
 	half := func(side int) int { return (side/tileUnit + 1) / 2 * tileUnit }
@@ -33,11 +37,13 @@ func (s *Symmetric) divide(n, stripe, threads int) {
 	}
 }
 
-// tile returns tile i, where the longest stripe comes first. If there is none, it returns the number of tiles.
+// tile returns the i-th tile, counting from the longest stripe. If i is out of range, it returns the total number of
+// tiles as its second result.
 func (s *Symmetric) tile(i int) (t tile, tiles int) {
 	for t.top = (s.n - 1) / s.stripe * s.stripe; t.top >= 0; t.top -= s.stripe {
 		end := min(t.top+s.stripe, s.n)
-		// A rest of few columns joins the last tile: alone it would be summed in another order.
+		// Merge a narrow remainder of columns into the last tile. As a tile of its own, it would be summed in a
+		// different order.
 		across := max((end+s.cols-tileUnit/2)/s.cols, 1)
 		for t.row = t.top; t.row < end; t.row += s.rows {
 			if t.rows = min(s.rows, end-t.row); i >= tiles && i < tiles+across {
@@ -52,7 +58,8 @@ func (s *Symmetric) tile(i int) (t tile, tiles int) {
 	return t, tiles
 }
 
-// Traffic returns the bytes of the product: see tensor.Engine.Traffic. Half of what tiles read again is in a cache.
+// Traffic returns the number of bytes that the product moves, for the estimate in tensor.Engine.Traffic. It assumes
+// that half of the data that tiles read repeatedly comes from a CPU cache.
 func (s *Symmetric) Traffic() int {
 	return 4 * (s.n*s.n + max(s.tiles*(s.rows+s.cols)/2, 2*s.n)*s.g.K)
 }
